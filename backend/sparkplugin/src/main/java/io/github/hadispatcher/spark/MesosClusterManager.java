@@ -18,7 +18,7 @@ public final class MesosClusterManager implements ExternalClusterManager {
   @Override
   public TaskScheduler createTaskScheduler(SparkContext context, String master) {
     OwnJar.keepFromExecutors(context);
-    return coarse(context) ? new TaskSchedulerImpl(context) : new HeartbeatCounter(context);
+    return coarse(context) ? new TaskSchedulerImpl(context) : new FineScheduler(context);
   }
 
   @Override
@@ -27,7 +27,7 @@ public final class MesosClusterManager implements ExternalClusterManager {
     Nodes nodes = Nodes.of(master.substring(SCHEME.length()), context.conf());
     return coarse(context)
         ? new MesosBackend(context, (TaskSchedulerImpl) scheduler, nodes)
-        : new TaskBackend(context, (HeartbeatCounter) scheduler, nodes);
+        : new TaskBackend(context, (FineScheduler) scheduler, nodes);
   }
 
   private static boolean coarse(SparkContext context) {

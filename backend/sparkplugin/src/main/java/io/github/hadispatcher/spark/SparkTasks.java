@@ -47,7 +47,7 @@ final class SparkTasks {
   private static final int MOST_MISSED = 18;
 
   private final SparkContext context;
-  private final HeartbeatCounter scheduler;
+  private final FineScheduler scheduler;
   private final Map<Long, String> running = new HashMap<>(); // Spark's executor id by task
   private final Map<String, String> executors = new HashMap<>(); // Spark's executor id by agent
   private final Map<String, SparkListenerExecutorAdded> added = new HashMap<>(); // by agents whose executor Spark knows
@@ -56,7 +56,7 @@ final class SparkTasks {
   private final boolean speculation;
   private int next; // executor id
 
-  SparkTasks(SparkContext context, HeartbeatCounter scheduler) {
+  SparkTasks(SparkContext context, FineScheduler scheduler) {
     this.context = context;
     this.scheduler = scheduler;
     this.speculation = context.conf().getBoolean("spark.speculation", false);
@@ -97,13 +97,16 @@ final class SparkTasks {
     ArrayNode out = Nodes.JSON.createArrayNode();
     Map<String, JsonNode> byExecutor = new HashMap<>();
     List<Object> offers = new ArrayList<>();
+    boolean known = true; // Spark knows all these executors
     for (JsonNode agent : agents) {
       String executor =
           executors.computeIfAbsent(agent.get("agent").asText(), id -> Integer.toString(next++));
       byExecutor.put(executor, agent);
       offers.add(offer(executor, agent));
+      known &= added.containsKey(agent.get("agent").asText());
     }
-    Iterator<?> perAgent = resourceOffers(offers);
+    Iterator<?> perAgent =
+        known ? resourceOffers(offers) : scheduler.choose(() -> resourceOffers(offers), id -> add(byExecutor.get(id), id));
     ArrayNode postponed = Nodes.JSON.createArrayNode();
     long size = 0;
     while (perAgent.hasNext()) {
@@ -199,8 +202,9 @@ final class SparkTasks {
     }
   }
 
+  /** Announces the executor on an agent, once. Without an agent, it is that of an earlier offer. */
   private void add(JsonNode agent, String executor) {
-    if (!added.containsKey(agent.get("agent").asText())) {
+    if (agent != null && !added.containsKey(agent.get("agent").asText())) {
       ExecutorInfo info =
           new ExecutorInfo(agent.get("host").asText(), agent.get("cores").asInt(), Map$.MODULE$.empty());
       SparkListenerExecutorAdded event = new SparkListenerExecutorAdded(System.currentTimeMillis(), executor, info);

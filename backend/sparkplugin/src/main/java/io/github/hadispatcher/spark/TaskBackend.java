@@ -29,7 +29,7 @@ final class TaskBackend implements SchedulerBackend, Registration.Mode, TaskStre
   private volatile TaskStream stream; // null: not registered
   private String defaultId;
 
-  TaskBackend(SparkContext context, HeartbeatCounter scheduler, Nodes nodes) {
+  TaskBackend(SparkContext context, FineScheduler scheduler, Nodes nodes) {
     this.context = context;
     this.nodes = nodes;
     this.registration = new Registration(context, scheduler, nodes, this);
