@@ -29,7 +29,8 @@ the command, all processes end.
 
 Try to kill a node: the others continue. Then this command says how to start it again.
 
-Spark drivers get their executors from the nodes, unless you set spark.mesos.dispatcher.driverMaster.`,
+Spark drivers get their executors from the nodes, unless you set spark.mesos.dispatcher.driverMaster.
+With --mesos or --properties-file, they only do so if you set it to spark+mesos://.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			master := "spark+mesos://"

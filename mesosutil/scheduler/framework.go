@@ -12,7 +12,7 @@ import (
 
 // Framework describes a framework; Info converts it to Mesos' message.
 type Framework struct {
-	User string // OS user of the tasks; "" for the agent's user
+	User string // OS user of the tasks; "" only works on agents with --no-switch_user
 	Name string // required
 	// Roles to receive offers for; empty means the default role "*".
 	Roles    []string
