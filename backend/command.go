@@ -2,6 +2,7 @@ package backend
 
 import (
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -193,7 +194,7 @@ func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
 	}
 	env := map[string]string{"SPARK_EXECUTOR_MEMORY": strconv.FormatInt(heap, 10) + "m"}
 	if !strings.HasPrefix(s.context.SparkVersion, "2.") {
-		env["OMP_NUM_THREADS"] = s.conf.Text("spark.task.cpus", "1")
+		env["OMP_NUM_THREADS"] = strconv.Itoa(int(math.Ceil(s.taskCPUs)))
 	}
 	maps.Copy(env, s.conf.Prefixed("spark.executorEnv."))
 	if s.User != "" && env["SPARK_USER"] == "" {

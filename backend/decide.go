@@ -192,7 +192,7 @@ func newDecision(s Situation) *decision {
 
 func (d *decision) count(profile uint32, host string, cores, gpus int64) {
 	d.live[profile]++
-	d.slots[place{profile, host}] += max(cores/d.Settings.taskCPUs, 1)
+	d.slots[place{profile, host}] += max(int64(float64(cores)/d.Settings.taskCPUs), 1)
 	d.cores += cores
 	d.gpus += gpus
 }

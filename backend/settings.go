@@ -97,13 +97,13 @@ type Settings struct {
 	TokenRetry       time.Duration // after a failure to renew them
 
 	// Of fine-grained mode; zero in the other.
-	TaskCPUs           int64
+	TaskCPUs           int64   // rounded up: from Spark 4.3 on, it can be a fraction
 	AgentExecutorCores float64 // of the Mesos executor on each agent, beside those of its tasks
 	DefaultParallelism int64
 
 	Framework scheduler.Framework // ID is the one to register with, if set
 
-	taskCPUs int64 // in both modes
+	taskCPUs float64 // exact, and in both modes
 
 	context   Context
 	conf      sparkconf.Conf
@@ -252,8 +252,7 @@ func (r *reader) dynamic(s *Settings) {
 	default:
 		s.InitialTotal = fsm.Unlimited
 	}
-	cpus, _ := r.conf.Int("spark.task.cpus", 1) // only an estimate depends on it
-	s.taskCPUs = max(cpus, 1)
+	s.taskCPUs, _ = taskCPUs(r.conf) // in coarse-grained mode, only estimates depend on it
 	s.LocalityWait = r.duration("spark.locality.wait", time.Millisecond, 3*time.Second)
 	const ratio = "spark.scheduler.minRegisteredResourcesRatio"
 	var err error
@@ -352,26 +351,6 @@ func (r *reader) framework(s *Settings) {
 		role, err := mesosutil.ResolveRole(role)
 		r.note(err, "spark.mesos.role")
 		s.Framework.Roles = []string{role}
-	}
-}
-
-func (r *reader) fine(s *Settings) {
-	s.TaskCPUs = r.integer("spark.task.cpus", 1, 1)
-	s.DefaultParallelism = r.integer("spark.default.parallelism", 8, 1)
-	const key = "spark.mesos.mesosExecutor.cores"
-	var err error
-	s.AgentExecutorCores, err = r.conf.Double(key, 1)
-	r.note(err, key)
-	if err == nil && !(s.AgentExecutorCores >= 0 && s.AgentExecutorCores <= math.MaxInt32) {
-		r.wrong(key, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
-	}
-	s.ShutdownTimeout = 0 // no executor has anything to clean up
-	conf := r.conf.Map()
-	if conf["spark.app.name"] == "" {
-		conf["spark.app.name"] = s.AppName
-	}
-	if len(s.context.TaskExecutor) == 0 {
-		s.fineData = javaPairs(conf)
 	}
 }
 
