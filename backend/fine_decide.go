@@ -54,7 +54,8 @@ func (g *agentOffers) ids() []string {
 type finePlan struct {
 	usable   []*agentOffers // in the order of the offers
 	declines []Decline
-	retryMs  int64 // then offers are useful that are not now; 0: that depends
+	accepts  []Accept // without launches: what the tasks leave of each agent
+	retryMs  int64    // then offers are useful that are not now; 0: that depends
 }
 
 // mergeOffers puts the offers of each agent together.
@@ -158,7 +159,7 @@ func (p *finePlan) assign(set *Settings, tasks []TaskDescription, next uint64) (
 	slices.SortStableFunc(tasks, func(a, b TaskDescription) int { return cmp.Compare(a.ID, b.ID) })
 	for _, t := range tasks {
 		if t.CPUs == 0 {
-			t.CPUs = float64(set.TaskCPUs)
+			t.CPUs = set.taskCPUs
 		}
 		if why := p.place(set, t, next); why != "" {
 			refused = append(refused, refusal{t, &TaskError{t.ID, why}})
@@ -181,8 +182,8 @@ func (p *finePlan) place(set *Settings, t TaskDescription, next uint64) string {
 		return fmt.Sprintf("its name is longer than %d bytes", messageLimit)
 	case len(t.Data) > MaxTaskData:
 		return fmt.Sprintf("its data are longer than %d bytes; let the task fetch them", MaxTaskData)
-	case math.IsNaN(t.CPUs) || t.CPUs < 0.001:
-		return "it needs at least 0.001 cpus"
+	case math.IsNaN(t.CPUs) || t.CPUs < minCPUs:
+		return fmt.Sprintf("it needs at least %g cpus", minCPUs)
 	case i < 0:
 		return fmt.Sprintf("executor %q is not among those offered", fsm.Clip(t.ExecutorID, messageLimit))
 	case t.CPUs > p.usable[i].cpus(set)+1e-9:

@@ -10,17 +10,17 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// loss is an executor that is gone. Until that is committed its agent gets no
+// loss is an executor that is gone, or has to go. Until that is committed its agent gets no
 // tasks. Mesos tells of the end of each task by a status of its own, and one that
 // finished before has a result to deliver, so they are waited for.
 type loss struct {
 	first  uint64 // of the executor meant
 	reason string
 	due    time.Time // then the tasks that are left count as lost
-	alive  bool      // it still runs, and is shut down when its tasks have ended
 }
 
 // silentAgents are those whose executor does not respond to the scheduler. Safe for concurrent use.
@@ -64,20 +64,40 @@ func (f *finePolicy) shutDown(ctx context.Context, agentID string) bool {
 	return err == nil
 }
 
-// lose notes that the executor on an agent is gone.
+// endRemains asks Mesos to end the executors whose end is committed, because they may still run. Call it before
+// offers are used, or it could hit their successors. One that outlives this leader is ended at the next offer of its agent.
+func (f *finePolicy) endRemains(ctx context.Context) {
+	for _, agent := range f.remains {
+		f.shutDown(ctx, agent)
+	}
+	f.remains = nil
+}
+
+// lose gives up the executor on an agent once its tasks have ended, or after wait.
 func (f *finePolicy) lose(agentID, reason string, wait time.Duration) {
 	a, found := f.fine.app()
 	if !found {
 		return
 	}
-	if x := a.OnAgent(agentID); x != nil && f.losses[agentID] == nil {
-		f.losses[agentID] = &loss{first: x.First, reason: reason, due: f.fine.cfg.Clock().Add(wait)}
-		f.session.WakeIn(wait)
+	x, due := a.OnAgent(agentID), f.fine.cfg.Clock().Add(wait)
+	if x == nil {
+		return
 	}
+	if l := f.losses[agentID]; l == nil {
+		f.losses[agentID] = &loss{first: x.First, reason: reason, due: due}
+	} else if due.Before(l.due) {
+		l.due = due
+	}
+	f.session.WakeIn(wait)
 }
 
-// Leave changes nothing: the agent gets no more tasks, and those that run are short.
-func (*finePolicy) Leave(context.Context, map[string]time.Time) (bool, error) { return false, nil }
+// Leave ends the executors on these agents after their tasks.
+func (f *finePolicy) Leave(_ context.Context, agents map[string]time.Time) (bool, error) {
+	for agent := range agents {
+		f.lose(agent, "its agent goes down for maintenance", mesosutil.MaintenanceNotice)
+	}
+	return true, nil
+}
 
 // Failed is told that an executor, or an agent and with it what runs there, is gone.
 func (f *finePolicy) Failed(e scheduler.EventFailure) {
@@ -110,7 +130,7 @@ func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
 	if st.Reason == nil || code != fsm.CodeOK {
 		return
 	}
-	reason, alive := st.GetMessage(), false
+	reason := st.GetMessage()
 	switch *st.Reason {
 	case mesos.REASON_EXECUTOR_TERMINATED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT, mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
 		mesos.REASON_CONTAINER_LAUNCH_FAILED, mesos.REASON_CONTAINER_LIMITATION, mesos.REASON_CONTAINER_LIMITATION_DISK,
@@ -118,7 +138,7 @@ func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
 		mesos.REASON_AGENT_REMOVED, mesos.REASON_AGENT_REMOVED_BY_OPERATOR, mesos.REASON_AGENT_UNKNOWN, mesos.REASON_AGENT_DISCONNECTED:
 	case mesos.REASON_AGENT_DRAINING:
 		// The agent only kills tasks. While an executor is left, it drops those of all frameworks, even after it was reactivated.
-		reason, alive = "its agent is drained", true
+		reason = "its agent is drained"
 	case mesos.REASON_TASK_INVALID:
 		// The executor is another one than the log says, or none, unless it has tasks.
 		if f.liveOn(st.GetAgentID().GetValue(), func(e *fsm.Executor) bool { return e.StartedMs != 0 }) > 0 {
@@ -132,9 +152,6 @@ func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
 	if a, known := f.fine.app(); found && known {
 		if x := a.OnAgent(e.AgentID); x != nil && x.First == e.First {
 			f.lose(e.AgentID, reason, f.fine.cfg.LossWait)
-			if l := f.losses[e.AgentID]; l != nil {
-				l.alive = alive
-			}
 		}
 	}
 }
@@ -167,9 +184,6 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 		if now.Before(l.due) && f.liveOn(agent, every) > 0 {
 			f.session.WakeIn(l.due.Sub(now))
 			continue
-		}
-		if l.alive {
-			f.shutDown(ctx, agent)
 		}
 		r, err := f.session.Writer().Write(ctx, fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{
 			AppId: a.ID, AgentId: agent, First: l.first, Reason: fsm.Clip(l.reason, messageLimit),

@@ -30,6 +30,7 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		return framework.DemandNone, err
 	}
 	f.adoptRunning()
+	f.endRemains(ctx)
 	if f.fine.asked.Swap(false) {
 		f.session.Revive()
 	}
@@ -63,7 +64,7 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 		p.usable = nil
 	}
 	f.checkExecutors(ctx, &p)
-	infos := f.describe(ctx, a, &p, &problem)
+	infos := f.describe(a, &p, &problem)
 	f.fine.setProblem(problem)
 	if p.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
@@ -80,7 +81,7 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 		}
 	}
 	f.fine.holdBack(p.declines)
-	f.fine.remember(&Plan{Declines: p.declines})
+	f.fine.remember(&Plan{Accepts: p.accepts, Declines: p.declines})
 	f.fine.decline(ctx, f.session, p.declines)
 	return nil
 }
@@ -112,7 +113,7 @@ type agentInfo struct {
 
 // describe describes the executors of the usable agents. Those that cannot be used
 // are taken out of the plan.
-func (f *finePolicy) describe(ctx context.Context, a *fsm.App, p *finePlan, problem *error) map[string]agentInfo {
+func (f *finePolicy) describe(a *fsm.App, p *finePlan, problem *error) map[string]agentInfo {
 	infos := make(map[string]agentInfo, len(p.usable))
 	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
 		var resources []mesos.Resource
@@ -132,7 +133,9 @@ func (f *finePolicy) describe(ctx context.Context, a *fsm.App, p *finePlan, prob
 			return true
 		case g.executor != nil && g.executor.Fingerprint != x.fingerprint:
 			*problem = fmt.Errorf("the executor on %s was started with other settings; it gets no tasks, and is replaced when it has none", g.agentID)
-			f.replace(ctx, g.agentID)
+			if f.liveOn(g.agentID, every) == 0 {
+				f.lose(g.agentID, "it was started with other settings", 0)
+			}
 			p.decline(g, ReasonOther, nil)
 			return true
 		}
@@ -140,13 +143,6 @@ func (f *finePolicy) describe(ctx context.Context, a *fsm.App, p *finePlan, prob
 		return false
 	})
 	return infos
-}
-
-// replace ends an executor that no task can be given, as soon as it has none.
-func (f *finePolicy) replace(ctx context.Context, agentID string) {
-	if f.liveOn(agentID, every) == 0 && f.shutDown(ctx, agentID) {
-		f.lose(agentID, "it was started with other settings", 0)
-	}
 }
 
 // launch commits the intents of the plan and carries them out.
@@ -165,6 +161,11 @@ func (f *finePolicy) launch(ctx context.Context, a *fsm.App, p *finePlan, infos 
 			f.fine.ledger.executors[g.agentID] = true
 			f.fine.scheduler.ExecutorAdded(g.agentID, g.host, worker[i].Cores)
 		}
+		left := Accept{AgentID: g.agentID, Host: g.host, left: g.left}
+		if g.cpus(f.fine.settings) < float64(f.fine.settings.TaskCPUs) {
+			left.reason = ReasonCores
+		}
+		p.accepts = append(p.accepts, left)
 		accepts = append(accepts, framework.Accept{
 			OfferIDs: g.ids(), AgentID: g.agentID, Host: g.host, Tasks: only(g.infos(infos[g.agentID].info, f.fine.settings.labels), committed), Refuse: fineRefuse,
 		})

@@ -19,6 +19,7 @@ type finePolicy struct {
 	fine    *Fine
 	session *framework.Session
 	losses  map[string]*loss // by agent
+	remains []string         // agents whose executor has ended in the log, but perhaps not in Mesos
 	adopted bool
 }
 
@@ -104,6 +105,7 @@ func (f *finePolicy) tellLost(agent, reason string) {
 	if a, found := f.fine.app(); found && f.fine.ledger.outdated(a, agent) {
 		delete(f.fine.ledger.executors, agent)
 		f.fine.scheduler.ExecutorLost(agent, reason)
+		f.remains = append(f.remains, agent)
 		f.session.Revive()
 	}
 }

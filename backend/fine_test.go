@@ -178,6 +178,53 @@ func TestTheExecutorOfADrainedAgentIsShutDown(t *testing.T) {
 	})
 }
 
+func TestBeforeAMaintenanceExecutorsFinishTheirTasksAndEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFineSuite(t, nil)
+		announce := func(agent string) {
+			s.mesos.Stream <- scheduler.EventInverseOffers{Offers: []mesos.InverseOffer{{
+				OfferID: mesos.OfferID{Value: "i" + agent}, AgentID: &mesos.AgentID{Value: agent},
+				Unavailability: mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().Add(30 * time.Minute).UnixNano()}},
+			}}}
+		}
+		for id, agent := range []string{"1", "2"} {
+			s.run(int64(id), agent)
+			s.status(int64(id), agent, mesos.TASK_RUNNING)
+			announce("s" + agent)
+		}
+		time.Sleep(10 * time.Minute)
+		wantEqual(t, "agreed", len(s.mesos.Calls("ACCEPT_INVERSE")), 2)
+		wantEqual(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
+		s.status(0, "1", mesos.TASK_FINISHED)
+		s.ended(0, mesosutil.TaskFinished)
+		s.called("SHUTDOWN", 1)
+
+		s.mesos.Stream <- scheduler.EventFailure{AgentID: "s2"} // nothing is left to wait for
+		time.Sleep(time.Minute)
+		wantEqual(t, "ends", len(s.tasks.ends()[1]), 1)
+	})
+}
+
+func TestTheShortageOfTasksIsWhatTheLatestOffersHaveLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFineSuite(t, nil)
+		s.offer(offerOf("1", execMem, 2))
+		synctest.Wait()
+		wantEqual(t, "agents with room", s.Shortage().Agents[""], 1)
+		wantEqual(t, "cores for a task and its executor", s.Shortage().Needs.Cores, 2)
+		s.give(TaskDescription{ID: 0, ExecutorID: "s1", CPUs: 7})
+		s.offer(s.offerAgain("1", "all"))
+		synctest.Wait()
+		wantEqual(t, "full agents", s.Shortage().Agents[ReasonCores], 1)
+		wantEqual(t, "cores for a task", s.Shortage().Needs.Cores, 1)
+	})
+}
+
+func TestTasksCanHaveFractionsOfCores(t *testing.T) {
+	s := newFineSuite(t, nil, "spark.task.cpus", "0.5")
+	wantEqual(t, "cpus", mesosutil.ScalarSum(s.run(1, "1").Resources, "cpus"), 0.5)
+}
+
 func TestTheLossOfAnExecutorIsToldIfItsChangeWasMissed(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.LossWait, c.Feed = time.Millisecond, fake.Overrun{Feed: c.State.Feed()} })
 	s.run(1, "1")
@@ -302,7 +349,7 @@ func TestAnExecutorOfOtherSettingsIsReplaced(t *testing.T) {
 	s.offer(s.offerAgain("1", "o9"))
 	wantEqual(t, "refusal", s.refused("o9"), unset)
 	s.told("executors lost", lostTo, "s1: it was started with other settings")
-	wantEqual(t, "shut down", len(s.mesos.Calls("SHUTDOWN")), 1)
+	s.called("SHUTDOWN", 1)
 	wantEqual(t, "command", s.run(2, "1").Executor.Command.GetValue(), "new")
 }
 

@@ -109,9 +109,17 @@ func (f *Fine) Shortage() *Shortage {
 	now := f.cfg.LogTime()
 	out := &Shortage{
 		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
-		Needs: Room{Cores: f.settings.AgentExecutorCores + float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
+		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
 	}
 	f.countAgents(out, a, now)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id := range f.agents {
+		if a.OnAgent(id) == nil { // a task needs a new executor there
+			out.Needs.Cores += f.settings.AgentExecutorCores
+			break
+		}
+	}
 	return out
 }
 

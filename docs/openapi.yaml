@@ -1327,6 +1327,9 @@ paths:
         Success means that the kills are committed; the end of each shows in the events. An executor that is over
         already is no error. With an id that the application never had, none is killed (409). The total that is
         wanted stays: without a lower one, others take their place.
+
+        In fine-grained mode, name either tasks or one of `agentExecutors`. The tasks of a killed executor are lost.
+        The next executor on its agent has the same id, so a late repetition ends that one, even with an `Idempotency-Key`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -2254,12 +2257,13 @@ components:
         heardAt: {type: string, format: date-time, description: Last heartbeat of its driver.}
         failoverTimeoutMs: {type: integer, format: int64, description: "Counts from `heardAt`."}
         fineGrained: {type: boolean, description: "It launches tasks instead of executors (`spark.mesos.coarse=false`). `live`, `running` and `draining` count tasks."}
+        agentExecutors: {type: integer, description: "The executors under these tasks: one on each agent that it uses."}
         totals: {type: array, items: {$ref: "#/components/schemas/ProfileTotal"}}
         hosts: {type: array, items: {type: string}, description: Preferred.}
         live: {type: integer, description: Executors that are not over.}
         running: {type: integer}
         draining: {type: integer}
-        cores: {type: integer, format: int64, description: Held by the live ones.}
+        cores: {type: integer, format: int64, description: "Held by all live executors and tasks, rounded up."}
         gpus: {type: integer, format: int64}
         exclusions: {type: array, items: {$ref: "#/components/schemas/AppExclusion"}}
         nodes:
@@ -2441,7 +2445,7 @@ components:
         profile: {type: integer, format: int64}
         agentId: {type: string}
         host: {type: string}
-        cores: {type: integer, format: int64}
+        cores: {type: integer, format: int64, description: Rounded up.}
         memMiB: {type: integer, format: int64, description: Of the container.}
         gpus: {type: integer, format: int64}
         launchedAt: {type: string, format: date-time}
@@ -2457,7 +2461,8 @@ components:
       additionalProperties: false
       required: [executors, change]
       properties:
-        executors: {type: array, items: {$ref: "#/components/schemas/AppExecutor"}}
+        executors: {type: array, items: {$ref: "#/components/schemas/AppExecutor"}, description: "In fine-grained mode: its tasks."}
+        agentExecutors: {type: array, items: {$ref: "#/components/schemas/AppExecutor"}, description: "The live executors of fine-grained mode. Each has the id of its agent."}
         change: {type: integer, format: int64, description: "`since` for the events of the application to go on from here without a gap."}
     AppEvent:
       type: object

@@ -175,6 +175,7 @@ func checkTasks(hosts map[string]int) error {
 // Kill kills these executors, all of them or, with an error, none; that of an
 // executor which the application never had is a *fsm.RefusedError with
 // CodeNotFound. As long as the total asks for it, others take their place.
+// In fine-grained mode, numbers name tasks, and the id of an agent names the executor there.
 func (h *Host) Kill(ctx context.Context, id string, executors []string, r api.Request) error {
 	if len(executors) == 0 || len(executors) > maxKills {
 		return invalid("executors", "'executors' must name 1 to %d of them", maxKills)
@@ -184,12 +185,39 @@ func (h *Host) Kill(ctx context.Context, id string, executors []string, r api.Re
 			return invalid("executors", "'executors': %.200q is not an executor id (1 to %d bytes)", e, maxExecutorID)
 		}
 	}
-	if _, err := h.app(ctx, id); err != nil {
+	a, err := h.app(ctx, id)
+	if err != nil {
 		return err
 	}
-	return h.change(ctx, "kill", id, r, fsm.NumberKillExecutors, &fsmpb.KillExecutors{
-		AppId: id, TaskIds: executors, Reason: r.Requested("asked for by the application"),
+	reason := r.Requested("asked for by the application")
+	if a.FineGrained && slices.ContainsFunc(executors, func(e string) bool { return strings.Trim(e, "0123456789") != "" }) {
+		if len(executors) > 1 {
+			return invalid("executors", "'executors': in fine-grained mode, name either tasks or one executor")
+		}
+		return h.killOnAgent(ctx, id, executors[0], reason)
+	}
+	return h.change(ctx, "kill", id, r, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: executors, Reason: reason})
+}
+
+// killOnAgent ends an executor of fine-grained mode. Its tasks are lost.
+func (h *Host) killOnAgent(ctx context.Context, id, agent, reason string) error {
+	if err := h.Linearize(ctx); err != nil {
+		return err
+	}
+	v := h.cfg.State.View()
+	if a, found := v.App(id); found && a.OnAgent(agent) != nil {
+		body := &fsmpb.EndAgentExecutor{AppId: id, AgentId: agent, First: a.OnAgent(agent).First, Reason: reason}
+		return h.change(ctx, "", id, api.Request{}, fsm.NumberEndAgentExecutor, body)
+	}
+	over := false
+	v.Executors(id, func(task *fsm.Executor) bool {
+		over = task.AgentID == agent
+		return !over
 	})
+	if over {
+		return nil
+	}
+	return &fsm.RefusedError{Code: fsm.CodeNotFound, Message: fmt.Sprintf("application %s has no executor %q; list its executors to see their ids", id, agent)}
 }
 
 // Exclude starts no executor on a host for the given time, or with 0 never again.

@@ -2,6 +2,7 @@ package host
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -63,10 +64,17 @@ func (h *Host) Apps(v *fsm.View) api.AppList {
 
 // Executors are those of an application in a view. Errors: ErrNotFound.
 func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
-	if a, found := v.App(id); !found || !a.Hosted() {
+	a, found := v.App(id)
+	if !found || !a.Hosted() {
 		return api.AppExecutors{}, ErrNotFound
 	}
 	out := api.AppExecutors{Executors: []api.AppExecutor{}, Change: v.NextChange() - 1}
+	for _, x := range a.AgentExecutors {
+		out.AgentExecutors = append(out.AgentExecutors, api.AppExecutor{
+			ID: x.AgentId, State: string(fsm.ExecutorRunning), AgentID: x.AgentId, Host: x.Host,
+			Cores: wholeCores(x.Cpus), MemMiB: x.MemMib, LaunchedAt: query.Time(x.SinceMs),
+		})
+	}
 	v.Executors(id, func(e *fsm.Executor) bool {
 		out.Executors = append(out.Executors, executor(e))
 		return true
@@ -100,7 +108,8 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 		RegisteredAt: query.Time(a.RegisteredMs), StoppedAt: query.OptionalTime(a.StoppedMs),
 		HeardAt: query.Time(a.HeardMs), FailoverTimeoutMs: a.FailoverTimeoutMs, FineGrained: a.FineGrained,
 		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a),
-		Live: counts.Live, Running: counts.Running, Draining: counts.Draining, Cores: counts.Cores, GPUs: counts.GPUs,
+		Live: counts.Live, Running: counts.Running, Draining: counts.Draining, Cores: counts.Cores + wholeCores(counts.CPUs), GPUs: counts.GPUs,
+		AgentExecutors: len(counts.AgentExecutors),
 	}
 	for _, t := range a.Totals {
 		total := api.ProfileTotal{Profile: t.Profile, Total: t.Total, Cores: t.Cores, MemoryMiB: t.HeapMib, GPUs: t.Gpus, Resources: t.Resources}
@@ -167,10 +176,13 @@ func (h *Host) exclusions(a *fsm.App) []api.AppExclusion {
 	return out
 }
 
+// wholeCores rounds up the cores of fine-grained mode. Mesos counts thousandths, so anything smaller is an error of the sum.
+func wholeCores(cpus float64) int64 { return int64(math.Ceil(cpus - 1e-6)) }
+
 func executor(e *fsm.Executor) api.AppExecutor {
 	out := api.AppExecutor{
 		ID: e.TaskID(), State: string(e.State), Profile: e.Profile, AgentID: e.AgentID, Host: e.Host,
-		Cores: e.Cores, MemMiB: e.MemMiB, GPUs: e.GPUs,
+		Cores: e.Cores + wholeCores(e.CPUs), MemMiB: e.MemMiB, GPUs: e.GPUs,
 		LaunchedAt: query.Time(e.LaunchedMs), RunningAt: query.OptionalTime(e.RunningMs), EndedAt: query.OptionalTime(e.EndedMs),
 		Reason: query.Text(e.Reason), Status: query.Status(e.Last), MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
 	}

@@ -165,6 +165,40 @@ func TestOnlyTheApplicationsOwnFaultsAreFailures(t *testing.T) {
 	}
 }
 
+func TestTheExecutorOfAnAgentIsListedAndKilledByTheAgentsID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := connected(t, 1)
+		d.offer("a", "o1")
+		synctest.Wait()
+		list, err := d.Executors(d.state.View(), "a")
+		if err != nil || len(list.AgentExecutors) != 1 || len(list.Executors) != 1 || list.Executors[0].Cores != 1 {
+			t.Fatalf("%+v, %v", list, err)
+		}
+		if st := d.status("a"); st.AgentExecutors != 1 || st.Cores != 2 {
+			t.Errorf("%d executors, %d cores", st.AgentExecutors, st.Cores)
+		}
+		agent := list.AgentExecutors[0].ID
+		for _, try := range []struct {
+			ids  []string
+			want fsm.Code
+		}{
+			{[]string{"elsewhere"}, fsm.CodeNotFound},
+			{[]string{"0", agent}, fsm.CodeMalformed},
+			{[]string{agent}, fsm.CodeOK},
+			{[]string{agent}, fsm.CodeOK}, // it is over already
+		} {
+			if err := d.Kill(t.Context(), "a", try.ids, api.Request{}); code(err) != try.want {
+				t.Errorf("%+v: %v", try, err)
+			}
+		}
+		d.ended(map[int64]string{0: "LOST"})
+		synctest.Wait()
+		if n := len(d.mesos["a"].Calls("SHUTDOWN")); n != 1 {
+			t.Errorf("%d SHUTDOWNs", n)
+		}
+	})
+}
+
 // While an offer waits for the driver, no other application can have it.
 func TestADriverThatDoesNotAnswerHoldsNoMoreOffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

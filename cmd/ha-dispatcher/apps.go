@@ -74,6 +74,9 @@ func writeApps(w io.Writer, apps []api.AppStatus) {
 const unlimited = 1<<31 - 1
 
 func wanted(a *api.AppStatus) string {
+	if a.FineGrained {
+		return "-"
+	}
 	total := int64(0)
 	for _, p := range a.Totals {
 		total += p.Total
@@ -116,7 +119,13 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 	if a.Waiting != nil {
 		row("waiting", a.Waiting.Reason)
 	}
-	row("executors", fmt.Sprintf("%d running, %d draining, %d live; %s wanted", a.Running, a.Draining, a.Live, wanted(a)))
+	counts := fmt.Sprintf("%d running, %d draining, %d live", a.Running, a.Draining, a.Live)
+	if a.FineGrained {
+		row("executors", fmt.Sprintf("%d, one on each agent that it uses", a.AgentExecutors))
+		row("tasks", counts)
+	} else {
+		row("executors", counts+"; "+wanted(a)+" wanted")
+	}
 	row("cores, gpus", fmt.Sprintf("%d, %d", a.Cores, a.GPUs))
 	row("registered", a.RegisteredAt.Local().Format(time.DateTime))
 	row("driver heard", fmt.Sprintf("%s; stopped after %s of silence", a.HeardAt.Local().Format(time.DateTime),
@@ -151,6 +160,7 @@ func newAppExecutors() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			list.Executors = append(list.Executors, list.AgentExecutors...) // last, so that they don't scroll away with the tasks
 			return show(asJSON, list.Executors, func(w io.Writer) {
 				fmt.Fprintln(w, "ID\tSTATE\tPROFILE\tHOST\tCORES\tMIB\tLAUNCHED\tENDED\tREASON")
 				for _, e := range list.Executors {

@@ -113,11 +113,12 @@ func (x *exchange) logs(find func(*logStream, *fsm.View) (task, *failure), param
 
 // logStream sends a file of one task.
 type logStream struct {
-	x      *exchange
-	q      logQuery
-	find   func(*logStream, *fsm.View) (task, *failure)
-	offset int64
-	begun  bool
+	x       *exchange
+	q       logQuery
+	find    func(*logStream, *fsm.View) (task, *failure)
+	offset  int64
+	begun   bool
+	onAgent bool // it is about an executor of fine-grained mode, which the state forgets at its end
 }
 
 // task is what the state says about a task whose output is read.
@@ -207,10 +208,16 @@ func (l *logStream) hosted(v *fsm.View) (t task, f *failure) {
 	if !found || !a.Hosted() {
 		return t, noSuchApp()
 	}
-	e, found := v.Executor(a.ID, l.x.executor)
+	id := l.x.executor
+	e, found := v.Executor(a.ID, id)
+	if lives := a.OnAgent(id) != nil; !found && (lives || l.onAgent) {
+		l.onAgent = true
+		output := sandbox.File{FrameworkID: a.Framework.ID, AgentID: id, TaskID: id, Name: l.q.file}
+		return task{name: "executor " + id, output: output, started: true, over: !lives}, nil
+	}
 	if !found {
 		return t, &failure{status: http.StatusNotFound, message: fmt.Sprintf(
-			"%s has no executor %s, or it ended so long ago that it is no longer kept.", a.ID, query.Clip(l.x.executor))}
+			"%s has no executor %s, or it ended so long ago that it is no longer kept.", a.ID, query.Clip(id))}
 	}
 	executor := e.TaskID()
 	if a.FineGrained { // all tasks on an agent share one

@@ -80,6 +80,9 @@ func urgency(a *api.AppStatus) int {
 }
 
 func executorsOf(a *api.AppStatus) string {
+	if a.FineGrained {
+		return query.Count(float64(a.Running), "task") + " running on " + query.Count(float64(a.AgentExecutors), "executor")
+	}
 	wanted := int64(0)
 	for _, t := range a.Totals {
 		wanted += t.Total
@@ -119,6 +122,7 @@ func (v *visit) app() (any, error) {
 	if err != nil {
 		return nil, gone
 	}
+	list.Executors = append(list.Executors, list.AgentExecutors...)
 	v.title, v.about = "Application "+a.ID, a.ID
 	body := &appBody{AppStatus: a, Executors: executorsOf(&a), Total: len(list.Executors)}
 	if a.MayLack() {

@@ -84,6 +84,7 @@ func TestHowManyExecutorsAnApplicationHas(t *testing.T) {
 	for want, a := range map[string]api.AppStatus{
 		"1 of 3 executors running":              {Running: 1, Totals: []api.ProfileTotal{{Total: 1}, {Total: 2}}},
 		"10 executors running, 3 wanted":        {Running: 10, Totals: []api.ProfileTotal{{Total: 3}}},
+		"0 tasks running on 2 executors":        {FineGrained: true, AgentExecutors: 2},
 		"0 executors running, 0 wanted":         {},
 		"1 executor running, any number wanted": {Running: 1, Totals: []api.ProfileTotal{{Total: fsm.Unlimited}}},
 	} {

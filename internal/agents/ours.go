@@ -12,7 +12,7 @@ import (
 type ours struct {
 	host      string
 	drivers   []*fsm.Driver
-	executors []*fsm.Executor
+	executors []api.AgentTask
 	used      map[string]float64
 }
 
@@ -20,6 +20,11 @@ func (o *ours) uses(cpus, mem, gpus float64) {
 	o.used["cpus"] += cpus
 	o.used["mem"] += mem
 	o.used["gpus"] += gpus
+}
+
+func (o *ours) runs(executor api.AgentTask, gpus int64) {
+	o.executors = append(o.executors, executor)
+	o.uses(executor.Cores, float64(executor.MemMiB), float64(gpus))
 }
 
 // running returns what this cluster runs, by agent.
@@ -42,25 +47,16 @@ func running(v *fsm.View) map[string]*ours {
 	})
 	v.Apps(func(a *fsm.App) bool {
 		for _, e := range a.AgentExecutors {
-			on(e.AgentId, e.Host).uses(e.Cpus, float64(e.MemMib), 0)
+			on(e.AgentId, e.Host).runs(api.AgentTask{App: a.ID, ID: e.AgentId, State: string(fsm.ExecutorRunning), Cores: e.Cpus, MemMiB: e.MemMib}, 0)
 		}
 		v.Live(a.ID, func(e *fsm.Executor) bool {
-			o := on(e.AgentID, e.Host)
-			o.executors = append(o.executors, e)
-			o.uses(cores(e), float64(e.MemMiB), float64(e.GPUs))
+			cores := float64(e.Cores) + e.CPUs // of an executor or of a fine-grained task
+			on(e.AgentID, e.Host).runs(api.AgentTask{App: a.ID, ID: e.TaskID(), Name: query.Text(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB}, e.GPUs)
 			return true
 		})
 		return true
 	})
 	return all
-}
-
-// cores also works for the tasks of fine-grained applications.
-func cores(e *fsm.Executor) float64 {
-	if e.CPUs > 0 {
-		return e.CPUs
-	}
-	return float64(e.Cores)
 }
 
 func (o *ours) fill(a *api.Agent) {
@@ -70,9 +66,7 @@ func (o *ours) fill(a *api.Agent) {
 	for _, d := range o.drivers {
 		a.Drivers = append(a.Drivers, api.AgentTask{ID: d.ID, Name: query.Text(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB})
 	}
-	for _, e := range o.executors {
-		a.Executors = append(a.Executors, api.AgentTask{App: e.AppID, ID: e.TaskID(), Name: query.Text(e.Name), State: string(e.State), Cores: cores(e), MemMiB: e.MemMiB})
-	}
+	a.Executors = o.executors
 }
 
 // excluded returns which applications exclude which agents and hosts.

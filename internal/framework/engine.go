@@ -132,7 +132,7 @@ const (
 	FailAccepted        = "accepted"         // after ACCEPT, before any status
 	FailStatusReceived  = "status-received"  // before the status is committed
 	FailStatusCommitted = "status-committed" // before the acknowledgement
-	FailKillCommitted   = "kill-committed"   // before KILL
+	FailKillCommitted   = "kill-committed"   // before KILL or SHUTDOWN
 )
 
 // ErrOver means that a framework has ended permanently.

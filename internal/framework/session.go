@@ -299,5 +299,8 @@ func (s *Session) Reported() bool {
 
 // Shutdown ends an executor with all its tasks.
 func (s *Session) Shutdown(ctx context.Context, executorID, agentID string) error {
+	if err := s.engine.failpoint(ctx, FailKillCommitted); err != nil {
+		return err
+	}
 	return s.mesos.Shutdown(ctx, executorID, agentID)
 }

@@ -181,7 +181,8 @@ func (d *taskDriver) end(id int64, state string, data []byte) {
 	}
 }
 
-// TestTheDriversTasksOutliveTheLeaderWhereverItDies checks that each job is done, and that the executors run on.
+// TestTheDriversTasksOutliveTheLeaderWhereverItDies checks that each job is done, and that the executors run on until one
+// is killed.
 func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -223,6 +224,16 @@ func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 		h.Until("more jobs", func() bool { return finished() > before+20 })
 		h.crashes(place, func() {}).Start()
 	}
+	if last := executors(); !slices.EqualFunc(first, last, func(a, b localmesos.ExecutorView) bool { return a.PID == b.PID }) {
+		t.Errorf("the executors are %+v, were %+v", last, first)
+	}
+	h.crashes(backend.FailKillCommitted, func() {
+		h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{first[0].AgentID}}, nil)
+	}).Start()
+	h.Until("another executor in place of the killed one", func() bool {
+		now := executors()
+		return len(now) == len(first) && !slices.ContainsFunc(now, func(x localmesos.ExecutorView) bool { return x.PID == first[0].PID })
+	})
 	d.mu.Lock()
 	d.stopped = true
 	d.mu.Unlock()
@@ -235,9 +246,6 @@ func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 		if times != 1 {
 			t.Errorf("%s was done %d times", job, times)
 		}
-	}
-	if last := executors(); !slices.EqualFunc(first, last, func(a, b localmesos.ExecutorView) bool { return a.PID == b.PID }) {
-		t.Errorf("the executors are %+v, were %+v", last, first)
 	}
 	h.ok("DELETE", "/v1/apps/a", nil, nil)
 	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })

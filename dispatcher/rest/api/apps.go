@@ -79,13 +79,15 @@ type AppStatus struct {
 	Hosts             []string       `json:"hosts,omitempty"` // preferred
 	// FineGrained means that the application launches tasks instead of executors, so Live, Running
 	// and Draining count tasks.
-	FineGrained bool           `json:"fineGrained,omitempty"`
-	Live        int            `json:"live"` // executors that have not ended
-	Running     int            `json:"running"`
-	Draining    int            `json:"draining"`
-	Cores       int64          `json:"cores"` // of all live executors
-	GPUs        int64          `json:"gpus"`
-	Exclusions  []AppExclusion `json:"exclusions"`
+	FineGrained bool `json:"fineGrained,omitempty"`
+	// AgentExecutors counts the executors under these tasks: one on each agent that it uses.
+	AgentExecutors int            `json:"agentExecutors,omitempty"`
+	Live           int            `json:"live"` // executors that have not ended
+	Running        int            `json:"running"`
+	Draining       int            `json:"draining"`
+	Cores          int64          `json:"cores"` // of all live executors and tasks, rounded up
+	GPUs           int64          `json:"gpus"`
+	Exclusions     []AppExclusion `json:"exclusions"`
 	// Nodes are the URLs of the current members of the cluster. A client that runs for a long
 	// time needs them, because all nodes that it knows may be replaced. Lists and changes don't
 	// include them; the event stream repeats the snapshot of the application when they change.
@@ -217,8 +219,10 @@ type AppExecutor struct {
 // AppExecutors contains an application's live executors, and the latest ones that
 // have ended.
 type AppExecutors struct {
-	Executors []AppExecutor `json:"executors"`
-	Change    uint64        `json:"change"` // the application's event stream continues after this change
+	Executors []AppExecutor `json:"executors"` // in fine-grained mode: its tasks
+	// AgentExecutors are the live executors of fine-grained mode. Each has the id of its agent.
+	AgentExecutors []AppExecutor `json:"agentExecutors,omitempty"`
+	Change         uint64        `json:"change"` // the application's event stream continues after this change
 }
 
 // AppEventSnapshot is the Event of the events that describe the current state

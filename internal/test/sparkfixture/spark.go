@@ -18,6 +18,8 @@ import (
 const (
 	Version3 = "3.5.1" // the last version line with spark-mesos
 	Version4 = "4.0.1" // can only submit to spark:// URLs
+	// VersionNewest differs from Version4 in the classes that fine-grained mode uses, and has fractions of cores.
+	VersionNewest = "4.3.0"
 )
 
 // chosen has these versions by name of the fixture, as in HA_DISPATCHER_REQUIRE. An
@@ -99,6 +101,12 @@ func Require(t fixture.TB) *Spark {
 func Require4(t fixture.TB) *Spark {
 	t.Helper()
 	return fixture.Require(t, find4)
+}
+
+// RequireNewest is Require4 for VersionNewest.
+func RequireNewest(t fixture.TB) *Spark {
+	t.Helper()
+	return fixture.Require(t, func() (*Spark, error) { return Find(context.Background(), VersionNewest) })
 }
 
 func name(version string) string {

@@ -43,6 +43,13 @@ def executors():
     return len(set(sc.parallelize(range(4), 4).map(lambda _: os.getcwd()).collect()))
 
 
+def counted():
+    """Returns the active and all tasks of the executors, as Spark's UI shows them."""
+    found = sc._jsc.sc().statusStore().executorList(True)
+    rows = [found.apply(i) for i in range(found.size())]
+    return sum(r.activeTasks() for r in rows), sum(r.totalTasks() for r in rows)
+
+
 def session():
     while True:
         try:
