@@ -36,6 +36,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(bareRaft) != "" {
 		serveBareRaft()
 	}
+	if os.Getenv(bareExecutor) != "" {
+		serveBareExecutor()
+	}
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "bench-")
 		if err != nil {

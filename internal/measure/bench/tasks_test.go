@@ -25,7 +25,7 @@ import (
 //go:embed EmptyTasks.java
 var emptyTasks []byte
 
-var modes = flag.String("modes", "fine,coarse,upstream,dev", "which backends TestRealTasks measures; only all of them make a table")
+var modes = flag.String("modes", "fine,coarse,upstream,bare,dev", "which backends TestRealTasks measures; only all of them make a table")
 
 const (
 	// cores of each of two agents. This machine has fewer, but the tasks do nothing.
@@ -40,6 +40,8 @@ type session struct {
 	jobs io.Writer
 	out  *bufio.Reader
 	dir  string // of its notes; the driver and its executors have it in their environment
+
+	bare *bareFramework // instead of Spark; it only runs the job with many tasks
 
 	mesos, nodes []int // processes
 
@@ -62,6 +64,10 @@ func TestRealTasks(t *testing.T) {
 			s := &session{name: "Spark's own fine-grained backend", mesos: processesWith(mesos.WorkDir())}
 			s.submit(t, spark, jar, env, "mesos://"+mesos.Addr(), fine)
 			return s
+		},
+		"bare": func() *session {
+			mesos := manyCores(t)
+			return &session{name: "bare framework", dir: t.TempDir(), mesos: processesWith(mesos.WorkDir()), bare: startBareFramework(t, mesos)}
 		},
 		"dev": func() *session { return ourTasks(t, spark, jar, "fine-grained, on the Mesos of `dev`", nil, fine) },
 	}
@@ -86,7 +92,11 @@ func TestRealTasks(t *testing.T) {
 	for _, s := range all {
 		row := []any{s.name}
 		for _, f := range s.figures {
-			row = append(row, fmt.Sprintf("%.0f", median(f)))
+			cell := "–"
+			if len(f) > 0 {
+				cell = fmt.Sprintf("%.0f", median(f))
+			}
+			row = append(row, cell)
 		}
 		rows = append(rows, row)
 	}
@@ -102,6 +112,10 @@ func scaled(n float64) int { return int(n*length.Seconds()) + 1 }
 // warmUp starts both executors, and lets the JVMs compile their code.
 func (s *session) warmUp(t *testing.T) {
 	t.Helper()
+	if s.bare != nil {
+		s.bare.run(slots)
+		return
+	}
 	s.job(t, slots, slots-1)
 	for range *turns - 1 {
 		s.job(t, scaled(4000), 0)
@@ -111,8 +125,26 @@ func (s *session) warmUp(t *testing.T) {
 	}
 }
 
-// turn runs jobs with one task each, then a job whose tasks have to share one core, and one with many tasks.
+// turn measures each figure once.
 func (s *session) turn(t *testing.T) {
+	t.Helper()
+	run := func(tasks int) { s.job(t, tasks, 0) }
+	if s.bare != nil {
+		run = s.bare.run
+	} else {
+		s.delays(t)
+	}
+	many, before, began := scaled(2000), s.processorTimes(), time.Now()
+	run(many)
+	s.note(2, float64(many)/time.Since(began).Seconds())
+	for i, after := range s.processorTimes() {
+		s.note(3+i, float64((after-before[i]).Microseconds())/float64(many))
+	}
+	t.Logf("%s: %.0f", s.name, s.figures)
+}
+
+// delays runs jobs with one task each, and then a job whose tasks have to share one core.
+func (s *session) delays(t *testing.T) {
 	t.Helper()
 	var single, gaps []float64
 	for range scaled(25) {
@@ -123,16 +155,12 @@ func (s *session) turn(t *testing.T) {
 	for i := range chain[1:] {
 		gaps = append(gaps, chain[i+1]-chain[i])
 	}
-	many, before, began := scaled(2000), s.processorTimes(), time.Now()
-	s.job(t, many, 0)
-	figures := []float64{median(single), median(gaps), float64(many) / time.Since(began).Seconds()}
-	for i, after := range s.processorTimes() {
-		figures = append(figures, float64((after-before[i]).Microseconds())/float64(many))
-	}
-	t.Logf("%s: %.0f", s.name, figures)
-	for i, f := range figures {
-		s.figures[i] = append(s.figures[i], f)
-	}
+	s.note(0, median(single))
+	s.note(1, median(gaps))
+}
+
+func (s *session) note(column int, figure float64) {
+	s.figures[column] = append(s.figures[column], figure)
 }
 
 // job returns after how many milliseconds each task ran. The first ones, holding, keep their cores until the last has.
