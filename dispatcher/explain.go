@@ -221,7 +221,7 @@ func (s *Service) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
 // withoutExecutor returns the id of a driver's application if it has no executor, or "".
 func withoutExecutor(v *fsm.View, frameworkID string) (id string) {
 	v.Apps(func(a *fsm.App) bool {
-		if a.Hosted() && !a.Stopped && a.Framework.ID == frameworkID {
+		if a.Hosted() && !a.Stopped && a.Framework.ID == frameworkID && len(a.AgentExecutors) == 0 {
 			id = a.ID
 		}
 		return id == ""

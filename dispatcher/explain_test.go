@@ -105,6 +105,32 @@ func TestSubmissionsThatNoAgentCouldRun(t *testing.T) {
 	})
 }
 
+// In fine-grained mode, an executor does not need a task to be one.
+func TestADriverWithAnIdleExecutorDoesNotWaitForItsFirst(t *testing.T) {
+	explain := func(c *dispatcher.Config) {
+		c.ExplainApp = func(string) (api.Placement, error) { return api.Placement{Reason: "no room"}, nil }
+	}
+	onStage(t, explain, func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.launch(m, nil)
+		m.Update(id, "agent", mesos.TASK_RUNNING)
+		d := s.in(id, fsm.DriverRunning)
+		framework := d.Current().FrameworkID
+		s.apply(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "app", FrameworkId: framework}, FailoverTimeoutMs: 600_000})
+		s.apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework},
+		})
+		s.apply(fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+			AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a", Cpus: 1}}, Executors: []*fsm.AgentExecutor{{AgentId: "a"}},
+		})
+		s.apply(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+			AppId: "app", Statuses: []*fsm.Status{{TaskId: "0", AgentId: "a", State: int32(mesos.TASK_FINISHED)}},
+		})
+		if p := s.svc.Waiting(t.Context(), d); p != nil {
+			t.Errorf("%+v", p)
+		}
+	})
+}
+
 // The driver runs, but its application gets no executor.
 func TestARunningDriverWaitsForItsFirstExecutor(t *testing.T) {
 	explain := func(c *dispatcher.Config) {
