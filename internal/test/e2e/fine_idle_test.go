@@ -13,18 +13,12 @@ import (
 )
 
 // Between its jobs, a session in fine-grained mode has executors but no tasks. Its user and the operators see what it
-// holds, and operators get it back.
+// holds, and operators get it back. The nodes have TLS and tokens.
 func TestRealIdleSessionInFineGrainedMode(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	spark := sparkfixture.RequireNewest(t)
 	m := realmesos.Require(t, realmesos.Options{Agents: 2, Separate: true, Resources: "cpus:2;mem:4096;disk:4096"})
-	c := start(t, devcluster.Options{MesosURL: m.URL()})
+	c := start(t, byTheDocuments(t, devcluster.Options{MesosURL: m.URL(), DataDir: shortDir(t)}, "127.0.0.0/8"))
 	c.ready(t)
 	n := openNotebook(t, c, spark, "spark.mesos.coarse=false", "spark.task.cpus=0.5")
 	n.want("executors()", "2")
@@ -54,7 +48,7 @@ func TestRealIdleSessionInFineGrainedMode(t *testing.T) {
 	}
 
 	// While an executor is left on a drained agent, it runs no task of any framework, even after it is reactivated.
-	must(realmesos.DrainAgent(t.Context(), m.URL(), agent))
+	check(t, realmesos.DrainAgent(t.Context(), m.URL(), agent))
 	c.shell(t, "ha-dispatcher apps kill "+app.ID+" "+agent, true)
 	eventually(t, "the end of the executor and of the draining", func() string {
 		if len(c.taskExecutors(t)) > 1 {
@@ -69,9 +63,11 @@ func TestRealIdleSessionInFineGrainedMode(t *testing.T) {
 		t.Errorf("a host instead of an id: %s", out)
 	}
 	n.outlives(c, "an executor that an operator kills", func() { c.shell(t, "ha-dispatcher apps kill "+app.ID+" "+agent, true) })
+	leader := c.ready(t)
+	n.outlives(c, "a killed leader", func() { check(t, c.Kill(leader)) })
 
-	must(realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Now().Add(30*time.Minute)))
+	check(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Now().Add(30*time.Minute)))
 	c.noTaskExecutors(t)
-	must(realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Time{}))
+	check(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Time{}))
 	n.works("a maintenance")
 }

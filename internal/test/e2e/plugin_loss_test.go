@@ -23,7 +23,7 @@ func openNotebook(t *testing.T, c *cluster, spark *sparkfixture.Spark, conf ...s
 	t.Helper()
 	dir := t.TempDir()
 	conf = append(conf, "spark.executor.instances=1", "spark.task.maxFailures=1", "spark.driver.extraJavaOptions=-XX:TieredStopAtLevel=1",
-		"spark.jars="+c.rest(0)+"/spark/ha-dispatcher-spark.jar,"+spark.AppJar())
+		"spark.jars="+c.plugin()+","+spark.AppJar())
 	return &notebook{pySpark: runSpark(t, c, spark, dir, conf, "testdata/notebook.py", dir)}
 }
 

@@ -47,9 +47,12 @@ func runSpark(t *testing.T, c *cluster, spark *sparkfixture.Spark, dir string, c
 			nodes = append(nodes, address(c.rest(i)))
 		}
 	}
+	if c.ca != "" {
+		conf = append(conf, "spark.mesos.dispatcher.client.ca="+c.ca, "spark.mesos.dispatcher.client.tokenFile="+c.tokens())
+	}
 	args := []string{"--master", "spark+mesos://" + strings.Join(nodes, ",")}
 	for _, pair := range append([]string{
-		"spark.jars=" + c.up() + "/spark/ha-dispatcher-spark.jar", "spark.ui.enabled=false", "spark.driver.host=127.0.0.1", "spark.executor.memory=600m",
+		"spark.jars=" + c.plugin(), "spark.ui.enabled=false", "spark.driver.host=127.0.0.1", "spark.executor.memory=600m",
 		"spark.executor.extraJavaOptions=-XX:TieredStopAtLevel=1", "spark.executorEnv.JAVA_HOME=" + spark.JavaHome(),
 		"spark.executorEnv.SPARK_LOCAL_IP=127.0.0.1", "spark.driver.extraJavaOptions=-Djava.io.tmpdir=" + t.TempDir(),
 		"spark.executorEnv.TEST_CLUSTER=" + c.dir, // by which they are found, whatever Mesos they are on
@@ -69,6 +72,14 @@ func runSpark(t *testing.T, c *cluster, spark *sparkfixture.Spark, dir string, c
 		}
 	})
 	return p
+}
+
+// plugin returns where Spark finds the plug-in. It cannot fetch it from nodes with a CA of their own.
+func (c *cluster) plugin() string {
+	if c.ca != "" {
+		return "../../../backend/sparkplugin/ha-dispatcher-spark.jar"
+	}
+	return c.up() + "/spark/ha-dispatcher-spark.jar"
 }
 
 // kill ends the driver by kill -9.
@@ -129,7 +140,7 @@ func (c *cluster) executors(t *testing.T) map[string]int {
 // application waits until the latest application is as it should be.
 func (c *cluster) application(t *testing.T, what string, as func(*api.AppStatus) bool) (app api.AppStatus) {
 	t.Helper()
-	u := newUser(t)
+	u := c.user(t)
 	eventually(t, what, func() string {
 		var list api.AppList
 		err := errors.New("no node answers")
