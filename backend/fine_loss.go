@@ -21,6 +21,8 @@ type loss struct {
 	first  uint64 // of the executor meant
 	reason string
 	due    time.Time // then the tasks that are left count as lost
+	// planned means that it stays for LossWait after its last task, so that the driver can fetch the result.
+	planned bool
 }
 
 // silentAgents are those whose executor does not respond to the scheduler. Safe for concurrent use.
@@ -95,6 +97,9 @@ func (f *finePolicy) lose(agentID, reason string, wait time.Duration) {
 func (f *finePolicy) Leave(_ context.Context, agents map[string]time.Time) (bool, error) {
 	for agent := range agents {
 		f.lose(agent, "its agent goes down for maintenance", mesosutil.MaintenanceNotice)
+		if l := f.losses[agent]; l != nil {
+			l.planned = true
+		}
 	}
 	return true, nil
 }
@@ -181,7 +186,11 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 			delete(f.losses, agent)
 			continue
 		}
-		if now.Before(l.due) && f.liveOn(agent, every) > 0 {
+		busy := f.liveOn(agent, every) > 0
+		if l.planned && !busy {
+			f.lose(agent, l.reason, f.fine.cfg.LossWait)
+		}
+		if now.Before(l.due) && (busy || l.planned) {
 			f.session.WakeIn(l.due.Sub(now))
 			continue
 		}

@@ -197,7 +197,10 @@ func TestBeforeAMaintenanceExecutorsFinishTheirTasksAndEnd(t *testing.T) {
 		wantEqual(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
 		s.status(0, "1", mesos.TASK_FINISHED)
 		s.ended(0, mesosutil.TaskFinished)
-		s.called("SHUTDOWN", 1)
+		time.Sleep(time.Second)
+		wantEqual(t, "SHUTDOWNs while the result may be fetched", len(s.mesos.Calls("SHUTDOWN")), 0)
+		time.Sleep(time.Minute)
+		wantEqual(t, "SHUTDOWNs after that", len(s.mesos.Calls("SHUTDOWN")), 1)
 
 		s.mesos.Stream <- scheduler.EventFailure{AgentID: "s2"} // nothing is left to wait for
 		time.Sleep(time.Minute)
