@@ -8,11 +8,13 @@ package sparkplugin
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	_ "embed"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -47,8 +49,10 @@ func repack(keep func(name string) bool) ([]byte, error) {
 		return nil, err
 	}
 	jar := zip.NewWriter(compressed)
+	// Classes of similar size have more in common, and gzip only looks back 32 KiB.
+	slices.SortStableFunc(in.File, func(a, b *zip.File) int { return cmp.Compare(b.UncompressedSize64, a.UncompressedSize64) })
 	for _, f := range in.File {
-		if strings.HasSuffix(f.Name, "/") || !keep(f.Name) {
+		if strings.HasSuffix(f.Name, "/") || f.Name == "META-INF/MANIFEST.MF" || !keep(f.Name) {
 			continue
 		}
 		content, err := f.Open()

@@ -71,10 +71,10 @@ func TestTheJarIsOfTheseSources(t *testing.T) {
 	}
 }
 
-// The arguments of a driver share the rest of its command line.
+// The arguments of a driver share the rest of its command line, and docs/applications.md promises them 50 KB.
 func TestTheDriversPartIsSmall(t *testing.T) {
 	driver, err := Driver()
-	if err != nil || len(driver) > 56_000 {
+	if err != nil || len(driver) > 53_000 {
 		t.Errorf("%d bytes, %v", len(driver), err)
 	}
 	if executor, err := TaskExecutor(); err != nil || len(executor) > 10_000 { // which is in each Mesos task
