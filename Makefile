@@ -21,7 +21,7 @@ TIME        ?=
 BENCHFLAGS  ?=
 DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
-RELEASE     := 6c9dbbc
+RELEASE     := 87dd0c1
 ARCHS       ?= amd64 arm64
 
 .DEFAULT_GOAL := help

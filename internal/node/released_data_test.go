@@ -22,6 +22,7 @@ import (
 var releases = map[string][]string{
 	"34241c1": {"127.0.0.1:39451", "127.0.0.1:35531", "127.0.0.1:44777"},
 	"6c9dbbc": {"127.0.0.1:47959", "127.0.0.1:38269", "127.0.0.1:47535"},
+	"87dd0c1": {"127.0.0.1:47185", "127.0.0.1:60953", "127.0.0.1:58345"},
 }
 
 // The data of a stopped cluster opens on all its nodes, and a backup of it in a new

@@ -14,12 +14,13 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-// releases are the commits from which rolling upgrades start. Add each release.
-var releases = []string{"34241c1", "6c9dbbc"}
+// releases are the commits from which rolling upgrades start, with their command sets. Add each release.
+var releases = map[string]uint32{"34241c1": 2, "6c9dbbc": 5, "87dd0c1": 6}
 
 func buildRelease(commit string) (string, error) {
 	source := filepath.Join(binaryDir(), "source")
@@ -47,10 +48,10 @@ func (c *cluster) release(t *testing.T, i int, program string) {
 
 // Nodes are upgraded one after another, following the runbook, and one of them
 // is downgraded in between, while clients submit. Once all have been upgraded,
-// the cluster has an id. From then on, it refuses the old release, which would
-// ignore unknown entries.
+// the cluster has an id. From then on, it refuses a release with an older command
+// set, which would ignore unknown entries.
 func TestRollingUpgradeFromRealReleases(t *testing.T) {
-	for _, commit := range releases {
+	for commit := range releases {
 		t.Run(commit, func(t *testing.T) { rollingUpgrade(t, commit) })
 	}
 }
@@ -96,6 +97,9 @@ func rollingUpgrade(t *testing.T, commit string) {
 		}
 		return ""
 	})
+	if releases[commit] == fsm.CommandVersion {
+		return
+	}
 	if err := c.Signal(2, syscall.SIGTERM, true); err != nil {
 		t.Fatal(err)
 	}

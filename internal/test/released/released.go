@@ -48,8 +48,9 @@ func Keeps(t TB, name string, today []string) {
 // Data unpacks what the release with that commit stored: the data directories n1, n2 and
 // n3 of a cluster that was stopped, and a backup of it, backup.snap. The cluster has
 // drivers in all states, and an application that runs and one that has ended. The data of
-// 34241c1 includes that of a shuffle service; that of 6c9dbbc has one directory for each
-// log store, and an encrypted one, n3.
+// 34241c1 includes that of a shuffle service; later ones have a directory for each
+// log store, and an encrypted one, n3. That of 87dd0c1 adds schedules and limits, and in
+// replicate/ three nodes of examples/machine.
 func Data(t TB, commit string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
