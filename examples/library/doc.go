@@ -1,0 +1,3 @@
+// Package library contains programs and tests that use ha-dispatcher from another module, as
+// yours would. docs/library.md walks through them.
+package library
