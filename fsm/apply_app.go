@@ -124,12 +124,12 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 	case e.Event == FrameworkSubscribe && e.FrameworkId == "":
 		return refuse(CodeMalformed, "a subscription without a framework id")
 	}
-	state, err := t.fwFSM.Next(string(fw.State), e.Event)
+	state, err := frameworkLifecycle.Next(fw.State, e.Event)
 	if err != nil {
 		return refuse(CodeIllegal, "application %s: %v", a.ID, err)
 	}
 	was := fw
-	fw.State, fw.Message = FrameworkState(state), clip(e.Message)
+	fw.State, fw.Message = state, clip(e.Message)
 	fw.ID, fw.Master = cmp.Or(e.FrameworkId, fw.ID), cmp.Or(e.Master, fw.Master)
 	switch e.Event {
 	case FrameworkRemove:
@@ -150,7 +150,7 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 		next.AgentExecutors = nil
 	}
 	t.records.apps.Set(next.ID, &next)
-	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(was.State), To: state, Reason: fw.Message, App: &next})
+	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(was.State), To: string(state), Reason: fw.Message, App: &next})
 	return &fsmpb.Result{AppId: a.ID}
 }
 

@@ -28,12 +28,12 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	if c.Event == FrameworkSubscribe && c.FrameworkId == "" {
 		return refuse(CodeMalformed, "a subscription without a framework id")
 	}
-	state, err := t.fwFSM.Next(string(fw.State), c.Event)
+	state, err := frameworkLifecycle.Next(fw.State, c.Event)
 	if err != nil {
 		return refuse(CodeIllegal, "%v", err)
 	}
 	was := fw.State
-	fw.State, fw.Message = FrameworkState(state), c.Message
+	fw.State, fw.Message = state, c.Message
 	if c.FrameworkId != "" {
 		fw.ID = c.FrameworkId
 	}
@@ -50,7 +50,7 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	if was != fw.State || t.scalars.framework.Master != fw.Master {
 		fw.SinceMs = t.timeMs
 		t.scalars.framework = fw
-		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: state, Reason: c.Message})
+		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: string(state), Reason: c.Message})
 		t.recordFrameworkEvent(c)
 		return ok()
 	}

@@ -169,11 +169,11 @@ func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 // move applies event to d, where next is d with the event's other changes. It
 // returns nil, or a refusal if the transition is illegal.
 func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
-	state, err := t.driverFSM.Next(string(d.State), event)
+	state, err := driverLifecycle.Next(d.State, event)
 	if err != nil {
 		return refuse(CodeIllegal, "driver %s: %v", d.ID, err)
 	}
-	next.State = DriverState(state)
+	next.State = state
 	if next.State != d.State {
 		next.ChangedMs, next.WaitingMs = t.timeMs, 0
 		if next.State == DriverQueued || next.State == DriverRetrying {

@@ -209,11 +209,11 @@ func (t *txn) liveOf(appID string) (list []*Executor) {
 // moveExecutor applies event to e, where next is e with the event's other
 // changes. It returns nil, or a refusal if the transition is illegal.
 func (t *txn) moveExecutor(e, next *Executor, event string) *fsmpb.Result {
-	state, err := t.executorFSM.Next(string(e.State), event)
+	state, err := executorLifecycle.Next(e.State, event)
 	if err != nil {
 		return refuse(CodeIllegal, "executor %d of %s: %v", e.Number, e.AppID, err)
 	}
-	next.State = ExecutorState(state)
+	next.State = state
 	if next.State.Terminal() {
 		a, _ := t.records.apps.Get(e.AppID)
 		app := *a

@@ -1,7 +1,5 @@
 package fsm
 
-import looplab "github.com/looplab/fsm"
-
 // DriverState is the state of a driver.
 type DriverState string
 
@@ -66,39 +64,27 @@ const (
 	EventAdopt    = "adopt"    // Mesos runs a later attempt than the restored archive contains
 )
 
-// driverLifecycle builds the driver's state table. Kills are remembered: however
+// driverLifecycle is the driver's state table. Kills are remembered: however
 // the task of a KILLING driver ends, the driver is never retried (upstream
 // relaunches it if the task ends as TASK_FAILED). It ends as KILLED, or as
 // FINISHED if it finished before the kill arrived.
-func driverLifecycle() *Lifecycle {
-	s := func(states ...DriverState) []string {
-		names := make([]string, len(states))
-		for i, st := range states {
-			names[i] = string(st)
-		}
-		return names
-	}
-	alive := s(DriverLaunching, DriverRunning)
-	return newLifecycle("driver", string(DriverQueued),
-		s(DriverStates...),
-		looplab.Events{
-			{Name: EventLaunch, Src: s(DriverQueued, DriverRetrying), Dst: string(DriverLaunching)},
-			{Name: EventDropped, Src: s(DriverLaunching), Dst: string(DriverQueued)},
-			{Name: EventDropped, Src: s(DriverKilling), Dst: string(DriverKilled)},
-			{Name: EventStarted, Src: alive, Dst: string(DriverRunning)},
-			{Name: EventStarted, Src: s(DriverKilling), Dst: string(DriverKilling)},
-			{Name: EventFinished, Src: s(DriverLaunching, DriverRunning, DriverKilling), Dst: string(DriverFinished)},
-			{Name: EventFailed, Src: alive, Dst: string(DriverFailed)},
-			{Name: EventFailed, Src: s(DriverKilling), Dst: string(DriverKilled)},
-			{Name: EventLost, Src: alive, Dst: string(DriverLost)},
-			{Name: EventLost, Src: s(DriverKilling), Dst: string(DriverKilled)},
-			{Name: EventError, Src: alive, Dst: string(DriverError)},
-			{Name: EventError, Src: s(DriverKilling), Dst: string(DriverKilled)},
-			{Name: EventEnded, Src: s(DriverLaunching, DriverRunning, DriverKilling), Dst: string(DriverKilled)},
-			{Name: EventRetry, Src: alive, Dst: string(DriverRetrying)},
-			{Name: EventKill, Src: s(DriverQueued, DriverRetrying), Dst: string(DriverKilled)},
-			{Name: EventKill, Src: s(DriverLaunching, DriverRunning, DriverKilling), Dst: string(DriverKilling)},
-			{Name: EventReject, Src: s(DriverQueued, DriverRetrying), Dst: string(DriverError)},
-			{Name: EventAdopt, Src: s(DriverQueued, DriverRetrying, DriverLaunching, DriverRunning), Dst: string(DriverLaunching)},
-		})
-}
+var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverState, string]{
+	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventLaunch, To: DriverLaunching},
+	{From: []DriverState{DriverLaunching}, On: EventDropped, To: DriverQueued},
+	{From: []DriverState{DriverKilling}, On: EventDropped, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventStarted, To: DriverRunning},
+	{From: []DriverState{DriverKilling}, On: EventStarted, To: DriverKilling},
+	{From: []DriverState{DriverLaunching, DriverRunning, DriverKilling}, On: EventFinished, To: DriverFinished},
+	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventFailed, To: DriverFailed},
+	{From: []DriverState{DriverKilling}, On: EventFailed, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventLost, To: DriverLost},
+	{From: []DriverState{DriverKilling}, On: EventLost, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventError, To: DriverError},
+	{From: []DriverState{DriverKilling}, On: EventError, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning, DriverKilling}, On: EventEnded, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventRetry, To: DriverRetrying},
+	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventKill, To: DriverKilled},
+	{From: []DriverState{DriverLaunching, DriverRunning, DriverKilling}, On: EventKill, To: DriverKilling},
+	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventReject, To: DriverError},
+	{From: []DriverState{DriverQueued, DriverRetrying, DriverLaunching, DriverRunning}, On: EventAdopt, To: DriverLaunching},
+})

@@ -1,7 +1,5 @@
 package fsm
 
-import looplab "github.com/looplab/fsm"
-
 // ExecutorState is the state of an executor.
 type ExecutorState string
 
@@ -33,38 +31,22 @@ const (
 	EventRunning  = "running"  // TASK_RUNNING, TASK_KILLING
 )
 
-// executorLifecycle builds the executor's state table. No state leads back to
+// executorLifecycle is the executor's state table. No state leads back to
 // before the launch: an ended executor is replaced by one with a new number, so
 // that two processes never share an id.
-func executorLifecycle() *Lifecycle {
-	s := func(states ...ExecutorState) []string {
-		names := make([]string, len(states))
-		for i, st := range states {
-			names[i] = string(st)
-		}
-		return names
-	}
-	early := s(ExecutorLaunching, ExecutorStarting)
-	alive := s(ExecutorLaunching, ExecutorStarting, ExecutorRunning)
-	drains := s(ExecutorDraining)
-	live := s(ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining)
-	return newLifecycle("executor", string(ExecutorLaunching),
-		s(ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining,
-			ExecutorFinished, ExecutorFailed, ExecutorKilled, ExecutorLost),
-		looplab.Events{
-			{Name: EventDropped, Src: s(ExecutorLaunching), Dst: string(ExecutorLost)},
-			{Name: EventDropped, Src: drains, Dst: string(ExecutorKilled)},
-			{Name: EventStarting, Src: early, Dst: string(ExecutorStarting)},
-			{Name: EventStarting, Src: s(ExecutorRunning), Dst: string(ExecutorRunning)},
-			{Name: EventStarting, Src: drains, Dst: string(ExecutorDraining)},
-			{Name: EventRunning, Src: alive, Dst: string(ExecutorRunning)},
-			{Name: EventRunning, Src: drains, Dst: string(ExecutorDraining)},
-			{Name: EventFinished, Src: live, Dst: string(ExecutorFinished)},
-			{Name: EventFailed, Src: alive, Dst: string(ExecutorFailed)},
-			{Name: EventFailed, Src: drains, Dst: string(ExecutorKilled)},
-			{Name: EventLost, Src: alive, Dst: string(ExecutorLost)},
-			{Name: EventLost, Src: drains, Dst: string(ExecutorKilled)},
-			{Name: EventEnded, Src: live, Dst: string(ExecutorKilled)},
-			{Name: EventKill, Src: live, Dst: string(ExecutorDraining)},
-		})
-}
+var executorLifecycle = MustDeclare("executor", ExecutorLaunching, []Transition[ExecutorState, string]{
+	{From: []ExecutorState{ExecutorLaunching}, On: EventDropped, To: ExecutorLost},
+	{From: []ExecutorState{ExecutorDraining}, On: EventDropped, To: ExecutorKilled},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting}, On: EventStarting, To: ExecutorStarting},
+	{From: []ExecutorState{ExecutorRunning}, On: EventStarting, To: ExecutorRunning},
+	{From: []ExecutorState{ExecutorDraining}, On: EventStarting, To: ExecutorDraining},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning}, On: EventRunning, To: ExecutorRunning},
+	{From: []ExecutorState{ExecutorDraining}, On: EventRunning, To: ExecutorDraining},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventFinished, To: ExecutorFinished},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning}, On: EventFailed, To: ExecutorFailed},
+	{From: []ExecutorState{ExecutorDraining}, On: EventFailed, To: ExecutorKilled},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning}, On: EventLost, To: ExecutorLost},
+	{From: []ExecutorState{ExecutorDraining}, On: EventLost, To: ExecutorKilled},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventEnded, To: ExecutorKilled},
+	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventKill, To: ExecutorDraining},
+})

@@ -1,7 +1,5 @@
 package fsm
 
-import looplab "github.com/looplab/fsm"
-
 // FrameworkState is the state of our registration with Mesos.
 type FrameworkState string
 
@@ -31,23 +29,13 @@ const (
 	FrameworkReset      = "reset"      // an operator allowed a new id
 )
 
-// frameworkLifecycle builds the framework's state table. Only an operator can
+// frameworkLifecycle is the framework's state table. Only an operator can
 // leave REMOVED and TORN_DOWN: with a new id, drivers that still run under the
 // old one would be orphaned.
-func frameworkLifecycle() *Lifecycle {
-	var (
-		fresh = string(FrameworkNew)
-		sub   = string(FrameworkSubscribed)
-		disc  = string(FrameworkDisconnected)
-		torn  = string(FrameworkTornDown)
-		gone  = string(FrameworkRemoved)
-	)
-	return newLifecycle("framework", fresh, []string{fresh, sub, disc, torn, gone},
-		looplab.Events{
-			{Name: FrameworkSubscribe, Src: []string{fresh, sub, disc}, Dst: sub},
-			{Name: FrameworkDisconnect, Src: []string{sub, disc}, Dst: disc},
-			{Name: FrameworkRemove, Src: []string{sub, disc, gone}, Dst: gone},
-			{Name: FrameworkTearDown, Src: []string{sub, disc}, Dst: torn},
-			{Name: FrameworkReset, Src: []string{torn, gone}, Dst: fresh},
-		})
-}
+var frameworkLifecycle = MustDeclare("framework", FrameworkNew, []Transition[FrameworkState, string]{
+	{From: []FrameworkState{FrameworkNew, FrameworkSubscribed, FrameworkDisconnected}, On: FrameworkSubscribe, To: FrameworkSubscribed},
+	{From: []FrameworkState{FrameworkSubscribed, FrameworkDisconnected}, On: FrameworkDisconnect, To: FrameworkDisconnected},
+	{From: []FrameworkState{FrameworkSubscribed, FrameworkDisconnected, FrameworkRemoved}, On: FrameworkRemove, To: FrameworkRemoved},
+	{From: []FrameworkState{FrameworkSubscribed, FrameworkDisconnected}, On: FrameworkTearDown, To: FrameworkTornDown},
+	{From: []FrameworkState{FrameworkTornDown, FrameworkRemoved}, On: FrameworkReset, To: FrameworkNew},
+})

@@ -1,85 +1,54 @@
 package fsm
 
-import (
-	"context"
-	"errors"
-	"fmt"
+import "slices"
 
-	looplab "github.com/looplab/fsm"
-)
-
-// Lifecycle is a finite state machine as data: states, events and the transitions
-// between them. A single looplab machine serves all records of a kind, because
-// each record holds its own state. A machine per driver would cost a map each.
-//
-// A Lifecycle is not safe for concurrent use. State calls it under its lock.
+// Lifecycle is one of this package's own tables, with strings for its states and
+// events; see [Lifecycles]. It is safe for concurrent use. For a lifecycle of your
+// own, use [Declare].
 type Lifecycle struct {
-	name    string
-	initial string
-	states  []string
-	events  looplab.Events
-	machine *looplab.FSM
+	table  Table[string, string]
+	states []string
 }
 
-// IllegalTransition is the error for an event that isn't valid in the current
-// state. It is the same on every node and changes nothing.
-type IllegalTransition struct {
-	Lifecycle, State, Event string
-}
-
-func (e *IllegalTransition) Error() string {
-	return fmt.Sprintf("%s: event %q does not apply in state %s", e.Lifecycle, e.Event, e.State)
-}
-
-func newLifecycle(name, initial string, states []string, events looplab.Events) *Lifecycle {
-	return &Lifecycle{
-		name:    name,
-		initial: initial,
-		states:  states,
-		events:  events,
-		machine: looplab.NewFSM(initial, events, nil),
+// Lifecycles returns the state tables, for diagrams and documentation.
+func Lifecycles() []*Lifecycle {
+	return []*Lifecycle{
+		newLifecycle(driverLifecycle, DriverStates...),
+		newLifecycle(frameworkLifecycle, FrameworkNew, FrameworkSubscribed, FrameworkDisconnected, FrameworkTornDown, FrameworkRemoved),
+		newLifecycle(executorLifecycle, ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining,
+			ExecutorFinished, ExecutorFailed, ExecutorKilled, ExecutorLost),
 	}
+}
+
+// newLifecycle converts t, whose states are given in their natural order.
+func newLifecycle[S ~string](t *Table[S, string], states ...S) *Lifecycle {
+	var transitions []Transition[string, string]
+	for _, a := range t.arrows {
+		transitions = append(transitions, Transition[string, string]{
+			From: []string{string(t.states[a.from])}, On: t.events[a.on], To: string(t.states[a.to]),
+		})
+	}
+	l := &Lifecycle{table: *MustDeclare(t.name, string(t.initial), transitions)}
+	for _, state := range states {
+		l.states = append(l.states, string(state))
+	}
+	return l
 }
 
 // Name returns the name of the lifecycle, such as "driver".
-func (l *Lifecycle) Name() string { return l.name }
+func (l *Lifecycle) Name() string { return l.table.Name() }
 
 // Initial returns the initial state.
-func (l *Lifecycle) Initial() string { return l.initial }
+func (l *Lifecycle) Initial() string { return l.table.Initial() }
 
 // States returns all states in their natural order.
-func (l *Lifecycle) States() []string { return append([]string(nil), l.states...) }
+func (l *Lifecycle) States() []string { return slices.Clone(l.states) }
 
 // Events returns all events in the order of the table, each once.
-func (l *Lifecycle) Events() []string {
-	var names []string
-	seen := make(map[string]bool)
-	for _, e := range l.events {
-		if !seen[e.Name] {
-			seen[e.Name] = true
-			names = append(names, e.Name)
-		}
-	}
-	return names
-}
+func (l *Lifecycle) Events() []string { return l.table.Events() }
 
 // Next returns the state after event, or *IllegalTransition.
-func (l *Lifecycle) Next(state, event string) (string, error) {
-	l.machine.SetState(state)
-	err := l.machine.Event(context.Background(), event)
-	var same looplab.NoTransitionError
-	if err != nil && !errors.As(err, &same) {
-		return state, &IllegalTransition{Lifecycle: l.name, State: state, Event: event}
-	}
-	return l.machine.Current(), nil
-}
+func (l *Lifecycle) Next(state, event string) (string, error) { return l.table.Next(state, event) }
 
 // Mermaid returns the table as a state diagram.
-func (l *Lifecycle) Mermaid() string {
-	fresh := looplab.NewFSM(l.initial, l.events, nil)
-	text, err := looplab.VisualizeForMermaidWithGraphType(fresh, looplab.StateDiagram)
-	if err != nil {
-		return err.Error()
-	}
-	return text
-}
+func (l *Lifecycle) Mermaid() string { return l.table.Mermaid() }

@@ -169,33 +169,25 @@ type scalars struct {
 // State is the replicated state. Apply and Restore must be called from one
 // goroutine, in log order. Everything else may be called from any goroutine.
 type State struct {
-	mu        sync.RWMutex
-	records   trees
-	requests  map[RequestID]*request // those in reqOrder and keyed by id; only Apply uses it
-	origins   map[RequestID]uint64   // the Seq of the driver that a request created; likewise
-	texts     texts
-	changes   []Change // reused for the changes of each entry
-	scalars   scalars
-	driverFSM *Lifecycle
-	fwFSM     *Lifecycle
-	feed      *Feed
-
-	executorFSM *Lifecycle
+	mu       sync.RWMutex
+	records  trees
+	requests map[RequestID]*request // those in reqOrder and keyed by id; only Apply uses it
+	origins  map[RequestID]uint64   // the Seq of the driver that a request created; likewise
+	texts    texts
+	changes  []Change // reused for the changes of each entry
+	scalars  scalars
+	feed     *Feed
 }
 
 // New returns an empty state.
 func New() *State {
 	return &State{
-		records:   newTrees(),
-		requests:  make(map[RequestID]*request),
-		origins:   make(map[RequestID]uint64),
-		texts:     make(texts),
-		scalars:   freshScalars(),
-		driverFSM: driverLifecycle(),
-		fwFSM:     frameworkLifecycle(),
-		feed:      newFeed(),
-
-		executorFSM: executorLifecycle(),
+		records:  newTrees(),
+		requests: make(map[RequestID]*request),
+		origins:  make(map[RequestID]uint64),
+		texts:    make(texts),
+		scalars:  freshScalars(),
+		feed:     newFeed(),
 	}
 }
 
@@ -205,11 +197,6 @@ func freshScalars() scalars {
 		policy:    DefaultPolicy(),
 		framework: Framework{State: FrameworkNew},
 	}
-}
-
-// Lifecycles returns the state tables, for diagrams and documentation.
-func Lifecycles() []*Lifecycle {
-	return []*Lifecycle{driverLifecycle(), frameworkLifecycle(), executorLifecycle()}
 }
 
 // Apply applies a log entry and returns the encoded result. It never fails: what

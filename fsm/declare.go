@@ -1,0 +1,162 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+
+	looplab "github.com/looplab/fsm"
+)
+
+// Declare returns the lifecycle that begins in the state initial and has these
+// transitions. The name appears in errors. The table keeps no reference to the
+// slices.
+//
+// The error names every mistake: an event that leads from one state to two
+// different ones, states that can't be reached from initial, a transition without
+// From, or no transitions at all.
+func Declare[S, E comparable](name string, initial S, transitions []Transition[S, E]) (*Table[S, E], error) {
+	t := &Table[S, E]{name: name, initial: initial, mayHoldInterface: mayHoldInterface[S]() || mayHoldInterface[E]()}
+	if err := t.build(transitions); err != nil {
+		return nil, fmt.Errorf("fsm: lifecycle %q: %w", name, err)
+	}
+	return t, nil
+}
+
+// MustDeclare is like [Declare], but panics with the error. It is meant for
+// package-level variables.
+func MustDeclare[S, E comparable](name string, initial S, transitions []Transition[S, E]) *Table[S, E] {
+	t, err := Declare(name, initial, transitions)
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
+
+func mayHoldInterface[T any]() bool {
+	kind := reflect.TypeFor[T]().Kind()
+	return kind == reflect.Interface || kind == reflect.Struct || kind == reflect.Array
+}
+
+func (t *Table[S, E]) build(transitions []Transition[S, E]) error {
+	if len(transitions) == 0 {
+		return errors.New("it has no transitions")
+	}
+	var (
+		states   numbering[S]
+		events   numbering[E]
+		mistakes []error
+		seen     = make(map[arrow]bool)
+	)
+	states.number(t.initial)
+	for i, tr := range transitions {
+		if len(tr.From) == 0 {
+			mistakes = append(mistakes, fmt.Errorf("transition %d (on %q to %q) has no From", i+1, fmt.Sprint(tr.On), fmt.Sprint(tr.To)))
+		}
+		for _, from := range tr.From {
+			if a := (arrow{states.number(from), events.number(tr.On), states.number(tr.To)}); !seen[a] {
+				seen[a] = true
+				t.arrows = append(t.arrows, a)
+			}
+		}
+	}
+	if err := errors.Join(states.err, events.err); err != nil {
+		return err
+	}
+	t.states, t.events = states.values, events.values
+	if err := errors.Join(append(mistakes, t.checkAmbiguity(), t.checkReachability())...); err != nil {
+		return err
+	}
+	return t.compile()
+}
+
+// numbering gives each distinct value a number, from 0.
+type numbering[T comparable] struct {
+	values  []T
+	numbers map[T]int
+	err     error
+}
+
+func (n *numbering[T]) number(value T) int {
+	if !equalsItself(value) {
+		n.err = fmt.Errorf("%#v cannot be compared with ==", value)
+		return 0
+	}
+	if n.numbers == nil {
+		n.numbers = make(map[T]int)
+	}
+	if _, known := n.numbers[value]; !known {
+		n.numbers[value] = len(n.values)
+		n.values = append(n.values, value)
+	}
+	return n.numbers[value]
+}
+
+func (t *Table[S, E]) checkAmbiguity() error {
+	var mistakes []error
+	states, events := displayNames(t.states), displayNames(t.events)
+	first := make(map[step[int, int]]int)
+	for _, a := range t.arrows {
+		key := step[int, int]{a.from, a.on}
+		if to, taken := first[key]; taken {
+			mistakes = append(mistakes, fmt.Errorf("event %q in state %q is ambiguous: it leads to %q and to %q",
+				events[a.on], states[a.from], states[to], states[a.to]))
+		} else {
+			first[key] = a.to
+		}
+	}
+	return errors.Join(mistakes...)
+}
+
+func (t *Table[S, E]) checkReachability() error {
+	successors := make([][]int, len(t.states))
+	for _, a := range t.arrows {
+		successors[a.from] = append(successors[a.from], a.to)
+	}
+	reached := make([]bool, len(t.states))
+	for queue := []int{0}; len(queue) > 0; queue = queue[1:] {
+		if state := queue[0]; !reached[state] {
+			reached[state] = true
+			queue = append(queue, successors[state]...)
+		}
+	}
+	var unreachable []string
+	names := displayNames(t.states)
+	for state, name := range names {
+		if !reached[state] {
+			unreachable = append(unreachable, strconv.Quote(name))
+		}
+	}
+	if len(unreachable) > 0 {
+		return fmt.Errorf("these states are unreachable from %q: %s", names[0], strings.Join(unreachable, ", "))
+	}
+	return nil
+}
+
+// compile runs each transition once on a looplab machine and keeps the outcome,
+// so that Next needs no lock. The machine knows states and events by their
+// numbers, because different values may print the same.
+func (t *Table[S, E]) compile() error {
+	events := make(looplab.Events, len(t.arrows))
+	for i, a := range t.arrows {
+		events[i] = looplab.EventDesc{Name: strconv.Itoa(a.on), Src: []string{strconv.Itoa(a.from)}, Dst: strconv.Itoa(a.to)}
+	}
+	machine := looplab.NewFSM("0", events, nil)
+	t.next = make(map[step[S, E]]S, len(t.arrows))
+	for i, a := range t.arrows {
+		machine.SetState(events[i].Src[0])
+		var stays looplab.NoTransitionError
+		if err := machine.Event(context.Background(), events[i].Name); err != nil && !errors.As(err, &stays) {
+			return err
+		}
+		to, err := strconv.Atoi(machine.Current())
+		if err != nil {
+			return err
+		}
+		t.next[step[S, E]{t.states[a.from], t.events[a.on]}] = t.states[to]
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package fsm
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+)
+
+// Transition says that the event On leads from each of the states in From to the
+// state To. To may be one of From: then the event is valid and changes nothing.
+type Transition[S, E comparable] struct {
+	From []S
+	On   E
+	To   S
+}
+
+// Table is a lifecycle with states of type S and events of type E; see [Declare].
+// It has no current state: each record holds its own, so one Table serves all
+// records of a kind and is not part of a snapshot. A Table never changes, and is
+// safe for concurrent use.
+//
+// States and events are compared with ==. Errors and diagrams show them as
+// fmt.Sprint does, so a String method gives names to integers.
+type Table[S, E comparable] struct {
+	name    string
+	initial S
+	states  []S
+	events  []E
+	next    map[step[S, E]]S
+	arrows  []arrow // the entries of next, in the order of their declaration
+	// mayHoldInterface means that a state or event could make a map lookup panic.
+	mayHoldInterface bool
+}
+
+// step is an event in a state.
+type step[S, E comparable] struct {
+	state S
+	event E
+}
+
+// arrow is a transition from one state, as indexes into a table's states and events.
+type arrow struct{ from, on, to int }
+
+// IllegalTransition is the error for an event that isn't valid in the current
+// state. It is the same on every node and changes nothing.
+type IllegalTransition struct {
+	Lifecycle, State, Event string
+}
+
+func (e *IllegalTransition) Error() string {
+	return fmt.Sprintf("%s: event %q does not apply in state %s", e.Lifecycle, e.Event, e.State)
+}
+
+// Name returns the name of the lifecycle.
+func (t *Table[S, E]) Name() string { return t.name }
+
+// Initial returns the initial state.
+func (t *Table[S, E]) Initial() S { return t.initial }
+
+// States returns all states: the initial one, then the others in the order in
+// which the transitions first mention them.
+func (t *Table[S, E]) States() []S { return slices.Clone(t.states) }
+
+// Events returns all events in the order of the transitions, each once.
+func (t *Table[S, E]) Events() []E { return slices.Clone(t.events) }
+
+// Next returns the state after event. If the table has no such transition, it
+// returns state unchanged and an *IllegalTransition.
+func (t *Table[S, E]) Next(state S, event E) (S, error) {
+	key := step[S, E]{state, event}
+	if !t.mayHoldInterface || equalsItself(key) {
+		if next, ok := t.next[key]; ok {
+			return next, nil
+		}
+	}
+	return state, &IllegalTransition{Lifecycle: t.name, State: fmt.Sprint(state), Event: fmt.Sprint(event)}
+}
+
+// equalsItself is false for NaN, and for an interface that holds a slice, a map
+// or a function.
+func equalsItself(value any) bool {
+	v := reflect.ValueOf(&value).Elem()
+	return v.Comparable() && v.Equal(v)
+}
+
+// displayNames returns how the values print. Those that print the same are
+// followed by their Go syntax.
+func displayNames[T any](values []T) []string {
+	names, count := make([]string, len(values)), make(map[string]int)
+	for i, v := range values {
+		names[i] = fmt.Sprint(v)
+		count[names[i]]++
+	}
+	for i, v := range values {
+		if count[names[i]] > 1 {
+			names[i] += fmt.Sprintf(" (%#v)", v)
+		}
+	}
+	return names
+}
