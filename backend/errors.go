@@ -33,8 +33,8 @@ var (
 	// ErrOtherMode: the application is registered in the log in coarse-grained mode.
 	ErrOtherMode = errors.New("an application of this id is registered in coarse-grained mode; stop that one or take another id")
 	// ErrOldMember: the log has members that do not know the commands of
-	// fine-grained mode. Where they are not old, set raftstore.Config.Version to
-	// fsm.CommandVersion on all of them.
+	// fine-grained mode. Where they are not old, leave raftstore.Config.Version at 0, or
+	// set it to fsm.CommandVersion, on all of them.
 	ErrOldMember = errors.New("a member of the log runs an older version; upgrade all of them")
 	// ErrUnknownTask: the application never had a task with this id.
 	ErrUnknownTask = errors.New("unknown task")

@@ -85,12 +85,13 @@ type Config struct {
 	// TLS encrypts and authenticates all traffic between nodes. Without it, anyone
 	// who can reach the port can write to the log, so leave it nil only on loopback.
 	TLS *TLSConfig
-	// Version tells which commands this release of your program knows: a number, from 1
-	// (0 means 1), that you increase with each release that writes new commands, or new fields.
+	// Version tells which commands this release of your program knows: a number, from 1,
+	// that you increase with each release that writes new commands, or new fields.
 	// Your own entries are neither changed nor checked. During a rolling upgrade, write only what
 	// Status().MinVersion, the lowest version among the members, includes. It never decreases:
 	// once all members run a release, nodes with a lower Version are refused with ErrTooOld, and
 	// so are new ones. So a release can be rolled back until the last node runs it.
+	// Default: the CommandVersion of a machine that is a Versioner, or else 1.
 	Version uint32
 	// MachineName is recorded in snapshot archives, so that a different machine
 	// refuses them. Optional.

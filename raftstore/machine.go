@@ -46,6 +46,12 @@ type CommandChecker interface {
 	CheckCommand(data []byte) error
 }
 
+// Versioner is an optional extension of Machine. CommandVersion returns the newest
+// command set that the machine supports, which is the default of Config.Version.
+type Versioner interface {
+	CommandVersion() uint32
+}
+
 // Stamper is an optional extension of Machine. Stamp may add information to a
 // command that only the leader should provide, such as the time. The leader calls
 // it for every command just before appending it to the log, from many goroutines.

@@ -76,6 +76,9 @@ type Store struct {
 // Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse,
 // *KeyError, *DamagedError, or a description of what is wrong with cfg.
 func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
+	if v, ok := m.(Versioner); ok && cfg.Version == 0 {
+		cfg.Version = v.CommandVersion()
+	}
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Log is what a host needs of the replicated log; *raftstore.Store is one.
@@ -29,7 +30,7 @@ type MesosFactory func(framework scheduler.Framework, credentials *mesosutil.Cre
 // User and one of Master and NewMesos are required; the zero value of the rest
 // takes the default that is named with it.
 type Config struct {
-	State *fsm.State // what the log's machine applies to; see backend.Machine
+	State *fsm.State // what the log's machine applies to; see replica.Machine
 	Log   Log
 
 	// Master of Mesos, as mesosutil.ParseMaster reads it, but for ZooKeeper.
@@ -61,7 +62,8 @@ type Config struct {
 	Shuffle func(properties map[string]string) (backend.ShuffleRegistrar, error)
 	// CommandSet is the lowest that the members of the log know, see
 	// fsm.CommandVersion. No application is registered while a member would not
-	// understand it. Default: that of this program.
+	// understand it. Default: the MinVersion in the Status of Log or, if it has no such
+	// method, that of this program.
 	CommandSet func() uint32
 
 	// Nodes returns the URLs of the current members of the cluster, for drivers that outlive the
@@ -94,7 +96,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.MaxApplications = cmp.Or(c.MaxApplications, 1000)
 	c.RequestWait = cmp.Or(c.RequestWait, 10*time.Second)
 	if c.CommandSet == nil {
-		c.CommandSet = func() uint32 { return fsm.CommandVersion }
+		c.CommandSet = func() uint32 { return commandSetOf(c.Log) }
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now
@@ -110,6 +112,23 @@ func (c Config) withDefaults() (Config, error) {
 		c.NewMesos = c.newDriver
 	}
 	return c, nil
+}
+
+// unversionedSet is the command set of the last release that reported 1 for a program
+// without raftstore.Config.Version.
+const unversionedSet = 6
+
+// commandSetOf returns the command set that all members of the log know. No release with a
+// host knows only set 1, so a member that reports it has just left out its version.
+func commandSetOf(log Log) uint32 {
+	store, ok := log.(interface{ Status() raftstore.Status })
+	if !ok {
+		return fsm.CommandVersion
+	}
+	if set := store.Status().MinVersion; set >= commandSet {
+		return set
+	}
+	return unversionedSet
 }
 
 func (c *Config) newDriver(framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {

@@ -5,14 +5,19 @@ import (
 	"fmt"
 	"io"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Machine adapts the replicated state to raftstore.
 type Machine struct {
 	State *fsm.State
-	Clock *Clock // nil: commands get no log time
+	// Clock provides the log time. Without it, the log time of a command is the time at which
+	// it was proposed, so waits depend on how well the clocks of the nodes agree.
+	Clock *Clock
 }
 
 // Apply applies a log entry. fsm copies the data that it keeps.
@@ -22,13 +27,20 @@ func (m Machine) Apply(e raftstore.Entry) []byte {
 	return out
 }
 
-// Stamp adds the log time.
+// Stamp adds the log time and the command set.
 func (m Machine) Stamp(data []byte, version uint32) []byte {
-	if m.Clock == nil {
-		return data
+	if m.Clock != nil {
+		return fsm.StampClock(data, m.Clock.Now().UnixMilli(), version)
 	}
-	return fsm.StampClock(data, m.Clock.Now().UnixMilli(), version)
+	var c fsmpb.Command
+	if proto.Unmarshal(data, &c) != nil || c.TimeMs == 0 {
+		return data // Apply refuses it
+	}
+	return fsm.StampClock(data, c.TimeMs, version)
 }
+
+// CommandVersion returns fsm.CommandVersion, so raftstore.Config.Version need not be set.
+func (m Machine) CommandVersion() uint32 { return fsm.CommandVersion }
 
 // CheckCommand returns an error for commands of later releases.
 func (m Machine) CheckCommand(data []byte) error { return fsm.CheckCommand(data) }

@@ -1,0 +1,83 @@
+package replica
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+const proposedMs = 1_700_000_000_000
+
+func command(t *testing.T, n fsm.Number, body proto.Message) []byte {
+	t.Helper()
+	data, err := fsm.Encode(n, fsm.Stamp{TimeMs: proposedMs, RequestID: fsm.RequestID(uuid.New())}, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func bareMachine() Machine { return Machine{State: fsm.New()} }
+
+func TestVersionDefaultsToWhatTheMachineSupports(t *testing.T) {
+	for configured, want := range map[uint32]uint32{0: fsm.CommandVersion, 1: 1, 3: 3} {
+		c := storetest.New(t, bareMachine, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Version = configured }})
+		if got := c.Leader().Store().Status().MinVersion; got != want {
+			t.Errorf("Version %d gives command set %d, want %d", configured, got, want)
+		}
+	}
+}
+
+// Earlier releases took a Version of 0 for 1.
+func TestAClusterWithoutVersionIsUpgradedNodeByNode(t *testing.T) {
+	var version atomic.Uint32
+	version.Store(1)
+	c := storetest.New(t, bareMachine, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Version = version.Load() }})
+	c.Leader().Propose(command(t, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+	version.Store(0)
+	for _, n := range c.Nodes {
+		c.Leader().Propose(command(t, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
+		c.Same()
+		if got := c.Leader().Store().Status().MinVersion; got != 1 {
+			t.Fatalf("command set %d before %s is upgraded", got, n.ID)
+		}
+		n.Stop()
+		n.Start()
+	}
+	last := c.Nodes[len(c.Nodes)-1]
+	c.Until("the newest command set", func() bool { return last.Store().Status().MinVersion == fsm.CommandVersion })
+	c.Leader().Propose(command(t, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
+	c.Same()
+
+	last.Stop()
+	version.Store(1)
+	if s, err := raftstore.Open(t.Context(), last.Config(), bareMachine()); !errors.Is(err, raftstore.ErrTooOld) {
+		t.Errorf("rollback after the upgrade: %v", err)
+		if err == nil {
+			s.Crash()
+		}
+	}
+}
+
+func TestAMachineWithoutClockStampsTheTimeOfTheCommand(t *testing.T) {
+	for version, want := range map[uint32]*fsmpb.Command{1: {}, fsm.CommandVersion: {ClockMs: proposedMs, CommandSet: fsm.CommandVersion}} {
+		var got fsmpb.Command
+		err := proto.Unmarshal(bareMachine().Stamp(command(t, fsm.NumberSetPolicy, fsm.DefaultPolicy()), version), &got)
+		if err != nil || got.ClockMs != want.ClockMs || got.CommandSet != want.CommandSet {
+			t.Errorf("version %d: log time %d, command set %d (%v)", version, got.ClockMs, got.CommandSet, err)
+		}
+	}
+	for _, data := range []string{"", "\xff", "\x18", "no command"} {
+		if got := bareMachine().Stamp([]byte(data), fsm.CommandVersion); string(got) != data {
+			t.Errorf("%q became %q", data, got)
+		}
+	}
+}
