@@ -154,6 +154,10 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 		c.LogTime = c.Clock
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default()).With("app", c.AppID)
+	if settings.ShuffleService && c.Shuffle == nil {
+		c.Logger.Warn("spark.shuffle.service.enabled is true, but Config.Shuffle is not set: " +
+			"the shuffle services will not learn when the application ends; see package shuffle/registrar")
+	}
 	if c.Feed == nil {
 		c.Feed = c.State.Feed()
 	}

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
@@ -25,7 +27,8 @@ type Config struct {
 	// because each one checks the submissions that it accepts.
 	Launch launch.DispatcherConf
 	// Policy is the part of the configuration that Apply needs. A new leader commits
-	// its own if it differs. Default: upstream's.
+	// its own if it differs. Default: upstream's, fsm.DefaultPolicy. A policy without
+	// DedupWindow is incomplete, and takes its other missing limits from that default, too.
 	Policy *fsm.Policy
 	// NewMesos creates the scheduler client for one leadership. Required to lead.
 	NewMesos MesosFactory
@@ -93,8 +96,11 @@ func (c Config) withDefaults() Config {
 	c.SubmitWait = cmp.Or(c.SubmitWait, 10*time.Second)
 	c.Timing = framework.Defaults(c.Timing)
 	c.Location = cmp.Or(c.Location, time.Local)
-	if c.Policy == nil {
-		c.Policy = fsm.DefaultPolicy()
+	c.Launch.Redaction = cmp.Or(c.Launch.Redaction, sparkconf.DefaultRedaction)
+	if c.Policy.GetDedupWindow() == 0 {
+		policy := fsm.DefaultPolicy()
+		proto.Merge(policy, c.Policy)
+		c.Policy = policy
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now

@@ -36,8 +36,8 @@ const (
 const keyAwaitMigration = "spark.mesos.dispatcher.awaitMigration"
 
 // PolicyOf reads the replicated part of the configuration. The error joins one
-// *sparkconf.ValueError for each invalid value.
-func PolicyOf(conf sparkconf.Conf) (*fsm.Policy, error) {
+// error for each invalid value, which names its key.
+func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
 	r := settings{conf: conf}
 	p := fsm.DefaultPolicy()
 	p.MaxDrivers = int32(r.integer(keyMaxDrivers, int64(p.MaxDrivers), 1, 10_000_000))
@@ -54,7 +54,7 @@ func PolicyOf(conf sparkconf.Conf) (*fsm.Policy, error) {
 
 // ConfigOf reads the dispatcher's settings from a configuration. The caller must
 // set Launch, NewMesos and everything else that is not a property.
-func ConfigOf(conf sparkconf.Conf) (Config, error) {
+func ConfigOf(conf launch.Conf) (Config, error) {
 	policy, err := PolicyOf(conf)
 	r := settings{conf: conf}
 	c := Config{

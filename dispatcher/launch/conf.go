@@ -1,6 +1,8 @@
 package launch
 
 import (
+	"cmp"
+	"io"
 	"regexp"
 	"strings"
 	"time"
@@ -45,6 +47,24 @@ const (
 	DefaultQueue = "default"
 )
 
+// Conf is an immutable set of Spark properties, from NewConf or ReadConf. The zero
+// value is empty. Lookup and Text return a property, Map returns all of them, and With
+// returns a Conf with further ones.
+type Conf = sparkconf.Conf
+
+// NewConf returns a Conf with a copy of properties.
+func NewConf(properties map[string]string) Conf { return sparkconf.New(properties) }
+
+// ReadConf reads a properties file of up to 1 MiB, such as spark-defaults.conf. Like
+// Spark, it ignores keys that do not start with "spark.".
+func ReadConf(r io.Reader) (Conf, error) {
+	properties, err := sparkconf.ParseProperties(r)
+	if err != nil {
+		return Conf{}, err
+	}
+	return sparkconf.View(properties), nil
+}
+
 // DispatcherConf is the part of a dispatcher's configuration that applies to
 // every driver. ParseDispatcherConf creates it; it is not modified afterwards.
 type DispatcherConf struct {
@@ -76,18 +96,30 @@ type DispatcherConf struct {
 	// KillGracePeriod applies unless the submission sets it; 0 means Mesos'
 	// default.
 	KillGracePeriod time.Duration
-	// HideSecrets applies unless the submission sets it.
+	// HideSecrets keeps secrets out of the command lines of drivers, unless the submission
+	// sets KeyHideSecrets. In a struct literal, false counts as not set, and secrets are
+	// hidden; only a result of ParseDispatcherConf can turn it off.
 	HideSecrets bool
 	// GPUs reports whether the dispatcher's framework accepts offers with GPUs.
 	GPUs bool
-	// Redaction matches secret properties.
+	// Redaction matches secret properties. nil means the default of spark.redaction.regex;
+	// an empty pattern only hides credentials in URLs.
 	Redaction *regexp.Regexp
+
+	parsed bool // by ParseDispatcherConf, so HideSecrets is false only on purpose
+}
+
+// withDefaults turns on the protections that a struct literal has left out.
+func (d DispatcherConf) withDefaults() DispatcherConf {
+	d.HideSecrets = d.HideSecrets || !d.parsed
+	d.Redaction = cmp.Or(d.Redaction, sparkconf.DefaultRedaction)
+	return d
 }
 
 // ParseDispatcherConf parses a dispatcher's configuration. sparkHomeEnv is
 // SPARK_HOME from the dispatcher's environment, the last fallback for
 // `spark.home`. `spark.master` is required. The error is an *InvalidError.
-func ParseDispatcherConf(conf sparkconf.Conf, sparkHomeEnv string) (DispatcherConf, error) {
+func ParseDispatcherConf(conf Conf, sparkHomeEnv string) (DispatcherConf, error) {
 	d := DispatcherConf{
 		Master:           trimSchemes(conf.Text(keyMaster, "")),
 		DriverMaster:     conf.Text(KeyDriverMaster, ""),
@@ -108,6 +140,7 @@ func ParseDispatcherConf(conf sparkconf.Conf, sparkHomeEnv string) (DispatcherCo
 	if d.HideSecrets, err = conf.Bool(KeyHideSecrets, true); err != nil {
 		return d, invalid(err, KeyHideSecrets)
 	}
+	d.parsed = true
 	gpus, err := conf.Int(keyGPUsMax, 0)
 	if err != nil {
 		return d, invalid(err, keyGPUsMax)

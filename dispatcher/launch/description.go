@@ -51,7 +51,7 @@ type Description struct {
 }
 
 // Conf returns the submitted properties.
-func (d *Description) Conf() sparkconf.Conf { return sparkconf.View(AsMap(d.Properties)) }
+func (d *Description) Conf() Conf { return sparkconf.View(AsMap(d.Properties)) }
 
 // ClassPath returns the entries of `spark.driver.extraClassPath`, for display.
 func (d *Description) ClassPath() []string {

@@ -40,6 +40,7 @@ func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, err
 }
 
 func build(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p Placement) (mesos.TaskInfo, error) {
+	conf = conf.withDefaults()
 	b := &builder{conf: conf, d: d, p: p, submitted: submitted}
 	var err error
 	if b.hideSecrets, err = b.submitted.Bool(KeyHideSecrets, conf.HideSecrets); err != nil {

@@ -34,7 +34,8 @@ type Config struct {
 	OrphanUnregistered bool
 	// AllowedDirs, if not empty, are the only directories in which local dirs may be.
 	AllowedDirs []string
-	// MaxBytes is the approximate limit for the memory of registrations.
+	// MaxBytes is the approximate limit for the memory of registrations. Default
+	// 64 MiB; negative: no limit.
 	MaxBytes int64
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -86,6 +87,7 @@ type Registry struct {
 // Open restores the state from the database. Errors say what to do. A database that
 // cannot be read is renamed, see [Registry.SetAside].
 func Open(cfg Config) (*Registry, error) {
+	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, 64<<20)
 	r := &Registry{cfg: cfg, now: cfg.Now, apps: map[string]*app{}, removals: map[string]Removal{}}
 	if r.now == nil {
 		r.now = time.Now

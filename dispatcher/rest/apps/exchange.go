@@ -41,10 +41,23 @@ type Exchange interface {
 	// ReplyRegistered responds to a registration. known: the application existed already.
 	ReplyRegistered(a api.AppRegistration, known bool)
 	// Stream takes a place for an event stream. The caller must call leave when the stream has ended.
-	Stream(changes sse.Source, v sse.View) (st *sse.Stream, leave func(), err error)
+	Stream(changes StreamSource, v StreamView) (st *Stream, leave func(), err error)
 	// Position returns the number of the change after the last one that the reader has seen.
 	Position() (next uint64, given bool, err error)
 }
+
+// The types of Exchange.Stream.
+type (
+	// Stream sends changes to one reader, as server-sent events. An Exchange fills in its fields
+	// Response, Feed and View.
+	Stream = sse.Stream
+	// StreamResponse is where a Stream writes. All of its fields are required.
+	StreamResponse = sse.Response
+	// StreamSource provides the changes of a Stream; *fsm.Feed is one.
+	StreamSource = sse.Source
+	// StreamView determines what a Stream shows of the changes.
+	StreamView = sse.View
+)
 
 // Node is what the handlers need to know about their node.
 type Node interface {

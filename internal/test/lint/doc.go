@@ -6,6 +6,7 @@
 //   - that the replicated core is pure ([Impurities]): the same log must produce
 //     the same bytes on every node, so it must not use a clock, randomness, I/O,
 //     goroutines, or iteration in map order;
+//   - that other modules can name every type in the public API (exported_test.go);
 //   - the length of files, where tests may be skipped, and which versions and
 //     build tags must not change (repository_test.go);
 //   - that each rule in docs/compatibility.md names the test that shows it
