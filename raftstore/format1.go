@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 )
 
 // Format 1 is the format of releases before clusters had ids: the log in bolt,
@@ -98,7 +96,7 @@ func (s *slots) write(r voteRecord) error {
 	if _, err := s.f.WriteAt(encodeSlot(seq, r), slotOf(seq)); err != nil {
 		return err
 	}
-	if err := unix.Fdatasync(int(s.f.Fd())); err != nil {
+	if err := syncData(s.f); err != nil {
 		return err
 	}
 	s.seq = seq

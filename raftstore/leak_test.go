@@ -15,7 +15,7 @@ func held(c *cluster) (h [3]int) {
 		h[0] += n.Store().Conns()
 	}
 	h[1] = runtime.NumGoroutine()
-	files, _ := os.ReadDir("/proc/self/fd") // without /proc, the other two must do
+	files, _ := os.ReadDir("/dev/fd") // if it cannot be read, the other two must do
 	h[2] = len(files)
 	return h
 }

@@ -27,8 +27,7 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Second, Interva
 
 // Listen opens a TCP port.
 func (TCP) Listen(addr string) (net.Listener, error) {
-	lc := net.ListenConfig{KeepAliveConfig: keepAlive}
-	ln, err := lc.Listen(context.Background(), "tcp", addr)
+	ln, err := listenTCP(net.ListenConfig{KeepAliveConfig: keepAlive}, addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%w: %s: stop the other process or choose another port", ErrAddrInUse, addr)
 	}
@@ -38,14 +37,13 @@ func (TCP) Listen(addr string) (net.Listener, error) {
 	return tcpListener{ln.(*net.TCPListener)}, nil
 }
 
-// tcpListener releases its port when it is closed, even if a child process that
-// is just being started still holds a copy of the socket: after a shutdown, no
-// copy listens.
+// tcpListener releases its port when it is closed. On Linux, it does so even if a
+// child process that is just being started still holds a copy of the socket.
 type tcpListener struct{ *net.TCPListener }
 
 func (l tcpListener) Close() error {
 	if raw, err := l.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
+		_ = raw.Control(stopListening)
 	}
 	return l.TCPListener.Close()
 }

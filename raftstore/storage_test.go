@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -273,17 +272,6 @@ func TestDamagedLogsGiveNothingWrong(t *testing.T) {
 				s.close()
 			}
 		})
-	}
-}
-
-// An operator who reads of damage would delete the files, although space is all that they need.
-func TestAFullDiskIsNoDamage(t *testing.T) {
-	path := filepath.Join(t.TempDir(), votesFile)
-	if err := os.Symlink("/dev/full", path); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*DamagedError)) {
-		t.Errorf("%v", err)
 	}
 }
 

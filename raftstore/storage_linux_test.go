@@ -1,0 +1,20 @@
+package raftstore
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+// An operator who reads of damage would delete the files, although space is all that they need.
+func TestAFullDiskIsNoDamage(t *testing.T) {
+	path := filepath.Join(t.TempDir(), votesFile)
+	if err := os.Symlink("/dev/full", path); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*DamagedError)) {
+		t.Errorf("%v", err)
+	}
+}
