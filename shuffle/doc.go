@@ -2,6 +2,7 @@
 // per host that serves the shuffle files of executors that have ended, so that
 // dynamic allocation can stop executors without losing their work. It speaks
 // the protocol of Spark's own service on Mesos, for clients from Spark 2.2 on.
+// It needs Linux.
 //
 // A [Service] listens ([New]), serves ([Service.Serve]) and stores
 // registrations in a small database, so a restart during a job costs its

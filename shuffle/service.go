@@ -50,8 +50,12 @@ const registrationsFile = "shuffle-registrations.db"
 
 // New opens the registrations and starts to listen, so clients that connect before
 // Serve is called wait instead of being refused. Errors wrap [ErrConfig],
-// [registry.ErrLocked] or [registry.ErrVersion], or come from the network.
+// [registry.ErrLocked] or [registry.ErrVersion], or come from the network. On
+// other systems than Linux, the error wraps [errors.ErrUnsupported].
 func New(cfg Config) (*Service, error) {
+	if err := checkSystem(); err != nil {
+		return nil, err
+	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}

@@ -30,7 +30,8 @@ func newShuffleService() *cobra.Command {
 		Long: `Serves the shuffle files of executors on this host. It replaces Spark's
 MesosExternalShuffleService and uses the same protocol. Applications need
 spark.shuffle.service.enabled=true. The service must see the executors' local directories
-under the same paths, and run as the executors' user or as root. See docs/shuffle.md.`,
+under the same paths, and run as the executors' user or as root. It needs Linux.
+See docs/shuffle.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c) },
 	}

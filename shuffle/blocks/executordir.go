@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -58,7 +56,7 @@ func removeBeside(own, registered string, id DirID, allowed []string) error {
 		return err
 	}
 	defer closeDir(fd)
-	in, err := unix.Openat(fd, registered, unix.O_PATH|unix.O_NOFOLLOW|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	in, err := openSubdir(fd, registered)
 	if err != nil {
 		return err
 	}
@@ -70,7 +68,7 @@ func removeBeside(own, registered string, id DirID, allowed []string) error {
 	if id == (DirID{}) || identify(in) != id || outer.Uid != inner.Uid {
 		return fmt.Errorf("%w: %.100q", ErrNotOurs, filepath.Join(own, registered))
 	}
-	root, err := os.OpenRoot("/proc/self/fd/" + strconv.Itoa(fd))
+	root, err := rootOf(fd)
 	if err != nil {
 		return err
 	}
@@ -85,7 +83,7 @@ func removeBeside(own, registered string, id DirID, allowed []string) error {
 
 // removeUnregistered deletes the directories of the same application and the same owner, except own.
 func removeUnregistered(parent int, own string) error {
-	root, err := os.OpenRoot("/proc/self/fd/" + strconv.Itoa(parent))
+	root, err := rootOf(parent)
 	if err != nil {
 		return err
 	}

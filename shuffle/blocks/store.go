@@ -80,7 +80,7 @@ type stamp struct {
 }
 
 func stampOf(st *unix.Stat_t) stamp {
-	return stamp{st.Dev, st.Ino, st.Size, st.Mtim, st.Ctim}
+	return stamp{uint64(st.Dev), st.Ino, st.Size, st.Mtim, st.Ctim} //nolint:unconvert // Dev has 32 bits on macOS
 }
 
 // NewStore returns an empty store.

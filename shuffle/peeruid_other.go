@@ -1,0 +1,7 @@
+//go:build !linux || portable
+
+package shuffle
+
+import "net"
+
+func peerUID(net.Conn) int { return -1 }

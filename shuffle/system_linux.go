@@ -1,0 +1,5 @@
+//go:build !portable
+
+package shuffle
+
+func checkSystem() error { return nil }

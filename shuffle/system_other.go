@@ -1,0 +1,13 @@
+//go:build !linux || portable
+
+package shuffle
+
+import (
+	"errors"
+	"fmt"
+)
+
+func checkSystem() error {
+	return fmt.Errorf("%w: the shuffle service needs Linux, to keep users away from each other's files; "+
+		"on this system, run Spark without spark.shuffle.service.enabled", errors.ErrUnsupported)
+}
