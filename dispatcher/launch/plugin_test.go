@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,6 +71,10 @@ func TestTasksCarryThePlugin(t *testing.T) {
 				t.Errorf("%d bytes, %v", len(written), err)
 			}
 			process, err := os.ReadFile(filepath.Join(out, "process"))
+			if runtime.GOOS == "darwin" { // it may remove LD_LIBRARY_PATH when it starts /bin/sh
+				process, _, _ = bytes.Cut(process, []byte(" "))
+				tc.library = ""
+			}
 			if want := strings.TrimSpace(strings.Join([]string{strconv.Itoa(cmd.Process.Pid), tc.library}, " ")); err != nil || strings.TrimSpace(string(process)) != want {
 				t.Errorf("process %q, want %q, %v", process, want, err)
 			}

@@ -9,8 +9,14 @@
     # Java archives nothing if the class path contains a directory with files.
     conf=$(ls "${SPARK_CONF_DIR:-$home/conf}" | grep -v '\.template$')
     [ "$conf" ] || export SPARK_CONF_DIR="$dir/none"
+    describe() { stat -L -c '%n %s %Y' "$@"; }
+    length() { stat -c %s "$1"; }
+    case $OSTYPE in darwin*)
+      describe() { /usr/bin/stat -L -f '%N %z %m' "$@"; }
+      length() { /usr/bin/stat -f %z "$1"; }
+    esac
     # An upgrade of Spark or Java changes the name.
-    name=$dir/$({ echo "$home $SPARK_CONF_DIR $SPARK_EXECUTOR_CLASSPATH $SPARK_DIST_CLASSPATH"; stat -L -c '%n %s %Y' "$java" $plugin "$home"/jars/*; } | cksum | tr ' ' -)
+    name=$dir/$({ echo "$home $SPARK_CONF_DIR $SPARK_EXECUTOR_CLASSPATH $SPARK_DIST_CLASSPATH"; describe "$java" $plugin "$home"/jars/*; } | cksum | tr ' ' -)
     launcher='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' archive=
     start() { # with these options and the class path of an executor, but without an executor
       SPARK_EXECUTOR_OPTS="$* -version" "$home/bin/spark-class" org.apache.spark.executor.CoarseGrainedExecutorBackend
@@ -18,12 +24,12 @@
     # A damaged archive can crash Java, so each is verified once. From then on, its name contains its size.
     for file in "$name"-new.*; do
       # Java writes the beginning of the file last.
-      if [ "$(head -c 4 "$file" | tr -d '\0')" ]; then
-        start "-XX:ErrorFile=/dev/null -Xshare:on -XX:+VerifySharedSpaces -XX:SharedArchiveFile=$file" && mv "$file" "$name.$(stat -c %s "$file")" || rm -f "$file"
+      if [ "$(head -c 4 "$file" | LC_ALL=C tr -d '\0')" ]; then
+        start "-XX:ErrorFile=/dev/null -Xshare:on -XX:+VerifySharedSpaces -XX:SharedArchiveFile=$file" && mv "$file" "$name.$(length "$file")" || rm -f "$file"
       fi
     done
     for file in $(ls -S "$name".*); do
-      [ "$(stat -c %s "$file")" = "${file##*.}" ] && archive=-XX:SharedArchiveFile=$file && break
+      [ "$(length "$file")" = "${file##*.}" ] && archive=-XX:SharedArchiveFile=$file && break
     done
     # Only one driver and one executor an hour try to write it.
     hour=$name-$(date +%F-%H)

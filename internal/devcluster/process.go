@@ -55,9 +55,16 @@ func (p *process) start() error {
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", p.name, err)
 	}
+	release, err := guard(cmd.Process.Pid)
+	if err != nil {
+		_ = cmd.Process.Kill() // fails if it has already ended
+		_ = cmd.Wait()
+		return fmt.Errorf("start the guard of %s: %w", p.name, err)
+	}
 	done := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // callers only need to know that it has ended
+		release()
 		close(done)
 	}()
 	p.mu.Lock()

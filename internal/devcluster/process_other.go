@@ -1,7 +1,32 @@
-//go:build !linux
+//go:build !linux || portable
 
 package devcluster
 
-import "syscall"
+import (
+	"io"
+	"os/exec"
+	"strconv"
+	"syscall"
+)
 
 func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+// guard takes the place of a parent-death signal. It starts a shell that kills the
+// child if its standard input ends without a line, as it does when this process dies.
+// Call release once the child has ended.
+func guard(pid int) (release func(), err error) {
+	shell := exec.Command("/bin/sh", "-c", `read -r line || kill -9 "$0"`, strconv.Itoa(pid))
+	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that ^C does not reach it
+	shell.Dir = "/"
+	in, err := shell.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := shell.Start(); err != nil {
+		return nil, err
+	}
+	return func() {
+		_, _ = io.WriteString(in, "\n") // fails if somebody has killed the shell
+		_ = shell.Wait()
+	}, nil
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -25,9 +26,9 @@ func TestPartitionOutlastsTaskAndFramework(t *testing.T) {
 	m.LoseAgent(ends.AgentID)
 	f.until("ends", mesos.TASK_UNREACHABLE)
 	writeFile(t, ends.Sandbox+"/go")
-	wait.Until(t, "the end of the task", func() bool { return !alive(ends.PID) && viewOf(t, m, "ends").Unacked == 1 })
+	wait.Until(t, "the end of the task", func() bool { return !procs.Alive(ends.PID) && viewOf(t, m, "ends").Unacked == 1 })
 	g.call(&scheduler.Call{Type: scheduler.Call_TEARDOWN})
-	if !alive(stays.PID) {
+	if !procs.Alive(stays.PID) {
 		t.Error("the teardown reached a partitioned agent")
 	}
 	m.ReturnAgent(ends.AgentID)

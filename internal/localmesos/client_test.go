@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,6 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -398,7 +398,7 @@ func pidsIn(t *testing.T, file string, n int) (pids []int) {
 func gone(t *testing.T, pids ...int) {
 	t.Helper()
 	for _, pid := range pids {
-		wait.Until(t, fmt.Sprintf("end of %d of %v", pid, pids), func() bool { return !alive(pid) })
+		wait.Until(t, fmt.Sprintf("end of %d of %v", pid, pids), func() bool { return !procs.Alive(pid) })
 	}
 }
 
@@ -407,13 +407,4 @@ func readSandbox(t *testing.T, m *localmesos.Mesos, task, file string) string {
 	b, err := os.ReadFile(filepath.Join(viewOf(t, m, task).Sandbox, file))
 	must(t, err)
 	return string(b)
-}
-
-// alive reports whether a process is running; a zombie is not.
-func alive(pid int) bool {
-	if syscall.Kill(pid, 0) != nil {
-		return false
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err == nil && !strings.Contains(string(stat), ") Z ")
 }

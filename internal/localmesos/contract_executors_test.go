@@ -15,6 +15,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -234,10 +235,7 @@ func TestExecutorDoesNotComeBackToItsAgentOnEachMesos(t *testing.T) {
 			pid, _ = strconv.Atoi(string(f.next(scheduler.Event_MESSAGE).Message.Data))
 		}
 		f.tell(o.AgentID, "e", "freeze")
-		wait.Until(t, "the executor stops", func() bool {
-			stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-			return strings.Contains(string(stat), ") T ")
-		})
+		wait.Until(t, "the executor stops", func() bool { return procs.Stopped(pid) })
 		m.stopAgent(t, 0)
 		m.startAgent(t, 0)
 		expect(t, f.reaches("a", mesos.TASK_GONE), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT, mesos.SOURCE_AGENT,

@@ -16,6 +16,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 // executorEnv makes this test program an executor. Its value selects the
@@ -162,7 +164,13 @@ func (x *testExecutor) update(task mesos.TaskID, state mesos.TaskState) {
 
 func readEnviron(t *testing.T, pid int) string {
 	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	all, err := procs.List()
 	must(t, err)
-	return strings.ReplaceAll(string(b), "\x00", "\n")
+	for _, p := range all {
+		if p.PID == pid {
+			return strings.ReplaceAll(p.Env, " ", "\n")
+		}
+	}
+	t.Fatalf("there is no process %d", pid)
+	return ""
 }

@@ -33,7 +33,7 @@ type process struct {
 }
 
 // spawner starts processes and ensures that none outlives this one, however it ends:
-//   - Each has a parent-death signal. Linux ties it to the thread that started the
+//   - On Linux, each has a parent-death signal. It is tied to the thread that started the
 //     process, not to our process. So one goroutine, locked to its thread, starts
 //     them all and ends last.
 //   - That signal does not reach what a task or executor has started itself. So a
@@ -60,6 +60,10 @@ type startReply struct {
 	err error
 }
 
+// markName is the variable that marks the processes of tasks. The guard gets its
+// value as $0.
+const markName = "LOCALMESOS"
+
 const guardScript = `trap '' HUP INT TERM QUIT
 p=" "
 while read -r op id; do
@@ -68,25 +72,11 @@ while read -r op id; do
     -) case $p in *" $id "*) p="${p%% $id *} ${p#* $id }" ;; esac ;;
   esac
 done
-for id in $p; do kill -9 "-$id" 2>/dev/null; done
-for f in /proc/[0-9]*/environ; do
-  grep -qszxF "$0" "$f" && f=${f#/proc/} && kill -9 "${f%/environ}" 2>/dev/null
-done
-found=y
-while [ "$found" ]; do
-  found=
-  for f in /proc/[0-9]*/stat; do
-    read -r line 2>/dev/null <"$f" || continue
-    set -- ${line##*) }
-    case "$1$p" in Z*|X*) ;; *" $4 "*) kill -9 "${line%% *}" 2>/dev/null && found=y ;; esac
-  done
-done
-exit 0
-`
+` + sweepScript + "exit 0\n"
 
 func startSpawner() (*spawner, error) {
 	s := &spawner{
-		mark:     fmt.Sprintf("LOCALMESOS=%d-%d", os.Getpid(), time.Now().UnixNano()),
+		mark:     fmt.Sprintf("%d-%d", os.Getpid(), time.Now().UnixNano()),
 		requests: make(chan startRequest), done: make(chan struct{}),
 	}
 	s.guard = exec.Command("/bin/sh", "-c", guardScript, s.mark)
@@ -142,7 +132,7 @@ func (s *spawner) startHere(spec processSpec) (*process, error) {
 		defer f.Close()
 		files[i] = f
 	}
-	cmd := &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), s.mark), Dir: spec.dir,
+	cmd := &exec.Cmd{Path: spec.path, Args: spec.args, Env: append(slices.Clip(spec.env), markName+"="+s.mark), Dir: spec.dir,
 		Stdout: files[0], Stderr: files[1], SysProcAttr: taskProcAttr()}
 	if err := startRetryingBusy(cmd); err != nil {
 		return nil, err
@@ -187,11 +177,10 @@ func (p *process) signal(sig syscall.Signal) {
 // wait returns once the process has ended and everything that it left behind has
 // been killed.
 func (p *process) wait() syscall.WaitStatus {
-	if awaitExit(p.pid) {
-		// Not reaped yet, so the ids of the group and session cannot have been
-		// reused.
-		p.signal(syscall.SIGKILL)
-	}
+	awaitExit(p.cmd)
+	// On Linux, it has not been reaped yet, so the ids of the group and session
+	// cannot have been reused.
+	p.signal(syscall.SIGKILL)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = p.cmd.Wait() // the status contains the error

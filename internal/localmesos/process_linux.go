@@ -1,14 +1,34 @@
+//go:build !portable
+
 package localmesos
 
 import (
 	"bytes"
 	"errors"
 	"os"
+	"os/exec"
 	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
+
+// sweepScript ends the guard's work: it kills the groups of the tasks in $p, the
+// marked processes, and the rest of the tasks' sessions.
+const sweepScript = `for id in $p; do kill -9 "-$id" 2>/dev/null; done
+for f in /proc/[0-9]*/environ; do
+  grep -qszxF "` + markName + `=$0" "$f" && f=${f#/proc/} && kill -9 "${f%/environ}" 2>/dev/null
+done
+found=y
+while [ "$found" ]; do
+  found=
+  for f in /proc/[0-9]*/stat; do
+    read -r line 2>/dev/null <"$f" || continue
+    set -- ${line##*) }
+    case "$1$p" in Z*|X*) ;; *" $4 "*) kill -9 "${line%% *}" 2>/dev/null && found=y ;; esac
+  done
+done
+`
 
 func taskProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
@@ -16,20 +36,22 @@ func taskProcAttr() *syscall.SysProcAttr {
 
 // awaitExit returns once a child has ended, without reaping it. A pidfd waits
 // in the runtime's poller, whereas waitpid would block a thread per task.
-func awaitExit(pid int) (unreaped bool) {
+func awaitExit(cmd *exec.Cmd) {
+	pid := cmd.Process.Pid
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if err != nil {
-		return waitid(unix.P_PID, pid, 0)
+		waitid(unix.P_PID, pid, 0)
+		return
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer f.Close()
 	if raw, err := f.SyscallConn(); err == nil {
 		err = raw.Read(func(fd uintptr) bool { return waitid(unix.P_PIDFD, int(fd), unix.WNOHANG) })
 		if err == nil {
-			return true
+			return
 		}
 	}
-	return waitid(unix.P_PID, pid, 0)
+	waitid(unix.P_PID, pid, 0)
 }
 
 // waitid reports whether the child has ended or cannot be waited for.

@@ -1,15 +1,57 @@
-//go:build !linux
+//go:build !linux || portable
 
 package localmesos
 
-import "syscall"
+import (
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// sweepScript ends the guard's work: it kills the descendants and the groups of the
+// tasks in $p, and the marked processes. The ps of macOS does not show sessions, and
+// may hide the environments of the system's own programs.
+const sweepScript = `descendants=$(ps -A -o pid= -o ppid= | awk -v tasks="$p" '
+  { parent[$1] = $2 }
+  END {
+    for (pid in parent) {
+      for (up = pid; up in parent && steps[pid]++ < NR; up = parent[up])
+        if (index(tasks, " " up " ")) { print pid; break }
+    }
+  }')
+for id in $descendants; do kill -9 "$id" 2>/dev/null; done
+for id in $p; do kill -9 "-$id" 2>/dev/null; done
+ps axeww -o pid= -o command= | while read -r pid rest; do
+  case "$rest " in *" ` + markName + `=$0 "*) kill -9 "$pid" 2>/dev/null ;; esac
+done
+`
 
 // Without parent-death signals, only the guard cleans up if this process is
 // killed.
 func taskProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// awaitExit leaves the waiting to Cmd.Wait, because there is no portable way to
-// wait without reaping.
-func awaitExit(int) (unreaped bool) { return false }
+// awaitExit returns once a child has ended. There is no portable way to do that
+// without reaping it, but its id is not reused while its group has members.
+func awaitExit(cmd *exec.Cmd) { _ = cmd.Wait() }
 
-func sessionMembers(int) []int { return nil }
+// sessionMembers returns the processes of a session except its leader. For
+// example, the jobs of an interactive shell have their own groups.
+func sessionMembers(sid int) (pids []int) {
+	out, err := exec.Command("/bin/ps", "-A", "-o", "pid=").Output()
+	if err != nil {
+		return nil
+	}
+	for field := range strings.FieldsSeq(string(out)) {
+		pid, err := strconv.Atoi(field)
+		if err != nil || pid == sid {
+			continue
+		}
+		if session, err := unix.Getsid(pid); err == nil && session == sid {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

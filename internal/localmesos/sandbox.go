@@ -41,7 +41,7 @@ func (a *agent) newContainer(frameworkID, executorID, role string) *container {
 }
 
 // signal runs in the background, because finding the members of a session means
-// reading /proc.
+// listing all processes.
 func (c *container) signal(s syscall.Signal) {
 	if p := c.proc; !c.exited && p != nil {
 		c.agent.m.work.Go(func() { p.signal(s) })

@@ -14,6 +14,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -125,7 +126,7 @@ func TestTaskEnvironment(t *testing.T) {
 	if filepath.Dir(v.Sandbox) != want {
 		t.Errorf("sandbox %s is not in %s", v.Sandbox, want)
 	}
-	if latest, err := filepath.EvalSymlinks(filepath.Join(want, "latest")); err != nil || latest != v.Sandbox {
+	if latest, err := os.Readlink(filepath.Join(want, "latest")); err != nil || latest != filepath.Base(v.Sandbox) {
 		t.Errorf("latest is %s, %v", latest, err)
 	}
 }
@@ -257,7 +258,7 @@ func TestCloseKillsEverything(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	if alive(pid) {
+	if procs.Alive(pid) {
 		t.Error("task outlived Close")
 	}
 	if _, err := os.Stat(m.WorkDir()); !os.IsNotExist(err) {

@@ -8,12 +8,14 @@
 // while its owner is down. The owner can still listen on it, because both
 // sockets set SO_REUSEADDR, as Go, the JVM and libprocess do by default.
 //
+// Only Linux lets two sockets share a port in this way. Elsewhere, a reservation
+// keeps off other reservations, but not a program that asks for this very port.
+//
 // Programs that can listen on port 0 and report their address do not need this
 // package.
 package port
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -68,42 +70,19 @@ func (p *Port) String() string { return strconv.Itoa(p.Number) }
 // Release releases the port. It may be called repeatedly.
 func (p *Port) Release() { p.once.Do(func() { _ = syscall.Close(p.fd) }) }
 
-// hold binds a socket to the port. SO_REUSEADDR is set only afterwards, so that
-// bind fails while anyone else holds the port.
-func hold(number int) (fd int, err error) {
-	syscall.ForkLock.RLock()
-	fd, err = syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err == nil {
-		syscall.CloseOnExec(fd)
-	}
-	syscall.ForkLock.RUnlock()
+// bind returns a socket of this type that is bound to the port. The caller holds
+// syscall.ForkLock for reading, so that no child inherits the socket.
+func bind(socketType, number int) (fd int, err error) {
+	fd, err = syscall.Socket(syscall.AF_INET, socketType, 0)
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
+	syscall.CloseOnExec(fd)
 	if err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: number, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
 		_ = syscall.Close(fd)
 		return -1, os.NewSyscallError("bind", err)
 	}
-	if err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
-		_ = syscall.Close(fd)
-		return -1, os.NewSyscallError("setsockopt", err)
-	}
 	return fd, nil
-}
-
-// firstEphemeral returns the first port that the kernel uses for outgoing
-// connections.
-func firstEphemeral() int {
-	const linux = 32768
-	raw, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
-	if err != nil {
-		return linux
-	}
-	first, _, _ := bytes.Cut(bytes.TrimSpace(raw), []byte("\t"))
-	if n, err := strconv.Atoi(string(first)); err == nil {
-		return n
-	}
-	return linux
 }
 
 // TB is the part of testing.TB that Addr needs. Defining it here keeps the

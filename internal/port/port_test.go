@@ -57,13 +57,15 @@ func TestReservationIsNotInherited(t *testing.T) {
 	defer func() { _ = child.Process.Kill(); _ = child.Wait() }()
 	p.Release()
 	p.Release()
-	// Without SO_REUSEADDR, like the JVM's clients.
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer syscall.Close(fd)
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Port: p.Number, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Errorf("port %s is still held: %v", p, err)
+	for _, socketType := range []int{syscall.SOCK_STREAM, syscall.SOCK_DGRAM} {
+		// Without SO_REUSEADDR, like the JVM's clients.
+		fd, err := syscall.Socket(syscall.AF_INET, socketType, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Close(fd)
+		if err := syscall.Bind(fd, &syscall.SockaddrInet4{Port: p.Number, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+			t.Errorf("port %s is still held: %v", p, err)
+		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 var (
@@ -99,7 +100,7 @@ func run(t *testing.T, env []string, words ...string) int {
 	t.Helper()
 	cmd := fixture.Command(t.Context(), words[0], words[1:]...)
 	cmd.Env = append(os.Environ(), env...)
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 	ok(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
 	return cmd.Process.Pid

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
@@ -231,7 +232,7 @@ func (s *session) submit(t *testing.T, spark *sparkfixture.Spark, jar string, en
 	}
 	cmd := fixture.Command(t.Context(), spark.SubmitPath(), append(words, jar, s.dir)...)
 	cmd.Env, cmd.Stderr = append(env, "SESSION="+s.dir), os.Stderr
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 	jobs, err := cmd.StdinPipe()
 	ok(t, err)
 	out, err := cmd.StdoutPipe()

@@ -72,7 +72,7 @@ func (j *plainJobs) submit(ctx context.Context) ([]string, error) {
 	for _, job := range jobNames {
 		journal := j.story.journalFile(job)
 		note := func(what string) string {
-			return fmt.Sprintf("echo %s $$ $(date +%%s%%3N) >> %s; ", what, journal)
+			return fmt.Sprintf("echo %s $$ $(date +%%s)000 >> %s; ", what, journal)
 		}
 		work := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.2; done; ", j.story.releaseFile()) + note("end") + "echo work done"
 		command := note("start") + work

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -23,7 +24,7 @@ func startDev(t *testing.T) (cmd *exec.Cmd, info devcluster.Info, dir string) {
 	t.Helper()
 	dir = shortDir(t)
 	cmd = exec.Command(binary(t), "dev", "--port", "0", "--webui-port", "0", "--data-dir", dir, "--resources", agentResources)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
 	cmd.Stderr = new(logbuffer.Buffer)
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
 )
@@ -105,8 +105,8 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		t.Errorf("%+v", f)
 	}
 	eventually(t, "the task of the dead executor to end", func() string {
-		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", task)); err == nil && !strings.Contains(string(stat), ") Z ") {
-			return string(stat)
+		if procs.Alive(task) {
+			return "it is running"
 		}
 		return ""
 	})

@@ -19,7 +19,8 @@ const sparkPort = "6066"
 
 // byTheDocuments installs nodes as docs/installation.md describes: TLS between the nodes and for
 // clients, tokens, and a port for spark-submit, which may be in the network trusted. As
-// docs/applications.md describes, drivers get their executors from the nodes.
+// docs/applications.md describes, drivers get their executors from the nodes. Unless opts places
+// the nodes, it needs Linux, where all of 127.0.0.0/8 is loopback.
 func byTheDocuments(t *testing.T, opts devcluster.Options, trusted string) devcluster.Options {
 	t.Helper()
 	var pairs []string

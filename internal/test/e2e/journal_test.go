@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -18,7 +19,11 @@ type journal struct{ path string }
 func newJournal(dir string) journal { return journal{filepath.Join(dir, "journal")} }
 
 func (j journal) note(what, name string) string {
-	return fmt.Sprintf(`echo %s %s $$ $(date +%%s%%N) "$(pwd)" >> %s; `, what, name, j.path)
+	now := "date +%s%N"
+	if runtime.GOOS == "darwin" { // its date may not know %N
+		now = "date +%s000000000"
+	}
+	return fmt.Sprintf(`echo %s %s $$ $(%s) "$(pwd)" >> %s; `, what, name, now, j.path)
 }
 
 // runs returns a driver that works for a while.

@@ -60,6 +60,6 @@ func TestLogsAreExactOnEachMesos(t *testing.T) {
 				}
 			}
 		}
-		c.shell(t, `[ "$(ha-dispatcher logs -n 2 `+id+` | wc -l)" = 2 ]; ha-dispatcher logs --stderr `+id, true)
+		c.shell(t, `[ "$(ha-dispatcher logs -n 2 `+id+` | wc -l)" -eq 2 ]; ha-dispatcher logs --stderr `+id, true)
 	})
 }

@@ -1,18 +1,18 @@
 package e2e_test
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 func TestMain(m *testing.M) {
@@ -94,23 +94,14 @@ func eventually(t *testing.T, what string, problem func() string) {
 // environment or working directory.
 func processesOf(t *testing.T, text string) []string {
 	t.Helper()
-	dirs, err := os.ReadDir("/proc")
+	all, err := procs.List()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var found []string
-	for _, d := range dirs {
-		pid, err := strconv.Atoi(d.Name())
-		if err != nil || pid == os.Getpid() {
-			continue
-		}
-		dir := filepath.Join("/proc", d.Name())
-		// If a process ends meanwhile, its files are empty.
-		line, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
-		env, _ := os.ReadFile(filepath.Join(dir, "environ"))
-		cwd, _ := os.Readlink(filepath.Join(dir, "cwd"))
-		if bytes.Contains(line, []byte(text)) || bytes.Contains(env, []byte(text)) || strings.Contains(cwd, text) {
-			found = append(found, fmt.Sprintf("%d %s", pid, bytes.ReplaceAll(line, []byte{0}, []byte(" "))))
+	for _, p := range all {
+		if p.PID != os.Getpid() && (strings.Contains(p.Command, text) || strings.Contains(p.Env, text) || strings.Contains(p.Dir, text)) {
+			found = append(found, fmt.Sprintf("%d %s", p.PID, p.Command))
 		}
 	}
 	return found

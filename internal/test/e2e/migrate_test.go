@@ -11,9 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zkmigrate"
@@ -124,7 +126,7 @@ func startedOnce(file string) string {
 	if len(pids) != 1 {
 		return fmt.Sprintf("started as %v", pids)
 	}
-	if _, err := os.Stat("/proc/" + pids[0]); err != nil {
+	if pid, _ := strconv.Atoi(pids[0]); !procs.Alive(pid) {
 		return "process " + pids[0] + " has ended"
 	}
 	return ""

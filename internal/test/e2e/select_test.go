@@ -36,7 +36,7 @@ ha-dispatcher submit --command 'sleep 1000' --name other
 	}
 	c.shell(t, "ha-dispatcher kill --search batch <<< y", true)
 	eventually(t, "two drivers to be killed", func() string {
-		return c.shell(t, `[ "$(ha-dispatcher list -q --state KILLED | wc -l)" = 2 ] || ha-dispatcher list`, true)
+		return c.shell(t, `[ "$(ha-dispatcher list -q --state KILLED | wc -l)" -eq 2 ] || ha-dispatcher list`, true)
 	})
 	c.shell(t, "ha-dispatcher kill --yes --search other", true)
 	if out := c.shell(t, "ha-dispatcher resubmit --yes --failed; ha-dispatcher list --group", true); !strings.Contains(out, "Command exited with status 1") || count("") != 5 {

@@ -48,13 +48,13 @@ var layers = map[string][]string{
 	"internal/filewatch":         {}, // everyone may use it
 	"internal/retry":             {}, // likewise
 	"internal/port":              {},
-	"internal/test/zkfixture":    {"internal/test/fixture", "internal/port"},
+	"internal/test/zkfixture":    {"internal/test/fixture", "internal/test/procs", "internal/port"},
 	"internal/localmesos":        {},
 	"internal/test/fixture":      {},
 	"internal/test/lint":         {},
-	"internal/test/realmesos":    {"internal/test/fixture", "internal/port"},
+	"internal/test/realmesos":    {"internal/test/fixture", "internal/test/procs", "internal/port"},
 	"internal/test/sparkfixture": {"internal/test/fixture"},
-	"internal/test/upstream":     {"internal/test/fixture", "internal/port", "internal/test/realmesos", "internal/test/sparkfixture"},
+	"internal/test/upstream":     {"internal/test/fixture", "internal/test/procs", "internal/port", "internal/test/realmesos", "internal/test/sparkfixture"},
 	"internal/testcluster": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle",
 		"internal/agents", "internal/classdata", "internal/framework", "internal/propose", "internal/query", "internal/secret", "internal/sparkconf", "internal/node", "internal/localmesos", "internal/certs", "internal/port", "internal/zkmaster", "internal/zkconn"},
 }

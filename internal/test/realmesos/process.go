@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 // workEnv marks every process of a Mesos with its work directory. It works
@@ -53,7 +54,7 @@ func (p *process) start() error {
 	cmd := exec.Command(p.path)
 	cmd.Env = p.env
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{Setpgid: true}, syscall.SIGKILL)
 
 	started, done := make(chan error, 1), make(chan struct{})
 	go func() {

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -34,8 +34,8 @@ func TestRealCloseEndsExecutorsAndTasks(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat"); err == nil && !strings.Contains(string(stat), ") Z ") {
-		t.Errorf("the task outlived Close: %s", stat)
+	if procs.Alive(pid) {
+		t.Errorf("the task, process %d, outlived Close", pid)
 	}
 	if _, err := os.Stat(m.WorkDir()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the work directory is still there: %v", err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
 // Name is the name of the fixture in HA_DISPATCHER_REQUIRE.
@@ -129,7 +130,7 @@ func (s *Server) Restart(ctx context.Context) error {
 		"-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-cp", s.classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.config())
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{Setpgid: true}, syscall.SIGKILL)
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("zkfixture: %w", err)
 	}

@@ -1,0 +1,41 @@
+//go:build !portable
+
+package port
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+	"syscall"
+)
+
+// hold binds a socket to the port. SO_REUSEADDR is set only afterwards, so that
+// bind fails while anyone else holds the port.
+func hold(number int) (fd int, err error) {
+	syscall.ForkLock.RLock()
+	fd, err = bind(syscall.SOCK_STREAM, number)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
+		return -1, err
+	}
+	if err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		_ = syscall.Close(fd)
+		return -1, os.NewSyscallError("setsockopt", err)
+	}
+	return fd, nil
+}
+
+// firstEphemeral returns the first port that the kernel uses for outgoing
+// connections.
+func firstEphemeral() int {
+	const usual = 32768
+	raw, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
+	if err != nil {
+		return usual
+	}
+	first, _, _ := bytes.Cut(bytes.TrimSpace(raw), []byte("\t"))
+	if n, err := strconv.Atoi(string(first)); err == nil {
+		return n
+	}
+	return usual
+}

@@ -1,0 +1,19 @@
+// Package procs lets tests look at processes, on Linux and on macOS.
+package procs
+
+// Process is a running process. What the system does not show is empty.
+type Process struct {
+	PID     int
+	Command string // the arguments, separated by blanks
+	Env     string // the variables, separated by blanks
+	Dir     string // the working directory
+}
+
+// Alive reports whether a process exists and is not a zombie.
+func Alive(pid int) bool {
+	s := state(pid)
+	return s != 0 && s != 'Z'
+}
+
+// Stopped reports whether a signal has stopped a process.
+func Stopped(pid int) bool { return state(pid) == 'T' }

@@ -1,0 +1,47 @@
+//go:build !portable
+
+package procs
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// EndWithParent adds to attr that the child gets sig when the thread that started it ends.
+func EndWithParent(attr *syscall.SysProcAttr, sig syscall.Signal) *syscall.SysProcAttr {
+	attr.Pdeathsig = sig
+	return attr
+}
+
+// state returns the letter that ps shows, or 0 if there is no such process.
+func state(pid int) byte {
+	// pid (name) state …; the name may contain anything.
+	stat := read(pid, "stat")
+	if i := strings.LastIndex(stat, ") "); i >= 0 && i+2 < len(stat) {
+		return stat[i+2]
+	}
+	return 0
+}
+
+// List returns all processes.
+func List() ([]Process, error) {
+	entries, err := os.ReadDir("/proc")
+	var all []Process
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			dir, _ := os.Readlink("/proc/" + e.Name() + "/cwd")
+			all = append(all, Process{PID: pid, Command: read(pid, "cmdline"), Env: read(pid, "environ"), Dir: dir})
+		}
+	}
+	return all, err
+}
+
+// read returns "" if the process has ended.
+func read(pid int, file string) string {
+	content, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	return string(bytes.ReplaceAll(content, []byte{0}, []byte(" ")))
+}
