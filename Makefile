@@ -26,11 +26,10 @@ ARCHS       ?= amd64 arm64
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release plugin test test-real test-often robustness check fmt vet lint compatible fuzz bench gobench demo generate missing clean
+.PHONY: help build release plugin test test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench gobench demo generate missing clean
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/\1\t\2/' | \
-	  awk -F '\t' '{ printf "  %-12s %s\n", $$1, $$2 }'
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in to bin/
 	@echo 'building bin/ha-dispatcher; the first time, this compiles several hundred packages, which takes minutes'
@@ -45,7 +44,7 @@ release: build ## static binaries, Debian and RPM packages and a container image
 PLUGIN := backend/sparkplugin
 plugin: ## build the Spark plug-in from its sources (needs Maven and a JDK 17)
 	rm -rf $(PLUGIN)/target
-	mvn -q -B -f $(PLUGIN) package -Dsources=$$(cd $(PLUGIN) && find src -type f | LC_ALL=C sort | xargs cat | sha256sum | cut -d ' ' -f 1)
+	mvn -q -B -f $(PLUGIN) package -Dsources=$$(cd $(PLUGIN) && find src -type f | LC_ALL=C sort | xargs cat | { sha256sum 2>/dev/null || shasum -a 256; } | cut -d ' ' -f 1)
 	cp $(PLUGIN)/target/ha-dispatcher-spark.jar $(PLUGIN)/
 
 # Package fixture holds tests that use foreign programs to this pattern.
@@ -69,6 +68,12 @@ test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/
 	$(call run_tests,HA_DISPATCHER_REAL=1 $(GOTEST) -run '$(or $(RUN),$(REAL))' \
 	  $$(grep -rlE '^func Test\w*($(REAL))' --include='*_test.go' . | xargs -n1 dirname | sort -u))
 
+# The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
+test-portable: ## on Linux, test the code that macOS uses instead of Linux's
+	GOFLAGS=-tags=portable $(GOTEST) ./backend/executor ./internal/localmesos ./internal/port \
+	  ./internal/test/procs ./raftstore/storetest ./shuffle
+	GOFLAGS=-tags=portable $(GOTEST) -run '^TestDev' ./internal/test/e2e
+
 test-often: ## N=20 times make test, in random order, while other processes keep the CPUs busy
 	@for _ in $$(seq $$(getconf _NPROCESSORS_ONLN)); do \
 	  (while :; do :; done) & busy="$$busy $$!"; done; trap 'kill $$busy' EXIT; \
@@ -85,8 +90,9 @@ fmt: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); [ -z "$$unformatted" ] || \
 	  { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 
-vet: ## go vet
+vet: ## go vet, also for macOS
 	go vet ./...
+	GOOS=darwin GOARCH=arm64 go vet ./...
 
 lint: ## golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...
