@@ -30,6 +30,10 @@ import (
 // handOverLimit limits the search for a node that can reach Mesos.
 const handOverLimit = 20 * time.Second
 
+// reachLimit limits this node's own attempt before that search. If packets are dropped, the
+// attempt would otherwise use up all the time. The other nodes get as long for theirs.
+const reachLimit = 5 * time.Second
+
 const commandVersion = fsm.CommandVersion
 
 // Node is a running node.
@@ -169,11 +173,13 @@ func (n *Node) handOver(ctx context.Context, why error) {
 	}
 	n.workers.Go(func() error {
 		defer n.handing.Store(false)
-		ctx, cancel := context.WithTimeout(ctx, handOverLimit)
-		defer cancel()
-		if n.cfg.reachMesos(ctx) == nil {
+		attempt, endAttempt := context.WithTimeout(ctx, reachLimit)
+		defer endAttempt()
+		if n.cfg.reachMesos(attempt) == nil {
 			return nil
 		}
+		ctx, cancel := context.WithTimeout(ctx, handOverLimit)
+		defer cancel()
 		switch err := n.store.HandOver(ctx); {
 		case err == nil:
 			n.cfg.Logger.Warn("handed leadership to a node that can reach mesos", "error", why)
