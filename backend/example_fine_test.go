@@ -1,20 +1,23 @@
 package backend_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // threeTasks hands out three tasks and takes their results. One that is lost it
@@ -49,25 +52,41 @@ func (*threeTasks) ExecutorLost(_, _ string)                         {}
 func (*threeTasks) TaskRefused(_ backend.TaskDescription, err error) { panic(err) }
 func (*threeTasks) Error(message string)                             { panic(message) }
 
-// A task scheduler in fine-grained mode. The executor is this test's program, which
-// stands in for `ha-dispatcher executor` or one of your own (package executor).
+// upper runs the tasks on an agent: the result of a task is its data in upper case.
+type upper struct{}
+
+func (upper) Run(_ context.Context, t *executor.Task) executor.Result {
+	t.Running()
+	return executor.Result{State: mesos.TASK_FINISHED, Data: bytes.ToUpper(t.Info.Data)}
+}
+
+// When an agent starts this program, it is the executor. Usually that is a program of
+// its own, or `ha-dispatcher executor`.
+func init() {
+	if os.Getenv("EXAMPLE_EXECUTOR") == "" {
+		return
+	}
+	cfg, err := agent.ConfigFromEnv(os.Getenv)
+	if err == nil {
+		err = executor.Run(context.Background(), executor.Config{Mesos: cfg}, upper{})
+	}
+	if err != nil {
+		panic(err)
+	}
+	os.Exit(0)
+}
+
+// A task scheduler in fine-grained mode, with an executor of its own.
 func Example_fineGrained() {
 	ctx := context.Background()
 	quiet := slog.New(slog.DiscardHandler)
-	dir, err := os.MkdirTemp("", "backend")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	master, err := localmesos.Start(ctx, localmesos.Options{Agents: 1})
-	if err != nil {
-		panic(err)
-	}
-	defer master.Close()
+	var t storetest.Program // in a test, use its *testing.T
+	defer t.End()
+	master := mesostest.Start(&t, mesostest.Options{})
 
 	state := fsm.New()
 	store, err := raftstore.Open(ctx, raftstore.Config{
-		NodeID: "n1", DataDir: filepath.Join(dir, "n1"), Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}},
+		NodeID: "n1", DataDir: t.TempDir(), Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}},
 		Transport: &raftstore.MemNetwork{}, Logger: quiet, Version: fsm.CommandVersion,
 	}, replica.Machine{State: state})
 	if err != nil {
@@ -79,13 +98,13 @@ func Example_fineGrained() {
 	if err != nil {
 		panic(err)
 	}
-	tasks := &threeTasks{todo: []string{"1ms", "2ms", "3ms"}, results: make(chan string, 3)}
+	tasks := &threeTasks{todo: []string{"one", "two", "three"}, results: make(chan string, 3)}
 	app, err := backend.NewFine(backend.Config{
 		State: state, Log: store, Master: master.Addr(), Logger: quiet, Scheduler: tasks,
 		Context: backend.Context{AppName: "three-tasks", SparkHome: "/opt/spark", Conf: map[string]string{"spark.executor.memory": "128m"}},
 		Executor: func(backend.AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
-			return &mesos.ExecutorInfo{Command: &mesos.CommandInfo{Value: &program, Environment: &mesos.Environment{
-				Variables: []mesos.Environment_Variable{{Name: "BACKEND_TEST_EXECUTOR", Value: &dir}},
+			return &mesos.ExecutorInfo{Command: &mesos.CommandInfo{Shell: new(false), Value: &program, Arguments: []string{program}, Environment: &mesos.Environment{
+				Variables: []mesos.Environment_Variable{{Name: "EXAMPLE_EXECUTOR", Value: new("1")}},
 			}}}, nil
 		},
 	})
@@ -102,7 +121,7 @@ func Example_fineGrained() {
 		panic(err)
 	}
 	// Unordered output:
-	// result of 0
-	// result of 1
-	// result of 2
+	// ONE
+	// TWO
+	// THREE
 }

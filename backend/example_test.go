@@ -4,37 +4,27 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // One node runs an application; in production three do, all with the same code.
 func Example() {
 	ctx := context.Background()
 	quiet := slog.New(slog.DiscardHandler)
-	dir, err := os.MkdirTemp("", "backend")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	master, err := localmesos.Start(ctx, localmesos.Options{})
-	if err != nil {
-		panic(err)
-	}
-	defer master.Close()
+	var t storetest.Program // in a test, use its *testing.T
+	defer t.End()
+	master := mesostest.Start(&t, mesostest.Options{Simulated: true}) // executors need no Spark
 
 	state := fsm.New()
 	store, err := raftstore.Open(ctx, raftstore.Config{
-		NodeID: "n1", DataDir: filepath.Join(dir, "n1"), Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}},
-		Transport: &raftstore.MemNetwork{}, Logger: quiet,
+		NodeID: "n1", DataDir: t.TempDir(), Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}},
+		Transport: &raftstore.MemNetwork{}, Logger: quiet, Version: fsm.CommandVersion,
 	}, replica.Machine{State: state})
 	if err != nil {
 		panic(err)
@@ -47,10 +37,6 @@ func Example() {
 			"spark.driver.host": "127.0.0.1", "spark.driver.port": "7078",
 			"spark.executor.cores": "1", "spark.executor.memory": "512m", "spark.dynamicAllocation.enabled": "true",
 		}},
-		// There is no Spark here: something else plays the executor.
-		Command: func(backend.ExecutorSpec) (*mesos.CommandInfo, error) {
-			return &mesos.CommandInfo{Value: new("exec sleep 1000")}, nil
-		},
 	})
 	if err != nil {
 		panic(err)

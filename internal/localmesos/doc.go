@@ -70,6 +70,7 @@
 //     [Mesos.StartAgent] and [Mesos.RestartAgent]
 //   - Connections of schedulers and executors: [Mesos.CutStreams],
 //     [Mesos.Silence] and [Faults]
+//   - The end of a task: [Mesos.EndTask]
 //   - Very many tasks: Options.Simulated
 //   - Inspection: [Mesos.Tasks], [Mesos.Executors], [Mesos.Frameworks] and
 //     [Mesos.Agents]

@@ -1,6 +1,10 @@
 package localmesos
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"time"
+)
 
 // TB is the part of testing.TB that ForTest needs.
 type TB interface {
@@ -24,4 +28,14 @@ func ForTest(t TB, opts Options) *Mesos {
 		}
 	})
 	return m
+}
+
+// Brisk returns the options with short intervals in place of those that are not
+// set, so that tests of failures do not wait long.
+func (o Options) Brisk() Options {
+	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 500*time.Millisecond)
+	o.UpdateRetry = cmp.Or(o.UpdateRetry, 100*time.Millisecond)
+	o.AllocationInterval = cmp.Or(o.AllocationInterval, 5*time.Millisecond)
+	o.KillGracePeriod = cmp.Or(o.KillGracePeriod, time.Second)
+	return o
 }

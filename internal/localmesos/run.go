@@ -38,6 +38,7 @@ type run struct {
 	interrupted bool   // its agent was stopped before it had started
 	killTimer   *timer // SIGKILL
 	killAt      time.Time
+	exit        *syscall.WaitStatus // set by EndTask
 }
 
 func (r *run) id() string { return r.info.TaskID.Value }
@@ -74,7 +75,7 @@ func (m *Mesos) begin(r *run) {
 	})
 }
 
-// simulate reports that a task runs, until it is killed.
+// simulate reports that a task runs, until it is killed or ended.
 func (m *Mesos) simulate(ctx context.Context, r *run) {
 	m.mu.Lock()
 	r.report(mesos.TASK_RUNNING, mesos.SOURCE_EXECUTOR, nil, "")
@@ -83,6 +84,10 @@ func (m *Mesos) simulate(ctx context.Context, r *run) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.exited = true
+	if r.exit != nil {
+		r.finishWith(*r.exit)
+		return
+	}
 	r.finish(mesos.TASK_KILLED, mesos.SOURCE_EXECUTOR, nil, "Command terminated")
 }
 
@@ -172,7 +177,15 @@ func (m *Mesos) execute(r *run) {
 	m.cancel(limit)
 	r.exited = true
 	m.cancel(r.killTimer)
-	m.log.Info("task ended", "task", r.id(), "status", describe(status))
+	if r.exit != nil {
+		status = *r.exit
+	}
+	r.finishWith(status)
+}
+
+// finishWith reports the end of the command.
+func (r *run) finishWith(status syscall.WaitStatus) {
+	r.agent.m.log.Info("task ended", "task", r.id(), "status", describe(status))
 	switch {
 	case r.expired:
 		r.finish(mesos.TASK_FAILED, mesos.SOURCE_EXECUTOR, mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum(), describe(status))

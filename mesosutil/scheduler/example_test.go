@@ -8,18 +8,16 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // A scheduler that runs one command on Mesos and then exits.
 func ExampleClient() {
-	cluster, err := localmesos.Start(context.Background(), localmesos.Options{})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	defer cluster.Close()
+	var t storetest.Program // in a test, use its *testing.T
+	defer t.End()
+	cluster := mesostest.Start(&t, mesostest.Options{})
 
 	framework, err := scheduler.Framework{Name: "example", FailoverTimeout: time.Hour}.Info()
 	if err != nil {

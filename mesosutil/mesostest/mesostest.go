@@ -1,0 +1,113 @@
+// Package mesostest runs a small Mesos inside a test, as net/http/httptest runs a server.
+//
+//	m := mesostest.Start(t, mesostest.Options{Agents: 2})
+//	// Give m.Addr() to a scheduler, a backend or a node, and wait for its task.
+//	task := m.Tasks(mesos.TASK_RUNNING)[0]
+//	m.LoseAgent(task.AgentID)
+//
+// It is the Mesos of "ha-dispatcher dev". It speaks the v1 APIs for schedulers and executors as
+// Mesos 1.11 does, on loopback. Tasks are processes of the current user, each in a sandbox. There
+// are no containers and no isolation; a task that asks for an image fails.
+//
+// Packages backend/backendtest and dispatcher/node/nodetest start clusters on it. Where there is
+// no test, as in an example, use a [storetest.Program].
+package mesostest
+
+import (
+	"slices"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// Options configures a Mesos. The zero value is one agent that runs real processes.
+type Options struct {
+	// Agents is the number of agents. Default 1, at most 1000.
+	Agents int
+	// Resources of each agent, in the syntax of Mesos' flag: "cpus:8;mem:16384;gpus:1". Default
+	// 4 CPUs, 4 GiB of memory, 8 GiB of disk and 1000 ports.
+	Resources string
+	// Simulated tasks do not run their command, so a test needs no Spark. They are running
+	// until their framework kills them, or until [Mesos.EndTask]. The executors of fine-grained
+	// mode are real processes in any case.
+	Simulated bool
+}
+
+// Mesos is a master with its agents. Addr and Tasks are safe for concurrent use. The other
+// methods can fail the test, so call them from its goroutine.
+type Mesos struct {
+	t     storetest.TB
+	inner *localmesos.Mesos
+}
+
+// Start starts a Mesos, and returns when its agents are registered. It ends with the test, and so
+// do all its tasks.
+func Start(t storetest.TB, opts Options) *Mesos {
+	t.Helper()
+	inner, err := localmesos.Start(t.Context(), localmesos.Options{
+		Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated,
+	}.Brisk())
+	m := &Mesos{t: t, inner: inner}
+	m.check(err)
+	t.Cleanup(func() { m.check(inner.Close()) })
+	return m
+}
+
+// Addr returns the host:port of the master.
+func (m *Mesos) Addr() string { return m.inner.Addr() }
+
+// Task is a task at the time of [Mesos.Tasks].
+type Task struct {
+	ID      string
+	AgentID string
+	State   mesos.TaskState
+
+	framework string // ids are unique only within one
+}
+
+// Tasks returns the tasks that are in one of these states, ordered by id. Without states, it
+// returns all that were launched, so it shows whether something ran twice. As in Mesos, only the
+// last 1000 ended tasks of each framework and agent are kept.
+func (m *Mesos) Tasks(states ...mesos.TaskState) []Task {
+	var tasks []Task
+	for _, v := range m.inner.Tasks() {
+		state := mesos.TaskState(mesos.TaskState_value[v.State])
+		if len(states) == 0 || slices.Contains(states, state) {
+			tasks = append(tasks, Task{ID: v.ID, AgentID: v.AgentID, State: state, framework: v.FrameworkID})
+		}
+	}
+	return tasks
+}
+
+// EndTask ends a running task as if its command had exited with this code: 0 leads to
+// TASK_FINISHED, any other to TASK_FAILED. It does not wait for that state. A task of fine-grained
+// mode can only be ended by its executor.
+func (m *Mesos) EndTask(task Task, exitCode int) {
+	m.t.Helper()
+	if task.framework == "" {
+		m.t.Fatal("mesostest: EndTask needs a task that Mesos.Tasks has returned")
+	}
+	m.check(m.inner.EndTask(task.framework, task.ID, exitCode))
+}
+
+// LoseAgent cuts an agent off, and the master declares it unreachable at once. Its tasks keep
+// running, but frameworks are told that they are unreachable or lost.
+func (m *Mesos) LoseAgent(id string) {
+	m.t.Helper()
+	m.check(m.inner.LoseAgent(id))
+}
+
+// ReturnAgent reconnects a lost agent, which reports its tasks again.
+func (m *Mesos) ReturnAgent(id string) {
+	m.t.Helper()
+	m.check(m.inner.ReturnAgent(id))
+}
+
+func (m *Mesos) check(err error) {
+	if err != nil {
+		m.t.Helper()
+		m.t.Fatal("mesostest: ", err)
+	}
+}
