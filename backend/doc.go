@@ -51,8 +51,10 @@
 // the way, the scheduler is told and must launch it again with a new id. A status is committed,
 // passed to the scheduler, and then acknowledged, so Mesos repeats a result until the scheduler
 // has seen it. The next leader first tells its scheduler what is running (Adopt). A scheduler
-// that must survive any failure has to store its own progress elsewhere, for example in a state
-// machine on the same log.
+// that must survive any failure has to store its own progress elsewhere: the backend's log takes
+// only its own commands. Use a second log on the same nodes, from raftstore.Replicate with another
+// directory and port. The two may have different leaders, and nothing is atomic across them, so
+// record a result before StatusUpdate returns, and expect to be given it again.
 //
 // It follows MesosFineGrainedSchedulerBackend of Spark, except where that loses work or gets
 // stuck:
@@ -66,5 +68,6 @@
 // All members of the log must support command set 2: set raftstore.Config.Version to
 // fsm.CommandVersion.
 //
-// ClusterManager and Managers choose a backend by master URL, as in Spark.
+// ClusterManager and Managers choose a backend by master URL, as in Spark. Package backendtest
+// runs a cluster of backends inside a test.
 package backend
