@@ -62,7 +62,7 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 	if err := joined(cfg.Check(), checkDataDir(cfg.DataDir), checkCertificates(cfg)); err != nil {
 		return file.locate(err)
 	}
-	for _, w := range exposed(cfg) {
+	for _, w := range cfg.Exposed() {
 		fmt.Fprintln(f.out, "warning:", w)
 	}
 	fmt.Println(f.configFile + ": ok")
@@ -115,19 +115,4 @@ func checkCertificates(cfg node.Config) error {
 	check("--rest-cert", cfg.REST.TLS.CertFile, cfg.REST.TLS.KeyFile, ofHost)
 	check("--webui-cert", cfg.WebTLS.CertFile, cfg.WebTLS.KeyFile, ofHost)
 	return errors.Join(wrong...)
-}
-
-// exposed warns of secrets that every user of this host can read.
-func exposed(cfg node.Config) (warnings []string) {
-	files := []string{cfg.REST.TLS.KeyFile, cfg.WebTLS.KeyFile, cfg.REST.Auth.TokenFile, cfg.EncryptionKeyFile}
-	if cfg.RaftTLS != nil {
-		files = append(files, cfg.RaftTLS.KeyFile)
-	}
-	slices.Sort(files)
-	for _, file := range slices.Compact(files) {
-		if st, err := os.Stat(file); err == nil && st.Mode().Perm()&0o004 != 0 {
-			warnings = append(warnings, fmt.Sprintf("every user of this host can read %s: run 'chmod o= %s'", file, file))
-		}
-	}
-	return warnings
 }

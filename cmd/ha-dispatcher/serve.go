@@ -156,7 +156,7 @@ func (f *serveFlags) register(c *cobra.Command) {
 
 func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 	tuneGC()
-	for _, w := range exposed(cfg) {
+	for _, w := range cfg.Exposed() {
 		cfg.Logger.Warn(w)
 	}
 	n, err := node.Start(ctx, cfg)
@@ -348,23 +348,11 @@ func (f *serveFlags) logger() *slog.Logger {
 	if f.verbose {
 		level = slog.LevelDebug
 	}
-	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: withoutSecrets}
+	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: node.WithoutSecrets}
 	if f.logFormat == "json" {
 		return slog.New(slog.NewJSONHandler(os.Stderr, opts))
 	}
 	return slog.New(slog.NewTextHandler(os.Stderr, opts))
-}
-
-// withoutSecrets redacts what a node logs.
-func withoutSecrets(_ []string, a slog.Attr) slog.Attr {
-	if kind := a.Value.Kind(); kind != slog.KindString && kind != slog.KindAny {
-		return a
-	}
-	text := a.Value.String()
-	if shown := sparkconf.Redact(sparkconf.DefaultRedaction, text); shown != text {
-		a.Value = slog.StringValue(shown)
-	}
-	return a
 }
 
 func (f *serveFlags) print(conf sparkconf.Conf, properties string) {

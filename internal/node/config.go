@@ -92,6 +92,7 @@ type Config struct {
 	Registry  *prometheus.Registry
 	StopWait  time.Duration
 
+	raft       raftstore.Config // what WithRaft got, for the settings that have no field here
 	raftLogger *slog.Logger
 	// election follows the election of the Mesos masters in ZooKeeper. The
 	// whole node shares one, because ZooKeeper accepts only 60 sessions per
@@ -172,15 +173,34 @@ func (c *Config) hostNames() []string {
 const joinHelp = "to join it, stop it, delete everything in its data directory, start it with '--peers none', " +
 	"and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
 
-func (c *Config) raftConfig() raftstore.Config {
-	rc := raftstore.Config{
-		NodeID: c.ID, DataDir: c.DataDir, BindAddr: c.RaftAddr, AdvertiseAddr: c.RaftAdvertise,
-		Profile: c.Profile, TLS: c.RaftTLS, Version: commandVersion, MachineName: MachineName,
-		MaxCommandBytes: maxCommand, Logger: c.raftLogger, Registerer: c.Registry,
-		Transport: c.Transport, Hooks: c.Hooks, Able: c.reachMesos,
-		JoinHelp: joinHelp, LogStore: c.LogStore, EncryptionKeyFile: c.EncryptionKeyFile,
-		SnapshotThreshold: c.SnapshotEntries, SnapshotInterval: c.SnapshotInterval,
+// WithRaft returns the configuration with the identity, addresses and settings of r. The node
+// keeps its own Version, MachineName, MaxCommandBytes, Able, Answer, Clock and Registerer.
+func (c Config) WithRaft(r raftstore.Config) Config {
+	c.raft, c.Peers = r, nil
+	for _, p := range r.Peers {
+		c.Peers = append(c.Peers, Peer{ID: p.ID, Raft: p.Addr})
+		if p.ID == r.NodeID {
+			r.AdvertiseAddr = cmp.Or(r.AdvertiseAddr, p.Addr)
+		}
 	}
+	c.ID, c.DataDir, c.RaftAddr, c.RaftAdvertise = r.NodeID, r.DataDir, cmp.Or(r.BindAddr, r.AdvertiseAddr), r.AdvertiseAddr
+	if c.RaftAdvertise == c.RaftAddr {
+		c.RaftAdvertise = ""
+	}
+	c.Profile, c.RaftTLS, c.LogStore, c.EncryptionKeyFile = r.Profile, r.TLS, r.LogStore, r.EncryptionKeyFile
+	c.SnapshotEntries, c.SnapshotInterval = r.SnapshotThreshold, r.SnapshotInterval
+	c.Logger, c.Transport, c.Hooks = r.Logger, r.Transport, r.Hooks
+	return c
+}
+
+func (c *Config) raftConfig() raftstore.Config {
+	rc := c.raft
+	rc.NodeID, rc.DataDir, rc.BindAddr, rc.AdvertiseAddr = c.ID, c.DataDir, c.RaftAddr, c.RaftAdvertise
+	rc.Profile, rc.TLS, rc.LogStore, rc.EncryptionKeyFile = c.Profile, c.RaftTLS, c.LogStore, c.EncryptionKeyFile
+	rc.SnapshotThreshold, rc.SnapshotInterval = c.SnapshotEntries, c.SnapshotInterval
+	rc.Logger, rc.Registerer, rc.Transport, rc.Hooks = c.raftLogger, c.Registry, c.Transport, c.Hooks
+	rc.Version, rc.MachineName, rc.MaxCommandBytes = commandVersion, MachineName, maxCommand
+	rc.Able, rc.JoinHelp, rc.Peers = c.reachMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
 	for _, p := range c.Peers {
 		rc.Peers = append(rc.Peers, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosproxy"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -83,9 +84,9 @@ func New(t storetest.TB, opts Options) *Cluster {
 	}
 	byID := make(map[string]*Node)
 	for _, id := range []string{"n1", "n2", "n3"} {
-		p, err := newProxy(master)
+		p, err := mesosproxy.New(master, raftstore.TCP{})
 		c.Do(err)
-		t.Cleanup(p.close)
+		t.Cleanup(p.Close)
 		byID[id] = &Node{c: c, mesos: p}
 	}
 	c.Cluster = storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*node.Node], error) {
@@ -113,11 +114,7 @@ func mesosOptions(o localmesos.Options, dir string) localmesos.Options {
 	}
 	o.Resources = cmp.Or(o.Resources, "cpus:16;mem:65536;disk:8192;ports:[31000-31999]")
 	o.WorkDir = cmp.Or(o.WorkDir, filepath.Join(dir, "mesos"))
-	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 500*time.Millisecond)
-	o.UpdateRetry = cmp.Or(o.UpdateRetry, 100*time.Millisecond)
-	o.AllocationInterval = cmp.Or(o.AllocationInterval, 5*time.Millisecond)
-	o.KillGracePeriod = cmp.Or(o.KillGracePeriod, time.Second)
-	return o
+	return o.Brisk()
 }
 
 // Node returns a node by its number, starting at 0.

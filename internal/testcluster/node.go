@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosproxy"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -21,7 +22,7 @@ import (
 type Node struct {
 	*storetest.Node[*node.Node]
 	c     *Cluster
-	mesos *proxy
+	mesos *mesosproxy.Proxy
 }
 
 // open starts the dispatcher node. A crash first breaks its connections to
@@ -32,7 +33,7 @@ func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Proces
 		return storetest.Process[*node.Node]{}, err
 	}
 	return storetest.Process[*node.Node]{Inside: run, Store: run.Store(), Close: run.Close, Crash: func() {
-		n.mesos.drop()
+		n.mesos.Drop()
 		run.Crash()
 	}}, nil
 }
@@ -45,15 +46,9 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 		"spark.mesos.retainedDrivers":         "100000",
 	}
 	maps.Copy(conf, n.c.opts.Conf)
-	var peers []node.Peer
-	for _, p := range cfg.Peers {
-		peers = append(peers, node.Peer{ID: p.ID, Raft: p.Addr})
-	}
 	return node.Config{
-		ID: cfg.NodeID, DataDir: cfg.DataDir, RaftAddr: cfg.AdvertiseAddr, Peers: peers, Profile: cfg.Profile,
-		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.addr(), Name: "testcluster",
+		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
 		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test",
-		Logger: cfg.Logger, Transport: cfg.Transport, Hooks: cfg.Hooks,
 		Failpoint: func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, name) },
 		Tune: func(d *dispatcher.Config, r *raftstore.Config) {
 			d.SuppressAfter, d.ReviveEvery = 200*time.Millisecond, 10*time.Millisecond
@@ -69,7 +64,7 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 			d.BackoffMin, d.BackoffMax, d.CallTimeout = 5*time.Millisecond, 200*time.Millisecond, 2*time.Second
 		},
 		StopWait: 5 * time.Second,
-	}
+	}.WithRaft(cfg)
 }
 
 func (n *Node) tuneHost(h *host.Config) {
@@ -97,14 +92,14 @@ func (n *Node) Isolate() { n.c.Network.Isolate(n.Addr) }
 
 // CutMesos breaks the connections between this node and Mesos, and refuses new
 // ones until HealMesos.
-func (n *Node) CutMesos() { n.mesos.set(proxyRefuse) }
+func (n *Node) CutMesos() { n.mesos.Set(mesosproxy.Refuse) }
 
 // SilenceMesos delays all data between this node and Mesos, while connections
 // stay open. HealMesos delivers the delayed data.
-func (n *Node) SilenceMesos() { n.mesos.set(proxySilent) }
+func (n *Node) SilenceMesos() { n.mesos.Set(mesosproxy.Silent) }
 
 // HeldBack returns how many connections have data delayed by SilenceMesos.
-func (n *Node) HeldBack() int { return n.mesos.heldBack() }
+func (n *Node) HeldBack() int { return n.mesos.HeldBack() }
 
 // HealMesos ends CutMesos and SilenceMesos.
-func (n *Node) HealMesos() { n.mesos.set(proxyOpen) }
+func (n *Node) HealMesos() { n.mesos.Set(mesosproxy.Open) }

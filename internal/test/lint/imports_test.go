@@ -55,9 +55,21 @@ var layers = map[string][]string{
 	"internal/test/realmesos":    {"internal/test/fixture", "internal/test/procs", "internal/port"},
 	"internal/test/sparkfixture": {"internal/test/fixture"},
 	"internal/test/upstream":     {"internal/test/fixture", "internal/test/procs", "internal/port", "internal/test/realmesos", "internal/test/sparkfixture"},
+	"internal/mesosproxy":        {"raftstore", "internal/certs", "internal/port"},
+	"mesosutil/mesostest":        testMesos,
+	"backend/backendtest":        slices.Concat(testMesos, []string{"fsm", "mesosutil", "backend", "internal/classdata", "internal/framework", "internal/mesosproxy", "internal/propose", "internal/sparkconf"}),
+	"dispatcher/node":            wholeNode,
+	"dispatcher/node/nodetest":   slices.Concat(wholeNode, testMesos, []string{"internal/mesosproxy"}),
 	"internal/testcluster": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle",
-		"internal/agents", "internal/classdata", "internal/framework", "internal/propose", "internal/query", "internal/secret", "internal/sparkconf", "internal/node", "internal/localmesos", "internal/certs", "internal/port", "internal/zkmaster", "internal/zkconn"},
+		"internal/mesosproxy", "internal/agents", "internal/classdata", "internal/framework", "internal/propose", "internal/query", "internal/secret", "internal/sparkconf", "internal/node", "internal/localmesos", "internal/certs", "internal/port", "internal/zkmaster", "internal/zkconn"},
 }
+
+// What the public fronts of internal packages wrap.
+var (
+	testMesos = []string{"raftstore", "internal/certs", "internal/localmesos", "internal/port"}
+	wholeNode = []string{"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle", "internal/agents", "internal/classdata", "internal/framework",
+		"internal/certs", "internal/node", "internal/propose", "internal/query", "internal/secret", "internal/sparkconf", "internal/zkmaster", "internal/zkconn"}
+)
 
 // mesosTypes are the packages of mesos-go that contain only messages. Users of
 // mesosutil need them.
@@ -196,4 +208,15 @@ func TestEveryPackageIsUsedOrACommand(t *testing.T) {
 			t.Errorf("%s is neither imported nor tested by anything", p.Short())
 		}
 	}
+}
+
+// Users copy examples into their own modules, where internal packages are out of reach.
+func TestExamplesImportNothingInternal(t *testing.T) {
+	eachGoFile(t, func(path string, content []byte) {
+		public := !slices.Contains(strings.Split(filepath.ToSlash(path), "/"), "internal")
+		example := strings.HasPrefix(filepath.Base(path), "example_")
+		if public && example && strings.Contains(string(content), `"`+Module+"/internal/") {
+			t.Errorf("%s imports an internal package", path)
+		}
+	})
 }

@@ -1,0 +1,211 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// Config configures a node. Raft.NodeID, Raft.DataDir and Master are required. The rest has the
+// defaults of "ha-dispatcher serve", and the same variables of the environment apply.
+//
+// Whoever reaches a node's ports can run commands on Mesos. So Start refuses an address beyond
+// loopback without authentication and TLS, unless Auth allows that explicitly.
+type Config struct {
+	// Raft configures the node's log. These fields differ from raftstore.Open:
+	//
+	//   - Without Peers, the node founds a cluster of its own, unless Join is set.
+	//   - Without an address, the other nodes use the port 100 above that of RESTAddr.
+	//   - Logger gets everything that the node logs, with secrets redacted.
+	//   - Registerer gets all the node's metrics. It must be a *prometheus.Registry that no node
+	//     has used before, because /metrics serves it. Default: a new one.
+	//   - Version, MachineName, MaxCommandBytes, Able, Answer and Clock are set by the node.
+	Raft raftstore.Config
+	// Join makes a node without data wait until it is added to a running cluster, with the method
+	// Join of a client. Raft.Peers must be empty then.
+	Join bool
+
+	// Master is the Mesos master: mesos://HOST:PORT[,HOST:PORT…] or mesos://zk://HOST:PORT[,…]/PATH.
+	// The prefix mesos:// is optional.
+	Master string
+	// Properties are the dispatcher's spark.* properties; see docs/configuration.md. No
+	// spark-defaults.conf is read.
+	Properties map[string]string
+
+	// RESTAddr is the host:port of the REST API. Default 127.0.0.1:7077. Here and below, port 0
+	// picks a free one.
+	RESTAddr string
+	// WebAddr is the host:port of the web pages, /metrics and the health checks. Default: port
+	// 8081 on the host of RESTAddr, or a free port if RESTAddr has port 0.
+	WebAddr string
+	// SparkAddr is the host:port of a separate port for spark-submit, which supports neither HTTPS
+	// nor tokens. It serves only Auth.TrustedNetworks. Default: none.
+	SparkAddr string
+	// PublicHost is the name under which clients and agents reach this node. Default
+	// $SPARK_PUBLIC_DNS, otherwise the host of RESTAddr, or this machine's name if that is a wildcard.
+	PublicHost string
+
+	// TLS enables HTTPS for the REST API and the web pages. Raft.TLS is for the other nodes.
+	TLS rest.TLSConfig
+	// Auth determines who may do what. Its AllowUnauthenticated also permits Raft without TLS
+	// beyond loopback.
+	Auth rest.AuthConfig
+}
+
+// complete returns the configuration with its defaults, or everything that is wrong with it.
+func (c Config) complete() (node.Config, error) {
+	c.RESTAddr = cmp.Or(c.RESTAddr, "127.0.0.1:7077")
+	host, port, err := splitAddr("RESTAddr", c.RESTAddr)
+	if err != nil {
+		return node.Config{}, err
+	}
+	webPort, raftPort := "8081", strconv.Itoa(port+100)
+	if port == 0 {
+		webPort, raftPort = "0", "0"
+	}
+	c.WebAddr = cmp.Or(c.WebAddr, net.JoinHostPort(host, webPort))
+	if err := errors.Join(c.completePublicHost(host), c.completeRaft(net.JoinHostPort(host, raftPort)), c.check()); err != nil {
+		return node.Config{}, err
+	}
+	c.Raft.Logger = slog.New(redacting{cmp.Or(c.Raft.Logger, slog.Default()).Handler()})
+	c.Raft.JoinHelp = cmp.Or(c.Raft.JoinHelp, "to rejoin, it needs an empty Config.Raft.DataDir, Config.Join, and a client's Join")
+	registry, _ := c.Raft.Registerer.(*prometheus.Registry)
+	return node.Config{
+		Master: strings.TrimPrefix(c.Master, "mesos://"), Spark: sparkconf.New(c.Properties), Backends: true,
+		RESTAddr: c.RESTAddr, WebUIAddr: c.WebAddr, SparkAddr: c.SparkAddr, PublicHost: c.PublicHost,
+		REST: rest.Config{TLS: c.TLS, Auth: c.Auth}, WebTLS: c.TLS,
+		Version: version(), Registry: registry,
+	}.WithRaft(c.Raft), nil
+}
+
+func (c *Config) completePublicHost(listening string) (err error) {
+	c.PublicHost = strings.Trim(cmp.Or(c.PublicHost, os.Getenv("SPARK_PUBLIC_DNS"), listening), "[]")
+	if isWildcard(c.PublicHost) {
+		if c.PublicHost, err = os.Hostname(); err != nil {
+			return fmt.Errorf("node: set Config.PublicHost, because this machine's name is unknown: %w", err)
+		}
+	}
+	if _, err := netip.ParseAddr(c.PublicHost); err != nil && strings.ContainsAny(c.PublicHost, ":/ ") {
+		return fmt.Errorf("node: Config.PublicHost %q must be a name or an address without a port", c.PublicHost)
+	}
+	return nil
+}
+
+// completeRaft sets the address and the peers of the log, and checks them.
+func (c *Config) completeRaft(defaultAddr string) error {
+	r := &c.Raft
+	if r.NodeID == "" {
+		return errors.New(`node: Config.Raft.NodeID is required: a name for this node that never changes, such as "n1"`)
+	}
+	alone := len(r.Peers) == 0 && !c.Join
+	if len(r.Peers) > 0 {
+		own := slices.IndexFunc(r.Peers, func(p raftstore.Peer) bool { return p.ID == r.NodeID })
+		switch {
+		case c.Join:
+			return errors.New("node: Config.Join is for a running cluster, Config.Raft.Peers for a new one: set only one of them")
+		case own < 0:
+			return fmt.Errorf("node: Config.Raft.Peers does not list this node, %q: give every node the same list of all nodes", r.NodeID)
+		}
+		r.AdvertiseAddr = cmp.Or(r.AdvertiseAddr, r.Peers[own].Addr)
+	}
+	r.BindAddr = cmp.Or(r.BindAddr, r.AdvertiseAddr, defaultAddr)
+	if host, port, err := net.SplitHostPort(r.BindAddr); err == nil && r.AdvertiseAddr == "" && isWildcard(host) && port != "0" {
+		r.AdvertiseAddr = net.JoinHostPort(c.PublicHost, port) // nobody can connect to a wildcard
+	}
+	if alone {
+		r.Peers = []raftstore.Peer{{ID: r.NodeID, Addr: cmp.Or(r.AdvertiseAddr, r.BindAddr)}}
+	}
+	return c.checkRaftAddrs(alone)
+}
+
+func (c *Config) checkRaftAddrs(alone bool) error {
+	r := &c.Raft
+	host, _, err := splitAddr("Raft.BindAddr", r.BindAddr)
+	if _, tcp := r.Transport.(raftstore.TCP); !tcp && r.Transport != nil && err != nil {
+		return nil // a network with addresses of its own, such as one in memory
+	}
+	for _, p := range r.Peers {
+		if _, port, err := splitAddr("Raft.Peers", p.Addr); err != nil {
+			return err
+		} else if port == 0 && len(r.Peers) > 1 {
+			return fmt.Errorf("node: Config.Raft.Peers: %s needs a fixed port, so that the other nodes find it", p.ID)
+		}
+	}
+	switch {
+	case err != nil || rest.IsLoopback(host):
+		return err
+	case r.TLS == nil && !c.Auth.AllowUnauthenticated:
+		return fmt.Errorf("node: the Raft address %s can be reached from other machines, and anyone who reaches it can write to the log: "+
+			"set Config.Raft.TLS, or allow it explicitly (Config.Auth.AllowUnauthenticated)", r.BindAddr)
+	case !alone && rest.IsLoopback(c.PublicHost):
+		return fmt.Errorf("node: other machines cannot reach this node as %s: set Config.RESTAddr or Config.PublicHost", c.PublicHost)
+	}
+	return nil
+}
+
+// check finds the mistakes that do not concern the addresses of the log.
+func (c *Config) check() error {
+	var wrong []error
+	refuse := func(mistake bool, why string) {
+		if mistake {
+			wrong = append(wrong, errors.New("node: "+why))
+		}
+	}
+	r := &c.Raft
+	refuse(r.DataDir == "", "Config.Raft.DataDir is required: a directory for this node's log, which must survive restarts")
+	refuse(c.Master == "", `Config.Master is required: the Mesos master, such as "mesos://host:5050"`)
+	refuse(r.Version != 0 && r.Version != fsm.CommandVersion || r.MachineName != "" || r.MaxCommandBytes != 0 || r.Able != nil || r.Answer != nil || r.Clock != nil,
+		"leave Version, MachineName, MaxCommandBytes, Able, Answer and Clock of Config.Raft empty: the node sets them")
+	_, gathers := r.Registerer.(*prometheus.Registry)
+	refuse(r.Registerer != nil && !gathers, "Config.Raft.Registerer must be a *prometheus.Registry, because /metrics serves it")
+	_, _, err := splitAddr("WebAddr", c.WebAddr)
+	wrong = append(wrong, err)
+	if c.SparkAddr != "" {
+		_, _, err := splitAddr("SparkAddr", c.SparkAddr)
+		wrong = append(wrong, err)
+		refuse(len(c.Auth.TrustedNetworks) == 0, "Config.SparkAddr needs Config.Auth.TrustedNetworks, the networks that may use it")
+	}
+	return errors.Join(wrong...)
+}
+
+func splitAddr(field, addr string) (host string, port int, _ error) {
+	host, text, err := net.SplitHostPort(addr)
+	number, notNumber := strconv.ParseUint(text, 10, 16)
+	if err != nil || notNumber != nil {
+		return "", 0, fmt.Errorf("node: Config.%s: %q must be host:port, with a port from 0 to 65535", field, addr)
+	}
+	return host, int(number), nil
+}
+
+func isWildcard(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "" || err == nil && ip.IsUnspecified()
+}
+
+// version returns the version of this module in the running program, or "dev".
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range info.Deps {
+			if m.Path == "github.com/ha-dispatcher/ha-dispatcher" && m.Replace == nil {
+				return strings.TrimPrefix(m.Version, "v")
+			}
+		}
+	}
+	return "dev"
+}

@@ -1,0 +1,157 @@
+package node_test
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
+
+var driver = api.CreateRequest{SparkProperties: map[string]string{
+	"spark.app.name": "d", "spark.mesos.dispatcher.command": "true", "spark.db.password": "hunter2",
+}}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func config(t *testing.T) node.Config {
+	return node.Config{
+		Raft:   raftstore.Config{NodeID: "n1", DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)},
+		Master: mesostest.Start(t, mesostest.Options{Simulated: true}).Addr(), RESTAddr: "127.0.0.1:0",
+	}
+}
+
+func start(t *testing.T, cfg node.Config) *node.Node {
+	n := must(node.Start(t.Context(), cfg))
+	t.Cleanup(n.Crash)
+	if err := n.WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func connect(t *testing.T, n *node.Node, cfg client.Config) *client.Client {
+	cfg.Servers = []string{n.URL()}
+	c := must(client.New(cfg))
+	t.Cleanup(c.Close)
+	return c
+}
+
+func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
+	cfg := config(t)
+	n := start(t, cfg)
+	id := must(connect(t, n, client.Config{}).Submit(t.Context(), driver, client.NewKey())).SubmissionID
+	n.Crash()
+
+	registry := prometheus.NewRegistry()
+	cfg.Raft.Registerer = registry
+	n = start(t, cfg)
+	c := connect(t, n, client.Config{})
+	if shown := string(must(json.Marshal(must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "spark.db.password") {
+		t.Errorf("the driver is shown as %s", shown)
+	}
+	must(c.Apps(t.Context()))
+	wait.Until(t, "all command sets", func() bool { return n.Store().Status().MinVersion == fsm.CommandVersion })
+	if len(must(registry.Gather())) == 0 {
+		t.Error("the program's registry has no metrics")
+	}
+	for range 2 {
+		if err := n.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTLSAndTokens(t *testing.T) {
+	const token = "0123456789abcdef0123456789abcdef"
+	cfg, ca := config(t), storetest.NewAuthority(t)
+	cfg.Raft.TLS = ca.Issue(t.TempDir(), "n1")
+	cfg.TLS = rest.TLSConfig{CertFile: cfg.Raft.TLS.CertFile, KeyFile: cfg.Raft.TLS.KeyFile}
+	cfg.Auth.TokenFile = filepath.Join(t.TempDir(), "tokens")
+	if err := os.WriteFile(cfg.Auth.TokenFile, []byte("ann:"+token+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, cfg)
+	if !strings.HasPrefix(n.URL(), "https://") {
+		t.Errorf("the URL is %s", n.URL())
+	}
+	secure := &tls.Config{RootCAs: ca.Pool()}
+	must(connect(t, n, client.Config{TLS: secure, Token: token}).Submit(t.Context(), driver, client.NewKey()))
+	var refusal *client.APIError
+	if _, err := connect(t, n, client.Config{TLS: secure}).Submit(t.Context(), driver, ""); !errors.As(err, &refusal) || refusal.Status != 401 {
+		t.Errorf("without a token: %v", err)
+	}
+}
+
+func TestWaitReadySaysWhatIsMissing(t *testing.T) {
+	cfg := config(t)
+	cfg.Join = true
+	n := must(node.Start(t.Context(), cfg))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := n.WaitReady(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "leader") {
+		t.Errorf("without a cluster: %v", err)
+	}
+	n.Crash()
+	if err := n.WaitReady(t.Context()); !errors.Is(err, raftstore.ErrClosed) {
+		t.Errorf("after the end: %v", err)
+	}
+}
+
+func TestAPortInUseIsNamed(t *testing.T) {
+	cfg := config(t)
+	cfg.WebAddr = strings.TrimPrefix(start(t, cfg).URL(), "http://")
+	if _, err := node.Start(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "Config.WebAddr") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// laterRelease is a machine that accepts commands which this release does not know.
+type laterRelease struct{ replica.Machine }
+
+func (laterRelease) CheckCommand([]byte) error    { return nil }
+func (laterRelease) Apply(raftstore.Entry) []byte { return nil }
+
+func TestCloseSaysWhyTheNodeHasStopped(t *testing.T) {
+	cfg := config(t)
+	c := storetest.New(t, func() laterRelease { return laterRelease{replica.Machine{State: fsm.New()}} }, storetest.Options{
+		Nodes: 1, Tune: func(r *raftstore.Config) { r.Version = fsm.CommandVersion },
+	})
+	leader, other := c.Leader(), c.Add()
+	other.Crash()
+	cfg.Raft, cfg.Join = other.Config(), true
+	n := must(node.Start(t.Context(), cfg))
+	c.Try("the join", func(ctx context.Context) error {
+		return leader.Store().Join(ctx, raftstore.Peer{ID: other.ID, Addr: other.Addr}, false)
+	})
+	leader.Propose([]byte{0x08, 0xc8, 0x01}) // command 200
+	c.Until("the node to stop", func() bool { return n.Store().Err() != nil })
+	if err := n.Close(t.Context()); !errors.Is(err, n.Store().Err()) {
+		t.Errorf("got %v, want %v", err, n.Store().Err())
+	}
+}

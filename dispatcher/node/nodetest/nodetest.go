@@ -1,0 +1,72 @@
+// Package nodetest runs a cluster of dispatcher nodes inside a test.
+//
+//	m := mesostest.Start(t, mesostest.Options{})
+//	c := nodetest.Start(t, m, node.Config{}, storetest.Options{})
+//	cl, err := client.New(client.Config{Servers: nodetest.URLs(c)})
+//	c.Leader().Crash()
+//
+// The cluster is one of package storetest, with all its faults of nodes, disks and the network.
+// Mesos is on that network, too:
+//
+//	c.Network.Cut(n.Addr, m.Addr()) // n reaches the other nodes, but not the Mesos master
+//	c.Network.Isolate(n.Addr)       // n reaches neither
+//
+// Clients are not on it, so they reach every node that is up.
+package nodetest
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesosproxy"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/port"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// Start starts nodes on m, three by default, which end with the test. It returns when all of
+// them accept drivers.
+//
+// All nodes get the Properties, TLS, Auth and Raft.Logger of cfg, which may be empty. The cluster
+// chooses the rest; opts.Tune changes the configuration of a node's log. The nodes always use
+// loopback TCP, and each keeps its URL when it starts again.
+func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.Options) *storetest.Cluster[*node.Node] {
+	t.Helper()
+	if m == nil {
+		t.Fatal("nodetest: the nodes need a Mesos from mesostest.Start")
+	}
+	opts.TCP = true
+	var addrs sync.Map // of the REST API, by node id
+	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), func(ctx context.Context, raft raftstore.Config, master string) (storetest.Process[*node.Node], error) {
+		raft.Logger = cmp.Or(cfg.Raft.Logger, raft.Logger)
+		addr, known := addrs.Load(raft.NodeID)
+		if !known {
+			addr = port.Addr(t)
+			addrs.Store(raft.NodeID, addr)
+		}
+		n, err := node.Start(ctx, node.Config{
+			Raft: raft, Join: len(raft.Peers) == 0, Master: master, Properties: cfg.Properties, TLS: cfg.TLS, Auth: cfg.Auth,
+			RESTAddr: addr.(string), WebAddr: "127.0.0.1:0", PublicHost: "127.0.0.1",
+		})
+		if err != nil {
+			return storetest.Process[*node.Node]{}, err
+		}
+		return storetest.Process[*node.Node]{Inside: n, Store: n.Store(), Close: n.Close, Crash: n.Crash}, nil
+	}), opts)
+	for _, n := range c.Nodes {
+		c.Try(n.ID+" to be ready", n.Inside().WaitReady)
+	}
+	return c
+}
+
+// URLs returns the URLs of all nodes, including those that are down, for client.Config.Servers.
+func URLs(c *storetest.Cluster[*node.Node]) []string {
+	var urls []string
+	for _, n := range c.Nodes {
+		urls = append(urls, n.Inside().URL())
+	}
+	return urls
+}

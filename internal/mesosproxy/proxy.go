@@ -1,0 +1,188 @@
+// Package mesosproxy stands between one node of a test cluster and Mesos, so that
+// their connections can fail.
+package mesosproxy
+
+import (
+	"context"
+	"net"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// Mode is what a Proxy does with connections.
+type Mode int
+
+// The modes.
+const (
+	Open   Mode = iota // forward them
+	Refuse             // break them, and refuse new ones
+	Silent             // keep them open, but delay their data
+)
+
+// Proxy forwards the connections between one node and Mesos.
+type Proxy struct {
+	ln      net.Listener
+	target  string
+	network raftstore.Transport
+	cancel  context.CancelFunc
+	work    sync.WaitGroup
+
+	mu      sync.Mutex
+	mode    Mode
+	changed chan struct{} // closed when mode changes
+	closed  bool
+	held    int // connections with delayed data
+	conns   map[net.Conn]struct{}
+}
+
+// New listens on loopback, and connects to target over network.
+func New(target string, network raftstore.Transport) (*Proxy, error) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	p := &Proxy{ln: ln, network: network, target: target, changed: make(chan struct{}), conns: make(map[net.Conn]struct{})}
+	ctx, cancel := context.WithCancel(context.Background())
+	p.cancel = cancel
+	p.work.Go(func() { p.accept(ctx) })
+	return p, nil
+}
+
+// Addr returns the address that the node uses for Mesos.
+func (p *Proxy) Addr() string { return p.ln.Addr().String() }
+
+func (p *Proxy) accept(ctx context.Context) {
+	for {
+		in, err := p.ln.Accept()
+		if err != nil {
+			return
+		}
+		p.work.Go(func() { p.forward(ctx, in) })
+	}
+}
+
+// forward serves one connection. Its dial hangs while the network is cut.
+func (p *Proxy) forward(ctx context.Context, in net.Conn) {
+	defer p.forget(in)
+	if !p.keep(in) {
+		return
+	}
+	out, err := p.network.Dial(ctx, p.target)
+	if err != nil {
+		return
+	}
+	defer p.forget(out)
+	if p.keep(out) {
+		p.work.Go(func() { p.copy(out, in) })
+		p.copy(in, out)
+	}
+}
+
+// keep registers a connection, unless new ones are refused.
+func (p *Proxy) keep(c net.Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed || p.mode == Refuse {
+		return false
+	}
+	p.conns[c] = struct{}{}
+	return true
+}
+
+func (p *Proxy) copy(from, to net.Conn) {
+	defer p.forget(from, to)
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buf)
+		if !p.pass(from, n) {
+			return
+		}
+		if n > 0 {
+			if _, err := to.Write(buf[:n]); err != nil {
+				return
+			}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// pass waits while data is delayed; it returns false if the connection must
+// end. n bytes are waiting.
+func (p *Proxy) pass(c net.Conn, n int) bool {
+	for counted := false; ; {
+		p.mu.Lock()
+		_, kept := p.conns[c]
+		mode, changed := p.mode, p.changed
+		if wait := kept && mode == Silent && n > 0; wait && !counted {
+			p.held++
+			counted = true
+		} else if !wait && counted {
+			p.held--
+		}
+		p.mu.Unlock()
+		if !kept || mode == Refuse {
+			return false
+		}
+		if mode == Open {
+			return true
+		}
+		<-changed
+	}
+}
+
+func (p *Proxy) forget(pair ...net.Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range pair {
+		delete(p.conns, c)
+		c.Close()
+	}
+}
+
+// Set changes the mode.
+func (p *Proxy) Set(m Mode) {
+	p.mu.Lock()
+	p.mode = m
+	p.wakeLocked()
+	p.mu.Unlock()
+	if m == Refuse {
+		p.Drop()
+	}
+}
+
+func (p *Proxy) wakeLocked() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// Drop breaks all connections.
+func (p *Proxy) Drop() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		delete(p.conns, c)
+		c.Close()
+	}
+	p.wakeLocked()
+}
+
+// Close breaks all connections, and waits until the proxy has ended.
+func (p *Proxy) Close() {
+	p.cancel()
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.ln.Close()
+	p.Drop()
+	p.work.Wait()
+}
+
+// HeldBack returns how many connections have delayed data.
+func (p *Proxy) HeldBack() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held
+}
