@@ -23,6 +23,8 @@ DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
 RELEASE     := 87dd0c1
 ARCHS       ?= amd64 arm64
+# A module of its own, which cannot import internal packages.
+EXAMPLES    := examples/library
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
@@ -63,6 +65,7 @@ endef
 test: PARALLEL = 4
 test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
 	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(PKG))
+	$(if $(filter ./...,$(PKG)),cd $(EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 $(GOTEST) -run '$(or $(RUN),$(REAL))' \
@@ -93,6 +96,7 @@ fmt: ## fail if a file is not formatted
 vet: ## go vet, also for macOS
 	go vet ./...
 	GOOS=darwin GOARCH=arm64 go vet ./...
+	cd $(EXAMPLES) && go vet ./... && GOOS=darwin GOARCH=arm64 go vet ./...
 
 lint: ## golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...

@@ -43,7 +43,8 @@ func (s *Store) proposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 	if err := s.fsm.known(data); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrTooOld, err)
 	}
-	if s.founding() {
+	// A new leader knows the log time only once it has applied the entries of the last one.
+	if s.founding() || s.fsm.typed != nil && s.fsm.typed.keepsTime() {
 		if _, _, err := s.waitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}

@@ -96,6 +96,8 @@ type Config struct {
 	// MachineName is recorded in snapshot archives, so that a different machine
 	// refuses them. Optional.
 	MachineName string
+	// Conversions let Replicate read the commands and states of your program's earlier releases.
+	Conversions []Conversion
 
 	// Able returns nil if this node could do what the leader does besides the log,
 	// such as reaching another system; see Store.HandOver. nil means always able.
@@ -134,8 +136,8 @@ type Config struct {
 	// DisableCrashDetector leaves failover to the timers alone.
 	DisableCrashDetector bool
 
-	// Clock is compared with those of the other nodes, for Member.ClockAhead, and used for
-	// nothing else. Default time.Now.
+	// Clock is compared with those of the other nodes, for Member.ClockAhead, and advances the
+	// log time of a Replicated. It is used for nothing else. Default time.Now.
 	Clock      func() time.Time
 	Logger     *slog.Logger          // default slog.Default()
 	Registerer prometheus.Registerer // nil disables metrics
@@ -161,6 +163,9 @@ type Hooks struct {
 	Disk func(op DiskOp, write func() error) error
 	// BeforeApply runs on the Apply goroutine before each command.
 	BeforeApply func(e Entry)
+	// AfterApply runs on the Apply goroutine after each command of a Replicated. check returns
+	// an error if a snapshot of the state would now be refused.
+	AfterApply func(e Entry, check func() error)
 }
 
 func (h Hooks) disk(op DiskOp, write func() error) error {

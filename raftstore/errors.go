@@ -77,6 +77,15 @@ var (
 	// ErrTooOld: the cluster uses commands that this binary doesn't know.
 	ErrTooOld = errors.New("raftstore: this release is too old for the cluster")
 
+	// ErrDataLoss: storing or reading a value of a Replicated as JSON would lose or change a part
+	// of it; the text names that part. Not executed.
+	ErrDataLoss = errors.New("raftstore: data would be lost")
+
+	// ErrResultLost: the command was executed, but its result can't be stored as JSON; the text
+	// names the part. ErrOutcomeUnknown is in the same chain, so that nobody takes the command
+	// for one that was not executed.
+	ErrResultLost = errors.New("raftstore: the command was executed, but its result is lost")
+
 	// ErrUntrusted: the peer's certificate is not from our CA or doesn't name the
 	// node it claims to be.
 	ErrUntrusted = errors.New("raftstore: peer not trusted")

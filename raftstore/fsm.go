@@ -15,6 +15,7 @@ import (
 // position and handles the entries that are not for the machine.
 type fsm struct {
 	machine  Machine
+	typed    typedExtras // nil unless the machine is that of a Replicated
 	hooks    Hooks
 	applied  position
 	tally    tally
@@ -30,9 +31,13 @@ type fsm struct {
 	// known returns why the machine can't execute a command, or nil.
 	known func(data []byte) error
 	// stop stops this node, because it can't apply an entry. It doesn't return.
-	stop  func(error)
-	log   raft.LogStore         // for the parts of a restore
-	parts atomic.Pointer[parts] // nil unless a restore is under way; only changed by Apply and Restore
+	stop func(error)
+	log  raft.LogStore // for the parts of a restore
+	// unsaved is why the machine failed to capture the latest snapshot, or nil.
+	unsaved atomic.Pointer[error]
+	// unread is why the machine refused the latest snapshot that it was to restore.
+	unread error
+	parts  atomic.Pointer[parts] // nil unless a restore is under way; only changed by Apply and Restore
 }
 
 var _ raft.ConfigurationStore = (*fsm)(nil)
@@ -40,7 +45,10 @@ var _ raft.ConfigurationStore = (*fsm)(nil)
 func newFSM(m Machine, h Hooks, onConfig func()) *fsm {
 	f := &fsm{machine: m, hooks: h, onConfig: onConfig, onMetadata: func(*metadata) {}}
 	f.known = func([]byte) error { return nil }
-	f.stop = func(err error) { panic(err) }
+	f.stop = func(err error) { panic(unreadable{err}) }
+	if f.typed, _ = m.(typedExtras); f.typed != nil {
+		f.typed.stopWith(func(err error) { f.stop(err) })
+	}
 	if c, ok := m.(CommandChecker); ok {
 		f.known = c.CheckCommand
 	}
@@ -115,8 +123,10 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	s, err := f.machine.Snapshot()
 	if err != nil {
+		f.unsaved.Store(&err)
 		return nil, err
 	}
+	f.unsaved.Store(nil)
 	f.snapshot = &fsmSnapshot{s: s, metadata: f.metadata.Load(), stopping: f.stopping, released: make(chan struct{})}
 	return f.snapshot, nil
 }
@@ -130,6 +140,10 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	if err := f.machine.Restore(state); err != nil {
+		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one for ever
+			f.stop(fmt.Errorf("the snapshot at log entry %d: %w", h.index, err))
+		}
+		f.unread = err
 		return err
 	}
 	if h.metadata != nil {

@@ -126,7 +126,8 @@ func membersOf(c raft.Configuration) (out []Member) {
 
 // ExportSnapshot writes the state of a stopped node as an archive: its newest
 // snapshot plus every entry in its log. The last entries may never have been
-// acknowledged. m must be empty and can't be used afterwards. keyFile is the node's
+// acknowledged. m must be empty and can't be used afterwards; MachineOf gives that of a
+// Replicated. keyFile is the node's
 // Config.EncryptionKeyFile, and encrypts the archive too, or is empty.
 func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
@@ -144,7 +145,8 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 	return out.Close()
 }
 
-func (o *offline) export(machineName string, m Machine, w io.Writer) error {
+func (o *offline) export(machineName string, m Machine, w io.Writer) (err error) {
+	defer catchUnreadable(&err)
 	f := newFSM(m, Hooks{}, func() {})
 	f.log = o.files.log
 	meta, err := o.replay(f)
@@ -220,9 +222,11 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 // on each of them with the same list, or only on the most up-to-date one and let
 // fresh nodes join later. The result is a different cluster with a new id, so
 // nodes that were left out are refused when they come back. m must be empty and
-// can't be used afterwards; open the store with a new one. keyFile is the node's
+// can't be used afterwards; open the store with a new one. MachineOf gives that of a
+// Replicated. keyFile is the node's
 // Config.EncryptionKeyFile, or empty.
-func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
+func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
+	defer catchUnreadable(&err)
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
 		return err

@@ -7,6 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Replicated is a node with a replicated value of type S. Commands of type C change it, and
@@ -17,24 +21,39 @@ type Replicated[S, C, R any] struct {
 	machine *typedMachine[S, C, R]
 	writer  string // identifies this Replicated in the log
 	numbers numbers
+	latest  atomic.Uint64 // a log index that covers every command that Do has an answer for
 }
 
 // Replicate opens a node whose state is a value of type S, at first its zero value. apply
 // executes a command, on every node and in the same order. It must be deterministic: no clock,
-// randomness, I/O or map order may influence the state or the result. If it returns an error, it
-// should leave the state as it was.
+// randomness, I/O or map order may influence the state or the result. For the time, see Timed.
+// If it returns an error, it should leave the state as it was.
 //
-// State, commands and results are stored as JSON, so all their fields must be exported. A
-// snapshot encodes the whole state while no command is applied. For a state of more than some
-// megabytes, write a Machine instead, and use Open.
+// A panic in apply ends the process. The command is in the log by then, so it ends the other
+// nodes too, and every later start. No data is lost: start a release in which apply handles that
+// command, for example by returning an error.
+//
+// State, commands and results are stored as JSON, so their fields must be exported, or tagged
+// `json:"-"` if they are only caches. What JSON would lose or change is never lost silently:
+//
+//   - Do refuses such a command.
+//   - Such a state is not saved as a snapshot. The node keeps serving and keeps its log, and
+//     reports the field in its Logger and in Member.Problem.
+//   - A node whose types can't hold a stored command or state stops; see Store.Failed. Convert
+//     and Dropped are for types that change between releases.
+//
+// A snapshot encodes and checks the whole state while no command is applied. For a state of more
+// than some megabytes, write a Machine instead, and use Open.
 func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (R, error)) (*Replicated[S, C, R], error) {
-	for _, t := range []reflect.Type{reflect.TypeFor[S](), reflect.TypeFor[C](), reflect.TypeFor[R]()} {
-		if field := hiddenField(t, nil); field != "" {
-			return nil, fmt.Errorf("raftstore: %s would be lost, because JSON omits it: export the field", field)
-		}
+	if apply == nil {
+		return nil, errors.New("raftstore: Replicate needs an apply function")
 	}
-	r := &Replicated[S, C, R]{machine: &typedMachine[S, C, R]{apply: apply}, writer: rand.Text()}
-	r.machine.reset()
+	if err := checkTypes(reflect.TypeFor[S](), reflect.TypeFor[C](), reflect.TypeFor[R](), cfg.Conversions); err != nil {
+		return nil, err
+	}
+	own := cfg.withDefaults()
+	own.Logger = own.Logger.With("node", cfg.NodeID)
+	r := &Replicated[S, C, R]{machine: newTypedMachine(own, apply), writer: rand.Text()}
 	var err error
 	r.Store, err = Open(ctx, cfg, r.machine)
 	if err != nil {
@@ -43,107 +62,154 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	return r, nil
 }
 
+func checkTypes(state, command, result reflect.Type, conversions []Conversion) error {
+	for _, t := range []reflect.Type{state, command, result} {
+		if field := roundtrip.Unexported(t); field != "" {
+			return fmt.Errorf("raftstore: %s would be lost, because JSON omits it: export the field, or tag it `json:\"-\"` if it is only a cache", field)
+		}
+	}
+	for i, c := range conversions {
+		if c.to != state && c.to != command {
+			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.to, state, command)
+		}
+	}
+	_, err := usesTimed(command)
+	return err
+}
+
 // CommandError is the error that a command was refused with. errors.Is also finds the error
-// that the program returned, by its text.
-type CommandError struct{ Text string }
+// that the program returned, and those that it wraps, by their texts. errors.As can't find them:
+// put details into the result.
+type CommandError struct {
+	Text   string
+	causes *[]string // a pointer, so that the struct is comparable
+}
 
 func (e *CommandError) Error() string { return e.Text }
 
-// Is reports whether target has the same text. The command may have run on another node, which
-// has only sent the text.
-func (e *CommandError) Is(target error) bool { return target.Error() == e.Text }
+// Is reports whether target has the text of the error, or of one that it wrapped. The command may
+// have run on another node, which has only sent the texts.
+func (e *CommandError) Is(target error) bool {
+	text := validText(target.Error())
+	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
+}
+
+// lostResult is ErrResultLost with the reason.
+type lostResult string
+
+func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
+func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
 // Do executes a command exactly once and returns its result. It works on any node, and waits
-// for a leader if there is none, or until ctx ends.
+// for a leader if there is none, or until ctx ends; then the error wraps that of ctx.
 //
 // A *CommandError is that of the program itself. ErrOutcomeUnknown means that the command may
-// have been executed, or still may be, because ctx ended or this node was closed. With any other
-// error, it was not executed and never will be.
+// have been executed, or still may be, because ctx ended or this node was closed; together with
+// ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed
+// and never will be.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 	var result R
-	number, answered := r.numbers.next()
-	defer r.numbers.end(number)
-	data, err := json.Marshal(typedEntry[C]{r.writer, number, answered, r.AppliedIndex(), command})
+	data, err := r.machine.commands.EncodeMessage(command)
 	if err != nil {
-		return result, fmt.Errorf("raftstore: encode the command: %w", err)
+		return result, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
-	var out []byte
-	err = Retry(ctx, r.Store, func() (err error) { out, err = r.Propose(ctx, data); return err })
-	if err != nil {
-		return result, err
+	notes := r.machine.commands.Notes(&command)
+	a, repeated, err := r.send(ctx, data, notes)
+	if err == nil && a.Forgotten && !repeated {
+		// This node was too far behind to prove that the command is new. Now it knows a later index.
+		a, _, err = r.send(ctx, data, notes)
 	}
-	var a typedAnswer
-	err = json.Unmarshal(out, &a)
 	switch {
 	case err != nil:
+		return result, r.explain(ctx, err)
 	case a.Forgotten:
-		err = errors.New("the cluster has forgotten this node's latest commands")
+		return result, unknown(errors.New("the cluster has forgotten this node's latest commands"))
+	case a.Lost != "":
+		return result, lostResult(a.Lost)
+	case a.Error != nil && a.Causes != nil:
+		return result, &CommandError{*a.Error, &a.Causes}
 	case a.Error != nil:
-		return result, &CommandError{*a.Error}
-	default:
-		err = json.Unmarshal(a.Result, &result)
+		return result, &CommandError{Text: *a.Error}
 	}
-	if err != nil {
-		return result, unknown(err)
+	if err := json.Unmarshal(a.Result, &result); err != nil {
+		return result, lostResult(err.Error())
 	}
 	return result, nil
 }
 
+// send proposes a command under a new number until it is answered. repeated says whether an
+// earlier attempt may be in the log too.
+func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes) (a typedAnswer, repeated bool, err error) {
+	head := entryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.Load())}
+	head.Number, head.Answered = r.numbers.next()
+	defer r.numbers.end(head.Number)
+	entry := encodeEntry(head, notes, command)
+	var out []byte
+	err = Retry(ctx, r.Store, func() (err error) {
+		out, err = r.Propose(ctx, entry)
+		repeated = repeated || errors.Is(err, ErrOutcomeUnknown)
+		return err
+	})
+	if err != nil {
+		return a, repeated, err
+	}
+	if err := json.Unmarshal(out, &a); err != nil {
+		return a, repeated, unknown(err)
+	}
+	if a.Index == 0 { // the leader's release doesn't tell; the answer stands even if this fails
+		_ = Retry(ctx, r.Store, func() (err error) { a.Index, err = r.reads.join(ctx, r.Store, false); return err })
+	}
+	for latest := r.latest.Load(); latest < a.Index && !r.latest.CompareAndSwap(latest, a.Index); {
+		latest = r.latest.Load()
+	}
+	return a, repeated, nil
+}
+
+// explain adds to an error why there were no more attempts.
+func (r *Replicated[S, C, R]) explain(ctx context.Context, err error) error {
+	causes := []error{ctx.Err()}
+	select {
+	case <-r.closing:
+		causes = append(causes, ErrClosed)
+	default:
+	}
+	for _, cause := range append(causes, r.Err()) {
+		if cause != nil && !errors.Is(err, cause) {
+			err = fmt.Errorf("%w: %w", err, cause)
+		}
+	}
+	return err
+}
+
 // Read calls read with the state, which contains everything that was acknowledged on any node
-// before. read must neither change nor keep it.
+// before. It waits for a leader as Do does. read must neither change nor keep the state, and must
+// not call Do, Read or Wait.
 func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	err := Retry(ctx, r.Store, func() error { _, err := r.Linearize(ctx); return err })
 	if err != nil {
-		return err
+		return r.explain(ctx, err)
 	}
 	r.machine.mu.RLock()
 	defer r.machine.mu.RUnlock()
-	read(&r.machine.Value)
+	read(r.machine.value)
 	return nil
 }
 
-// Wait returns when the state on this node fulfills a condition. It calls fulfilled at once, and
-// after changes. fulfilled must neither change nor keep the state. Errors: ErrClosed, that of ctx.
+// Wait returns when the state on this node fulfills a condition. It calls fulfilled as soon as the
+// state contains every command that Do has completed on this node, and again after changes.
+// fulfilled must neither change nor keep the state, and must not call Do, Read or Wait.
+// Errors: ErrClosed, that of ctx.
 func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
-	for {
+	err := r.fsm.applied.wait(ctx, r.latest.Load(), r.closing)
+	for err == nil {
 		yes, changed := r.machine.check(fulfilled)
 		if yes {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-r.closing:
-			return ErrClosed
-		}
+		err = r.waitChange(ctx, changed)
 	}
-}
-
-// hiddenField returns a field that JSON would omit without an error, or "".
-func hiddenField(t reflect.Type, seen []reflect.Type) string {
-	for _, s := range seen {
-		if s == t {
-			return ""
-		}
+	if failure := r.Err(); failure != nil {
+		return fmt.Errorf("%w: %w", err, failure)
 	}
-	seen = append(seen, t)
-	encodes := reflect.TypeFor[json.Marshaler]()
-	if t.Implements(encodes) || reflect.PointerTo(t).Implements(encodes) {
-		return ""
-	}
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return hiddenField(t.Elem(), seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if !f.IsExported() && !f.Anonymous {
-				return t.String() + "." + f.Name
-			}
-			if hidden := hiddenField(f.Type, seen); hidden != "" {
-				return hidden
-			}
-		}
-	}
-	return ""
+	return err
 }

@@ -219,6 +219,9 @@ func (f *fsm) replace(l *raft.Log) error {
 	if r.err != nil {
 		f.stop(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
 	}
+	if errors.Is(err, ErrDataLoss) { // likewise
+		f.stop(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}

@@ -38,6 +38,7 @@ const (
 	codeTooOld
 	codeNotAdmitted
 	codeNotTransferred
+	codeDataLoss
 )
 
 var codeErrors = map[int]error{
@@ -45,7 +46,7 @@ var codeErrors = map[int]error{
 	codeTimersDiffer: ErrTimersDiffer, codeWrongNode: ErrWrongNode, codeDiskStalled: ErrDiskStalled,
 	codeUnknownMember: ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
 	codeWrongCluster: ErrWrongCluster, codeTooOld: ErrTooOld, codeNotAdmitted: ErrNotAdmitted,
-	codeNotTransferred: ErrNotTransferred,
+	codeNotTransferred: ErrNotTransferred, codeDataLoss: ErrDataLoss,
 }
 
 func fail(r *reply, err error) {
@@ -144,6 +145,11 @@ func (v *service) Propose(q *request, r *reply) error {
 		}
 		if !v.s.IsLeader() {
 			return v.s.notLeader()
+		}
+		if m := v.s.fsm.typed; m != nil {
+			if err := m.accept(q.Data); err != nil {
+				return err
+			}
 		}
 		r.Data, err = v.s.proposeLocal(ctx, q.Data)
 		return err

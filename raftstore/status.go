@@ -13,7 +13,7 @@ type Member struct {
 	Addr  string
 	Voter bool
 	// Healthy means that it answered within the last seconds, is admitted, keeps up
-	// and can write its log.
+	// and can write its log and its snapshots.
 	Healthy bool
 	// LastContact is when it last answered this node; zero if never.
 	LastContact time.Time
@@ -144,13 +144,17 @@ func (s *Store) minVersion() uint32 {
 	return max(lowest, 1)
 }
 
-// trouble returns why this node can't write its log, or commit what it has written, or "".
+// trouble returns why this node can't write its log, commit what it has written or
+// take a snapshot, or "".
 func (s *Store) trouble() string {
 	if st := s.stall.Load(); st != nil {
 		return fmt.Sprintf("it leads, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
 	}
 	if err := s.disk.trouble.Load(); err != nil {
 		return "it cannot write its log: " + (*err).Error()
+	}
+	if err := s.fsm.unsaved.Load(); err != nil {
+		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""
 }

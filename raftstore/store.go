@@ -252,24 +252,27 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 	stable := &patientStable{s.files.votes, s.cfg.Hooks, s.log, s.stopped}
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = still, still // until begin
-	defer func() {
-		if why := recover(); why != nil {
-			u, ok := why.(unreadable)
-			if !ok {
-				panic(why)
-			}
-			err = u.error
-		}
-	}()
+	defer catchUnreadable(&err)
 	s.raft, err = raft.NewRaft(conf, s.fsm, s.disk, stable, s.snaps, s.trans)
 	if err != nil {
-		return fmt.Errorf("raftstore: start raft: %w", err)
+		return fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread))
 	}
 	return nil
 }
 
-// unreadable is why NewRaft could not restore the latest snapshot.
+// unreadable is the panic that ends a replay of stored data while raft is not running.
 type unreadable struct{ error }
+
+// catchUnreadable, when deferred, turns that panic into an error.
+func catchUnreadable(err *error) {
+	if why := recover(); why != nil {
+		u, ok := why.(unreadable)
+		if !ok {
+			panic(why)
+		}
+		*err = u.error
+	}
+}
 
 // dropOldLog empties a log that ends before the newest snapshot. raft does this
 // when it receives a snapshot, unless the node dies first. The next entry would

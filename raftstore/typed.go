@@ -2,39 +2,21 @@ package raftstore
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"io"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
 	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// typedEntry is a command of a Replicated. All attempts to execute it are equal.
-type typedEntry[C any] struct {
-	Writer   string `json:"writer"`
-	Number   uint64 `json:"number"`   // unique for the writer
-	Answered uint64 `json:"answered"` // nobody waits for the results of lower numbers
-	Since    uint64 `json:"since"`    // every attempt has a higher index than this
-	Command  C      `json:"command"`
-}
-
-type typedAnswer struct {
-	Result    json.RawMessage `json:"result,omitempty"`
-	Error     *string         `json:"error,omitempty"`
-	Forgotten bool            `json:"forgotten,omitempty"` // nothing is known of the earlier attempt
-}
-
-// typedState is what a snapshot contains.
-type typedState[S any] struct {
-	Value   S                  `json:"value"`
-	Writers map[string]*writer `json:"writers"`
-	Lost    uint64             `json:"lost"` // up to this index, results of forgotten writers may be missing
-}
-
-// writer has the results that the writer may still ask for again.
-type writer struct {
-	Answered uint64                 `json:"answered"`
-	Results  map[uint64]typedAnswer `json:"results"`
-	Lost     uint64                 `json:"lost"`  // that of the state when this record began
-	Index    uint64                 `json:"index"` // of the latest command
+// MachineOf returns the empty Machine of a Replicated with this apply function and these
+// Config.Conversions, for ExportSnapshot and RecoverPeers.
+func MachineOf[S, C, R any](apply func(*S, C) (R, error), conversions ...Conversion) Machine {
+	return newTypedMachine(Config{Conversions: conversions}, apply)
 }
 
 // maxWriters is how many writers are remembered. Every node is a new one each time it starts.
@@ -42,26 +24,95 @@ const maxWriters = 1000
 
 // typedMachine is the Machine of a Replicated.
 type typedMachine[S, C, R any] struct {
-	apply func(*S, C) (R, error)
+	apply      func(*S, C) (R, error)
+	states     *format[S]
+	commands   *format[C]
+	results    roundtrip.Codec[R]
+	timed      bool // C embeds Timed
+	clock      LogClock
+	log        *slog.Logger
+	afterApply func(Entry, func() error)
+	stop       func(error) // doesn't return
+
 	mu    sync.RWMutex
-	typedState[S]
+	value *S
+	bookkeeping
 	changed chan struct{} // closed at the next change; nil if nobody waits
 }
 
-func (m *typedMachine[S, C, R]) reset() { m.Writers = make(map[string]*writer) }
+// typedExtras is what the store needs from a typedMachine besides Machine.
+type typedExtras interface {
+	// stopWith gives the machine the means to stop the node.
+	stopWith(stop func(error))
+	// accept returns an error for another node's command that would stop this one.
+	accept(data []byte) error
+	keepsTime() bool
+}
+
+var _ interface {
+	typedExtras
+	Stamper
+	RestorePreparer
+} = (*typedMachine[int, int, int])(nil)
+
+func newTypedMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *typedMachine[S, C, R] {
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	m := &typedMachine[S, C, R]{
+		apply: apply, states: newFormat[S]("state", cfg), commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
+		clock: LogClock{Clock: cfg.Clock}, log: cfg.Logger, afterApply: cfg.Hooks.AfterApply, stop: func(err error) { panic(unreadable{err}) },
+		value: new(S), bookkeeping: bookkeeping{Writers: make(map[string]*writer)},
+	}
+	m.timed, _ = usesTimed(reflect.TypeFor[C]()) // Replicate reports the error
+	return m
+}
+
+func (m *typedMachine[S, C, R]) stopWith(stop func(error)) { m.stop = stop }
+
+func (m *typedMachine[S, C, R]) accept(data []byte) error {
+	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.commands.Shape())) {
+		return nil
+	}
+	if _, err := m.decode(data); errors.Is(err, ErrDataLoss) {
+		return fmt.Errorf("the leader cannot read the command: %w", err)
+	}
+	return nil
+}
+
+var errNotACommand = errors.New("this is not a command of the program")
+
+// decode returns an entry's command, ErrDataLoss or errNotACommand.
+func (m *typedMachine[S, C, R]) decode(data []byte) (c typedEntry[C], err error) {
+	if json.Unmarshal(data, &c) == nil && c.Shape == m.commands.Shape() && c.Writer != "" {
+		return c, nil
+	}
+	var raw rawEntry
+	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
+		return c, errNotACommand
+	}
+	command, err := m.commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set})
+	switch {
+	case errors.Is(err, ErrDataLoss):
+		return c, err
+	case err != nil:
+		return c, errNotACommand
+	}
+	return typedEntry[C]{raw.entryHead, *command}, nil
+}
 
 // Apply implements Machine.
 func (m *typedMachine[S, C, R]) Apply(e Entry) []byte {
-	var c typedEntry[C]
-	answer := typedAnswer{}
-	if err := json.Unmarshal(e.Data, &c); err != nil || c.Writer == "" {
-		text := "this is not a command of the program"
-		answer.Error = &text
-	} else {
-		m.mu.Lock()
+	var answer typedAnswer
+	switch c, err := m.decode(e.Data); {
+	case errors.Is(err, ErrDataLoss):
+		m.stop(fmt.Errorf("log entry %d: %w", e.Index, err))
+	case err != nil:
+		answer = refusal(err)
+	default:
 		answer = m.once(e.Index, c)
-		m.wake()
-		m.mu.Unlock()
+		answer.Index = e.Index
+		if m.afterApply != nil {
+			m.afterApply(e, m.checkState)
+		}
 	}
 	out, err := json.Marshal(answer)
 	if err != nil {
@@ -72,6 +123,9 @@ func (m *typedMachine[S, C, R]) Apply(e Entry) []byte {
 
 // once executes a command, unless that has been done before.
 func (m *typedMachine[S, C, R]) once(index uint64, c typedEntry[C]) typedAnswer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.advance(c.TimeMs)
 	w := m.Writers[c.Writer]
 	if w == nil {
 		m.forgetWriter()
@@ -85,22 +139,47 @@ func (m *typedMachine[S, C, R]) once(index uint64, c typedEntry[C]) typedAnswer 
 	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or nobody waits for it
 		return typedAnswer{Forgotten: true}
 	}
-	w.Answered = max(w.Answered, c.Answered)
-	for n := range w.Results {
-		if n < w.Answered {
-			delete(w.Results, n)
+	if c.Answered > w.Answered {
+		w.Answered = c.Answered
+		for n := range w.Results {
+			if n < w.Answered {
+				delete(w.Results, n)
+			}
 		}
 	}
-	answer := typedAnswer{}
-	result, err := m.apply(&m.Value, c.Command)
-	if err == nil {
-		answer.Result, err = json.Marshal(result)
+	if m.timed {
+		if t := timedOf(&c.Command); t != nil {
+			t.setLogTime(now)
+		}
 	}
-	if err != nil {
-		text := err.Error()
-		answer = typedAnswer{Error: &text}
-	}
+	answer := m.execute(index, c.Command)
 	w.Results[c.Number] = answer
+	m.wake()
+	return answer
+}
+
+// execute calls the program.
+func (m *typedMachine[S, C, R]) execute(index uint64, command C) typedAnswer {
+	returned := false
+	defer func() {
+		if !returned {
+			m.log.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
+				"until a release of the program handles this command, for example by returning an error", "index", index)
+		}
+	}()
+	result, err := m.apply(m.value, command)
+	returned = true
+	if err != nil {
+		return refusal(err)
+	}
+	data, err := m.results.EncodeMessage(result)
+	answer := typedAnswer{Result: data}
+	if err != nil {
+		answer.Lost = validText(err.Error())
+	}
+	if data == nil {
+		answer.Error = &answer.Lost // for nodes that don't know Lost
+	}
 	return answer
 }
 
@@ -131,67 +210,11 @@ func (m *typedMachine[S, C, R]) wake() {
 func (m *typedMachine[S, C, R]) check(fulfilled func(*S) bool) (bool, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if fulfilled(&m.Value) {
+	if fulfilled(m.value) {
 		return true, nil
 	}
 	if m.changed == nil {
 		m.changed = make(chan struct{})
 	}
 	return false, m.changed
-}
-
-// Snapshot implements Machine.
-func (m *typedMachine[S, C, R]) Snapshot() (Snapshot, error) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	data, err := json.Marshal(&m.typedState)
-	return encoded{bytes.NewReader(data)}, err
-}
-
-type encoded struct{ *bytes.Reader }
-
-func (encoded) Release() {}
-
-// Restore implements Machine.
-func (m *typedMachine[S, C, R]) Restore(from io.Reader) error {
-	var state typedState[S]
-	if err := json.NewDecoder(from).Decode(&state); err != nil {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.typedState = state
-	m.wake()
-	return nil
-}
-
-// numbers numbers the commands of a writer, and knows up to which one all have been answered.
-type numbers struct {
-	mu      sync.Mutex
-	last    uint64
-	lowest  uint64 // of those that are waiting for an answer
-	waiting map[uint64]bool
-}
-
-func (n *numbers) next() (number, answered uint64) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.waiting == nil {
-		n.waiting = make(map[uint64]bool)
-	}
-	if len(n.waiting) == 0 {
-		n.lowest = n.last + 1
-	}
-	n.last++
-	n.waiting[n.last] = true
-	return n.last, n.lowest
-}
-
-func (n *numbers) end(number uint64) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.waiting, number)
-	for n.lowest < n.last && !n.waiting[n.lowest] {
-		n.lowest++
-	}
 }

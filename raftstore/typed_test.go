@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 )
 
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
-	m := &typedMachine[int, int, int]{apply: func(sum *int, n int) (int, error) { *sum += n; return *sum, nil }}
-	m.reset()
+	m := newTypedMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })
+	entry := func(writer string, number, answered, since uint64, n int) typedEntry[int] {
+		return typedEntry[int]{entryHead{Writer: writer, Number: number, Answered: answered, Since: since}, n}
+	}
 	apply := func(c typedEntry[int]) string {
 		t.Helper()
 		data, err := json.Marshal(c)
@@ -18,7 +21,7 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		index++
-		return string(m.Apply(Entry{Index: index, Data: data}))
+		return strings.Replace(string(m.Apply(Entry{Index: index, Data: data})), fmt.Sprint(`,"index":`, index), "", 1)
 	}
 	want := func(what, got, want string) {
 		t.Helper()
@@ -27,10 +30,10 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 		}
 	}
 	const forgotten = `{"forgotten":true}`
-	first := typedEntry[int]{"w", 1, 1, 0, 5}
+	first := entry("w", 1, 1, 0, 5)
 	want("first", apply(first), `{"result":5}`)
 	want("again", apply(first), `{"result":5}`)
-	want("another", apply(typedEntry[int]{"w", 2, 1, 0, 1}), `{"result":6}`)
+	want("another", apply(entry("w", 2, 1, 0, 1)), `{"result":6}`)
 	snapshot, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -43,17 +46,17 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("again after a restore", apply(first), `{"result":5}`)
-	want("the next one, which says that the others have been answered", apply(typedEntry[int]{"w", 3, 3, 0, 1}), `{"result":7}`)
+	want("the next one, which says that the others have been answered", apply(entry("w", 3, 3, 0, 1)), `{"result":7}`)
 	want("again, although nobody waits", apply(first), forgotten)
-	last := typedEntry[int]{"w", 4, 4, index, 1}
+	last := entry("w", 4, 4, index, 1)
 	want("the last one", apply(last), `{"result":8}`)
 	for i := range maxWriters {
-		apply(typedEntry[int]{fmt.Sprint(i), 1, 1, index, 0})
+		apply(entry(fmt.Sprint(i), 1, 1, index, 0))
 	}
 	if len(m.Writers) != maxWriters || m.Writers["w"] != nil {
 		t.Fatalf("%d writers, among them %v", len(m.Writers), m.Writers["w"])
 	}
 	want("again, although the writer is forgotten", apply(last), forgotten)
-	want("a new command of this writer", apply(typedEntry[int]{"w", 5, 5, index, 1}), `{"result":9}`)
+	want("a new command of this writer", apply(entry("w", 5, 5, index, 1)), `{"result":9}`)
 	want("again, although the writer is known again", apply(last), forgotten)
 }

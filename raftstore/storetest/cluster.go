@@ -53,6 +53,7 @@ type Cluster[T any] struct {
 	opts  Options
 	dir   string
 	peers []raftstore.Peer
+	check stateCheck
 }
 
 // New starts a cluster of state machines. machine returns an empty one and is
@@ -110,7 +111,7 @@ func (c *Cluster[T]) plan() *Node[T] {
 func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	cfg := raftstore.Config{
 		NodeID: n.ID, DataDir: n.Dir, AdvertiseAddr: n.Addr, Profile: raftstore.WAN, Logger: logger,
-		Transport: c.Network.Node(n.Addr), Hooks: raftstore.Hooks{Disk: n.Disk.write},
+		Transport: c.Network.Node(n.Addr), Hooks: raftstore.Hooks{Disk: n.Disk.write, AfterApply: c.check.hook(c.t, n.ID)},
 	}
 	if slices.Contains(c.peers, raftstore.Peer{ID: n.ID, Addr: n.Addr}) {
 		cfg.Peers = c.peers
@@ -137,6 +138,7 @@ func (c *Cluster[T]) end() {
 		wg.Go(n.Crash)
 	}
 	wg.Wait()
+	c.check.report(c.t)
 }
 
 // Running returns the nodes that are up.

@@ -16,8 +16,12 @@
 //     [Network.Heal] of Cluster.Network,
 //   - a disk: [Disk.Hang], [Disk.Slow], [Disk.Fail] and [Disk.Heal] of Node.Disk.
 //
-// [New] is for a plain state machine. [Start] is for a whole program that opens a
-// store itself.
+// [Replicate] is for an apply function, [New] for a raftstore.Machine, and [Start] for a
+// whole program that opens a store itself.
+//
+// However a raftstore.Replicated was started, the test fails if a command leaves a state
+// that a snapshot would lose or change. That check encodes the state after every command. To
+// turn it off for a large state, set Hooks.AfterApply to nil in [Options].Tune.
 //
 // Nothing sleeps for a fixed time. All methods wait for a condition, and fail the
 // test with the name of that condition if it isn't met within [Patience]. Like [testing.T.Fatal], methods that can fail the test must be

@@ -100,13 +100,15 @@ func (c *Cluster[T]) Same() {
 			var state bytes.Buffer
 			meta, err := n.snapshot(ctx, &state)
 			switch {
+			case errors.Is(err, raftstore.ErrDataLoss):
+				c.t.Fatal(n.ID+": ", err)
 			case err != nil:
 				return fmt.Errorf("%s: %w", n.ID, err)
 			case i == 0:
 				at, first = meta, state
 			case meta.Index != at.Index:
 				return fmt.Errorf("%s is at index %d, %s at %d", running[0].ID, at.Index, n.ID, meta.Index)
-			case !bytes.Equal(first.Bytes(), state.Bytes()):
+			case !bytes.Equal(withoutNotes(first.Bytes()), withoutNotes(state.Bytes())):
 				c.t.Fatal(fmt.Sprintf("the states of %s and %s differ at index %d", running[0].ID, n.ID, at.Index))
 			}
 		}

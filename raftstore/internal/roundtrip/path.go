@@ -1,0 +1,203 @@
+package roundtrip
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// A path leads to a part of a value. Its steps are the names of fields, the keys of maps and the
+// indexes of slices. Pointers and interfaces take no step, except for dereference.
+type path []string
+
+// dereference is the step through a pointer to another reference, which tells the two apart.
+const dereference = "*"
+
+// String is for messages: Jobs.nightly.Tags[2], with unusual keys quoted and long ones cut.
+func (p path) String() string {
+	var b strings.Builder
+	for _, step := range p {
+		unusual := strings.ContainsFunc(step, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+		switch _, err := strconv.Atoi(step); {
+		case err == nil:
+			b.WriteString("[" + step + "]")
+		case unusual || step == "" || len(step) > 64:
+			fmt.Fprintf(&b, "[%.64q]", step)
+		default:
+			b.WriteString("." + step)
+		}
+	}
+	return cmp.Or(strings.TrimPrefix(b.String(), "."), "the value")
+}
+
+// loss says which part of a value JSON loses or changes.
+type loss struct {
+	at  path
+	why string
+}
+
+func (l *loss) Error() string { return l.at.String() + " " + l.why }
+
+func lossAt(at path, format string, args ...any) error {
+	return &loss{slices.Clone(at), fmt.Sprintf(format, args...)}
+}
+
+// keyText returns the key of a map as JSON has it.
+func keyText(key reflect.Value) string {
+	if key.Kind() == reflect.String {
+		return key.String()
+	}
+	if m, ok := reflect.TypeAssert[encoding.TextMarshaler](key); ok && (key.Kind() != reflect.Pointer || !key.IsNil()) {
+		text, _ := m.MarshalText() // encoding/json reports the error
+		return string(text)
+	}
+	switch {
+	case key.CanInt():
+		return strconv.FormatInt(key.Int(), 10)
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10)
+	}
+	return fmt.Sprint(key)
+}
+
+// fieldOf returns a field of an addressable struct, and gives access to it even if it is
+// unexported: types with their own encoding keep their data in such fields.
+func fieldOf(v reflect.Value, f field) reflect.Value {
+	v = v.Field(f.index)
+	if !v.CanSet() {
+		v = reflect.NewAt(f.typ, v.Addr().UnsafePointer()).Elem()
+	}
+	return v
+}
+
+// addressable returns v, or a copy of it that is addressable.
+func addressable(v reflect.Value) reflect.Value {
+	if v.CanAddr() {
+		return v
+	}
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
+}
+
+type mapEntry struct {
+	text       string
+	key, value reflect.Value
+}
+
+// sortedEntries returns the entries of a map in the same order on every node.
+func sortedEntries(m reflect.Value) []mapEntry {
+	entries := make([]mapEntry, 0, m.Len())
+	for key, value := range m.Seq2() {
+		entries = append(entries, mapEntry{keyText(key), key, value})
+	}
+	slices.SortFunc(entries, func(a, b mapEntry) int { return strings.Compare(a.text, b.text) })
+	return entries
+}
+
+// locate adds to an error of encoding/json where it occurs: in the innermost part of v that cannot
+// be encoded and decoded on its own.
+func locate(v reflect.Value, err error) error {
+	const deepest = 32
+	var at path
+	visited := map[uintptr]bool{}
+	for found := true; found && len(at) < deepest; {
+		for v.Kind() == reflect.Pointer && !v.IsNil() && !visited[v.Pointer()] {
+			visited[v.Pointer()], v = true, v.Elem()
+		}
+		found = false
+		for step, part := range parts(addressable(v)) {
+			if failed := tryAlone(part); failed != nil {
+				at, v, err, found = append(at, step), part, failed, true
+				break
+			}
+		}
+	}
+	if v.Kind() == reflect.Interface && v.NumMethod() > 0 {
+		return lossAt(at, "is an interface (%v), which JSON cannot decode: store a concrete type, such as a string", v.Type())
+	}
+	return lossAt(at, "cannot be stored as JSON: %v", err)
+}
+
+func tryAlone(v reflect.Value) error {
+	data, err := json.Marshal(addressable(v).Addr().Interface())
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, reflect.New(v.Type()).Interface())
+}
+
+// parts returns the fields, elements or values that encoding/json visits in v.
+func parts(v reflect.Value) iter.Seq2[string, reflect.Value] {
+	return func(yield func(string, reflect.Value) bool) {
+		switch v.Kind() {
+		case reflect.Struct:
+			for _, f := range infoOf(v.Type()).fields {
+				if !f.hidden && !yield(f.name, fieldOf(v, f)) {
+					return
+				}
+			}
+		case reflect.Slice, reflect.Array:
+			for i := range v.Len() {
+				if !yield(strconv.Itoa(i), v.Index(i)) {
+					return
+				}
+			}
+		case reflect.Map:
+			for _, e := range sortedEntries(v) {
+				if !yield(e.text, e.value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// trail is the path of a walk through a value. Positions on it can be kept cheaply, since they
+// share their beginnings.
+type trail struct{ steps []step }
+
+type step struct {
+	name  string
+	index int       // if not negative, the step is this number
+	kept  *position // nil until somebody wants it
+}
+
+type position struct {
+	parent *position
+	step   string
+}
+
+func (t *trail) push(name string) { t.steps = append(t.steps, step{name: name, index: -1}) }
+func (t *trail) pushIndex(i int)  { t.steps = append(t.steps, step{index: i}) }
+func (t *trail) pop()             { t.steps = t.steps[:len(t.steps)-1] }
+func (t *trail) here() *position  { return t.keep(len(t.steps) - 1) }
+
+func (t *trail) keep(i int) *position {
+	if i < 0 {
+		return nil
+	}
+	s := &t.steps[i]
+	if s.kept == nil {
+		if s.index >= 0 {
+			s.name = strconv.Itoa(s.index)
+		}
+		s.kept = &position{t.keep(i - 1), s.name}
+	}
+	return s.kept
+}
+
+func (p *position) path() (steps path) {
+	for ; p != nil; p = p.parent {
+		steps = append(steps, p.step)
+	}
+	slices.Reverse(steps)
+	return steps
+}

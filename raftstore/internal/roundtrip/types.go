@@ -1,0 +1,219 @@
+package roundtrip
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"reflect"
+	"strings"
+	"sync"
+	"time"
+)
+
+var (
+	timeType = reflect.TypeFor[time.Time]()
+	rawType  = reflect.TypeFor[json.RawMessage]()
+)
+
+// typeInfo is what this package needs to know about a type.
+type typeInfo struct {
+	encodes, decodes bool // itself, with methods
+	dropped          bool
+	time             bool    // it is time.Time, or defined as that
+	fields           []field // of a struct, except those that hold no data
+	equal            func(a, b reflect.Value) bool
+}
+
+type field struct {
+	index    int
+	name     string // in JSON, or else in Go
+	typ      reflect.Type
+	hidden   bool // unexported
+	inline   bool // an embedded struct, whose fields JSON takes for those of the parent
+	omitZero bool
+	quoted   bool // the option "string"
+}
+
+var infos sync.Map // reflect.Type → *typeInfo
+
+func infoOf(t reflect.Type) *typeInfo {
+	if info, ok := infos.Load(t); ok {
+		return info.(*typeInfo)
+	}
+	info := &typeInfo{
+		encodes: implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t),
+		decodes: implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t),
+		dropped: implements[interface{ dropped() }](t) && t.Size() == 0,
+	}
+	if t.Kind() == reflect.Struct {
+		info.time, info.fields = t.ConvertibleTo(timeType), fieldsOf(t)
+	}
+	if info.custom() {
+		info.equal = equalMethod(t)
+	}
+	infos.Store(t, info)
+	return info
+}
+
+func (i *typeInfo) custom() bool { return i.encodes || i.decodes }
+
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
+
+func fieldsOf(t reflect.Type) (fields []field) {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		tag := f.Tag.Get("json")
+		if tag == "-" || f.Name == "_" || f.Type == reflect.TypeFor[sync.Mutex]() || f.Type == reflect.TypeFor[sync.RWMutex]() {
+			continue
+		}
+		name, options, _ := strings.Cut(tag, ",")
+		embedsStruct := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
+		next := field{index: i, name: name, typ: f.Type, hidden: !f.IsExported() && !embedsStruct, omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string")}
+		if name == "" {
+			next.name, next.inline = f.Name, embedsStruct
+		}
+		fields = append(fields, next)
+	}
+	return fields
+}
+
+func indirect(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+// equalMethod returns the type's own notion of equality, or nil. Its arguments must be addressable.
+func equalMethod(t reflect.Type) func(a, b reflect.Value) bool {
+	p := reflect.PointerTo(t)
+	m, ok := p.MethodByName("Equal")
+	same := reflect.ValueOf(true)
+	if t.PkgPath() == "math/big" {
+		m, ok = p.MethodByName("Cmp")
+		same = reflect.ValueOf(0)
+	}
+	if !ok || m.Type.NumIn() != 2 || indirect(m.Type.In(1)) != t || m.Type.NumOut() != 1 || m.Type.Out(0) != same.Type() {
+		return nil
+	}
+	return func(a, b reflect.Value) bool {
+		if m.Type.In(1) == p {
+			b = b.Addr()
+		}
+		return m.Func.Call([]reflect.Value{a.Addr(), b})[0].Equal(same)
+	}
+}
+
+// members returns the fields that appear in the JSON object of a struct, outer ones first.
+func members(t reflect.Type) (all []field) {
+	seen := map[reflect.Type]bool{t: true}
+	for queue := []reflect.Type{t}; len(queue) > 0; queue = queue[1:] {
+		for _, f := range infoOf(queue[0]).fields {
+			switch inner := indirect(f.typ); {
+			case f.hidden:
+			case !f.inline:
+				all = append(all, f)
+			case !seen[inner]:
+				seen[inner], queue = true, append(queue, inner)
+			}
+		}
+	}
+	return all
+}
+
+// Unexported returns a field within t that JSON would omit without an error, or "".
+func Unexported(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
+
+func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
+	if seen[t] || infoOf(t).encodes {
+		return ""
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return unexported(t.Elem(), seen)
+	}
+	for _, f := range infoOf(t).fields {
+		if declared := t.Field(f.index); f.hidden && !declared.Anonymous {
+			return t.String() + "." + declared.Name
+		}
+		if name := unexported(f.typ, seen); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// isPlain reports whether a message of this type can lose nothing but invalid UTF-8, so that it
+// need not be decoded to check it. In case of doubt, it says no.
+func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] || infoOf(t).dropped {
+		return true
+	}
+	seen[t] = true
+	if infoOf(t).custom() {
+		return false
+	}
+	switch t.Kind() {
+	case reflect.Interface:
+		return false
+	case reflect.Pointer:
+		return !isReference(t.Elem().Kind()) && isPlain(t.Elem(), seen) // null could mean either
+	case reflect.Map:
+		return isPlain(t.Key(), seen) && isPlain(t.Elem(), seen)
+	case reflect.Slice, reflect.Array:
+		return isPlain(t.Elem(), seen)
+	}
+	names := map[string]bool{}
+	for _, f := range infoOf(t).fields {
+		name := strings.ToLower(f.name)
+		omitsItself := f.omitZero && (f.typ.Kind() == reflect.Pointer || implements[interface{ IsZero() bool }](f.typ))
+		if f.hidden || t.Field(f.index).Anonymous || omitsItself || names[name] || !isPlain(f.typ, seen) {
+			return false
+		}
+		names[name] = true
+	}
+	return true
+}
+
+func isReference(k reflect.Kind) bool {
+	return k == reflect.Pointer || k == reflect.Map || k == reflect.Slice || k == reflect.Interface
+}
+
+// shapeOf returns a hash that changes if the type might read a document differently. The version
+// stands for what reflection cannot see: the code of the type's methods.
+func shapeOf(t reflect.Type, version uint32) string {
+	h := fnv.New64a()
+	fmt.Fprint(h, version)
+	describe(h, t, map[reflect.Type]int{})
+	return fmt.Sprintf("%012x", h.Sum64()>>16)
+}
+
+func describe(w io.Writer, t reflect.Type, seen map[reflect.Type]int) {
+	if n, ok := seen[t]; ok {
+		fmt.Fprintf(w, "#%d;", n)
+		return
+	}
+	seen[t] = len(seen)
+	info := infoOf(t)
+	fmt.Fprintf(w, "%v %v %v(", t, t.Kind(), info.decodes)
+	switch t.Kind() {
+	case reflect.Map:
+		describe(w, t.Key(), seen)
+		describe(w, t.Elem(), seen)
+	case reflect.Array:
+		fmt.Fprint(w, t.Len())
+		describe(w, t.Elem(), seen)
+	case reflect.Pointer, reflect.Slice:
+		describe(w, t.Elem(), seen)
+	}
+	for _, f := range info.fields {
+		fmt.Fprintf(w, "%s %v %q", f.name, f.inline, t.Field(f.index).Tag)
+		describe(w, f.typ, seen)
+	}
+	fmt.Fprint(w, ")")
+}

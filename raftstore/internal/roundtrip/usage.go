@@ -1,0 +1,122 @@
+package roundtrip
+
+import (
+	"reflect"
+	"slices"
+)
+
+// usage collects, by the name of a field, whether it holds a value anywhere in a document. Names
+// suffice: if two fields have the same one, a reader errs towards reporting a loss.
+type usage struct {
+	fields  []fieldUsage
+	visited map[uintptr]bool // only below types with their own encoding, which may have cycles
+	custom  int              // how many of these the walk is in
+}
+
+type fieldUsage struct {
+	name                string
+	set                 bool
+	looksSet, looksZero bool // its JSON may mislead in this way
+}
+
+// usageOf returns Notes.Zero and Notes.Set.
+func usageOf(v reflect.Value) (zero, set []string) {
+	u := usage{fields: make([]fieldUsage, 0, 16)}
+	u.holdsValue(v)
+	for _, f := range u.fields {
+		switch {
+		case f.set && f.looksZero:
+			set = append(set, f.name)
+		case !f.set && f.looksSet:
+			zero = append(zero, f.name)
+		}
+	}
+	slices.Sort(zero)
+	slices.Sort(set)
+	return zero, set
+}
+
+func (u *usage) holdsValue(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Struct:
+		return u.structHoldsValue(v)
+	case reflect.Pointer, reflect.Interface:
+		if !v.IsNil() && u.firstVisit(v) {
+			u.holdsValue(v.Elem())
+		}
+		return !v.IsNil()
+	case reflect.Map:
+		if mayHaveFields(v.Type().Elem()) && u.firstVisit(v) {
+			for _, value := range v.Seq2() {
+				u.holdsValue(value)
+			}
+		}
+		return v.Len() > 0
+	case reflect.Slice, reflect.Array:
+		if mayHaveFields(v.Type().Elem()) {
+			for i := range v.Len() {
+				u.holdsValue(v.Index(i))
+			}
+		}
+		return v.Len() > 0 && !v.IsZero()
+	}
+	return !v.IsZero()
+}
+
+func mayHaveFields(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct || t.Kind() == reflect.Array || isReference(t.Kind())
+}
+
+func (u *usage) firstVisit(v reflect.Value) bool {
+	if u.custom == 0 || v.Kind() == reflect.Interface {
+		return true
+	}
+	if u.visited == nil {
+		u.visited = make(map[uintptr]bool)
+	}
+	first := !u.visited[v.Pointer()]
+	u.visited[v.Pointer()] = true
+	return first
+}
+
+func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {
+	info := infoOf(v.Type())
+	if info.time {
+		return !v.IsZero()
+	}
+	if info.encodes {
+		u.custom++
+		defer func() { u.custom-- }()
+	}
+	for _, f := range info.fields {
+		if f.hidden {
+			holds = holds || !v.Field(f.index).IsZero()
+			continue
+		}
+		set := u.holdsValue(v.Field(f.index))
+		if holds = holds || set; !f.inline {
+			u.note(f, set)
+		}
+	}
+	return holds
+}
+
+func (u *usage) note(f field, set bool) {
+	i := slices.IndexFunc(u.fields, func(known fieldUsage) bool { return known.name == f.name })
+	if i < 0 {
+		i, u.fields = len(u.fields), append(u.fields, fieldUsage{name: f.name})
+	}
+	known := &u.fields[i]
+	known.set = known.set || set
+	switch kind := f.typ.Kind(); {
+	case kind == reflect.Pointer || kind == reflect.Interface:
+		known.looksZero = known.looksZero || set
+	case kind == reflect.Struct || kind == reflect.Array:
+		known.looksSet = known.looksSet || !f.omitZero
+	case f.quoted || f.typ.PkgPath() != "" && infoOf(f.typ).encodes:
+		known.looksSet = true
+	}
+}
+
+// IsEmpty reports whether v holds no value.
+func (Codec[T]) IsEmpty(v *T) bool { return !new(usage).holdsValue(reflect.ValueOf(v).Elem()) }

@@ -1,0 +1,55 @@
+package raftstore
+
+import (
+	"sync"
+	"time"
+)
+
+// LogClock provides the log time: the latest timestamp in the log plus what this node's monotonic
+// clock has measured since. Waits that are measured in log time depend neither on adjusted clocks
+// nor on differences between nodes. It begins at the first leader's wall-clock time, and stands
+// still while no node runs.
+//
+// Replicate has its own; see Timed. A Machine that needs one adds Now to each command, as a
+// Stamper, and passes the timestamps to Observe in Apply and Restore.
+//
+// The zero value is ready to use, and safe for concurrent use.
+type LogClock struct {
+	// Clock is the node's own clock. Default time.Now.
+	Clock func() time.Time
+
+	mu    sync.Mutex
+	stamp time.Time // zero if there is none yet; then the wall clock is used
+	heard time.Time
+}
+
+// Now returns the log time.
+func (c *LogClock) Now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.at(c.local())
+}
+
+// Observe adopts a timestamp from the log if it is ahead of this clock. If it is behind, it was
+// only delayed.
+func (c *LogClock) Observe(stamp time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := c.local(); c.stamp.IsZero() || stamp.After(c.at(now)) {
+		c.stamp, c.heard = stamp, now
+	}
+}
+
+func (c *LogClock) local() time.Time {
+	if c.Clock == nil {
+		return time.Now()
+	}
+	return c.Clock()
+}
+
+func (c *LogClock) at(now time.Time) time.Time {
+	if c.stamp.IsZero() {
+		return now
+	}
+	return c.stamp.Add(now.Sub(c.heard))
+}

@@ -1,0 +1,109 @@
+package raftstore
+
+import (
+	"encoding/json"
+	"errors"
+	"strconv"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// This file has the JSON that the nodes of a Replicated store and exchange. Members may be added,
+// but none may change its meaning: no version number guards these formats.
+
+// entryHead is an entry without its command. All attempts to execute a command have the same one,
+// except for the time.
+type entryHead struct {
+	Writer   string `json:"writer"`
+	Number   uint64 `json:"number"`   // unique for the writer
+	Answered uint64 `json:"answered"` // nobody waits for the results of lower numbers
+	Since    uint64 `json:"since"`    // every attempt has a higher index than this
+	Shape    string `json:"shape"`    // that of roundtrip.Notes
+	TimeMs   int64  `json:"time"`     // the log time, if the leader has added it
+}
+
+type typedEntry[C any] struct {
+	entryHead
+	Command C `json:"command"`
+}
+
+// rawEntry is for a command that the writer's release may have encoded from another type.
+type rawEntry struct {
+	typedEntry[json.RawMessage]
+	Zero []string `json:"zero"`
+	Set  []string `json:"set"`
+}
+
+// encodeEntry appends the parts by hand, because encoding/json would parse the command again.
+func encodeEntry(h entryHead, notes roundtrip.Notes, command []byte) []byte {
+	b := append(make([]byte, 0, 192+len(command)), `{"shape":"`...)
+	b = append(append(b, notes.Shape...), `","writer":"`...)
+	b = strconv.AppendUint(append(append(b, h.Writer...), `","number":`...), h.Number, 10)
+	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
+	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
+	b = appendNames(appendNames(b, `,"zero":`, notes.Zero), `,"set":`, notes.Set)
+	return append(append(append(b, `,"command":`...), command...), '}')
+}
+
+func appendNames(b []byte, member string, names []string) []byte {
+	if len(names) == 0 {
+		return b
+	}
+	list, _ := json.Marshal(names) // can't fail: strings
+	return append(append(b, member...), list...)
+}
+
+// typedAnswer is the outcome of a command.
+type typedAnswer struct {
+	Result    json.RawMessage `json:"result,omitempty"`
+	Error     *string         `json:"error,omitempty"`
+	Causes    []string        `json:"causes,omitempty"`    // the texts of the errors that Error wraps
+	Lost      string          `json:"lost,omitempty"`      // why the result of an executed command is missing or wrong
+	Forgotten bool            `json:"forgotten,omitempty"` // nothing is known of the earlier attempt
+	Index     uint64          `json:"index,omitempty"`     // of the entry that is answered; not stored
+}
+
+func refusal(err error) typedAnswer {
+	return typedAnswer{Error: new(validText(err.Error())), Causes: causesOf(err, nil)}
+}
+
+// maxCauses is how many wrapped errors errors.Is can find.
+const maxCauses = 32
+
+func causesOf(err error, texts []string) []string {
+	causes := []error{errors.Unwrap(err)}
+	if several, ok := err.(interface{ Unwrap() []error }); ok {
+		causes = several.Unwrap()
+	}
+	for _, cause := range causes {
+		if cause != nil && len(texts) < maxCauses {
+			texts = causesOf(cause, append(texts, validText(cause.Error())))
+		}
+	}
+	return texts
+}
+
+// validText replaces invalid UTF-8 as JSON does.
+func validText(s string) string { return string([]rune(s)) }
+
+// bookkeeping is the part of the state that is not the program's.
+type bookkeeping struct {
+	Writers map[string]*writer `json:"writers"`
+	Lost    uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
+	TimeMs  int64              `json:"time,omitempty"` // the latest log time
+}
+
+// writer has the results that the writer may still ask for again.
+type writer struct {
+	Answered uint64                 `json:"answered"`
+	Results  map[uint64]typedAnswer `json:"results"`
+	Lost     uint64                 `json:"lost"`  // that of the state when this record began
+	Index    uint64                 `json:"index"` // of the latest command
+}
+
+// typedSnapshot is what a snapshot contains.
+type typedSnapshot struct {
+	Value json.RawMessage `json:"value"`
+	bookkeeping
+	Notes roundtrip.Notes `json:"notes,omitzero"`
+}

@@ -1,0 +1,82 @@
+package raftstore
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// Snapshot implements Machine. It fails unless Restore would bring back an equivalent state.
+func (m *typedMachine[S, C, R]) Snapshot() (Snapshot, error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	value, notes, err := m.states.EncodeState(m.value)
+	if err != nil {
+		return nil, fmt.Errorf("%w: in the state, %w", ErrDataLoss, err)
+	}
+	return typedSnapshot{value, m.bookkeeping, notes}.encode()
+}
+
+func (s typedSnapshot) encode() (Snapshot, error) {
+	data, err := json.Marshal(s)
+	return encoded{bytes.NewReader(data)}, err
+}
+
+type encoded struct{ *bytes.Reader }
+
+func (encoded) Release() {}
+
+// checkState is the check of Hooks.AfterApply.
+func (m *typedMachine[S, C, R]) checkState() error {
+	_, err := m.Snapshot()
+	return err
+}
+
+// Restore implements Machine.
+func (m *typedMachine[S, C, R]) Restore(from io.Reader) error {
+	var stored typedSnapshot
+	if err := json.NewDecoder(from).Decode(&stored); err != nil {
+		return err
+	}
+	value, err := m.states.read(stored.Value, stored.Notes)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.value, m.bookkeeping = value, stored.bookkeeping
+	if m.Writers == nil { // a foreign archive, which a release without PrepareRestore has let in
+		m.Writers = make(map[string]*writer)
+	}
+	m.advance(m.TimeMs)
+	m.wake()
+	return nil
+}
+
+// PrepareRestore implements RestorePreparer. It refuses the archives of other programs.
+func (m *typedMachine[S, C, R]) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
+	var stored typedSnapshot
+	if err := json.NewDecoder(state).Decode(&stored); err != nil || stored.Value == nil || stored.Writers == nil {
+		return nil, errors.New("it is not from a program that uses Replicate")
+	}
+	if a.Cluster == cluster {
+		if _, err := m.states.read(stored.Value, stored.Notes); err != nil {
+			return nil, err
+		}
+		return stored.encode()
+	}
+	value, err := m.states.readWhole(stored.Value, stored.Notes)
+	if err != nil {
+		return nil, fmt.Errorf("it may be from another program: %w", err)
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if stored.Notes.Shape != m.states.Shape() && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
+		return nil, errors.New("it is from another program or release, and would only empty the state")
+	}
+	// These hold indexes of another log.
+	stored.Writers, stored.Lost = make(map[string]*writer), 0
+	return stored.encode()
+}

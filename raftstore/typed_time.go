@@ -1,0 +1,102 @@
+package raftstore
+
+import (
+	"fmt"
+	"reflect"
+	"strconv"
+	"time"
+)
+
+// Timed gives the commands of a Replicated the log time, for leases and timeouts. Embed it in the
+// command type:
+//
+//	type command struct {
+//		raftstore.Timed
+//		Claim string
+//	}
+type Timed struct {
+	// Now is set before apply is called, to the log time at which the leader appended the command.
+	// It is the same on every node and in every replay, is in UTC with whole milliseconds, and
+	// never decreases. It is zero if the leader ran a release of your program without Timed.
+	// LogClock explains how the log time differs from the wall clock.
+	Now time.Time `json:"logTime,omitzero"`
+}
+
+func (t *Timed) setLogTime(now time.Time) { t.Now = now }
+
+type timed interface{ setLogTime(time.Time) }
+
+// Now returns this node's estimate of the log time. Use it to decide when to send a command, for
+// example one that ends expired leases, and let apply decide by the command's own time. Unless the
+// command type embeds Timed, this is just the node's clock.
+func (r *Replicated[S, C, R]) Now() time.Time { return r.machine.clock.Now().UTC() }
+
+// timedOf returns the Timed of a command, which may be a struct or a pointer to one, or nil.
+func timedOf[C any](command *C) timed {
+	if t, ok := any(command).(timed); ok {
+		return t
+	}
+	if t, ok := any(*command).(timed); ok && !reflect.ValueOf(t).IsNil() {
+		return t
+	}
+	return nil
+}
+
+// usesTimed reports whether commands of type t get the log time. It returns an error if they seem
+// to expect it in a place where it never arrives.
+func usesTimed(t reflect.Type) (bool, error) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false, nil
+	}
+	if reachesTimed(t) {
+		return true, nil
+	}
+	for f := range t.Fields() {
+		inner := f.Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		if reachesTimed(inner) {
+			return false, fmt.Errorf("raftstore: %v.%s would never get the log time: embed raftstore.Timed, not a pointer to it, in %v itself", t, f.Name, t)
+		}
+	}
+	return false, nil
+}
+
+// reachesTimed reports whether t is Timed, or embeds it without a pointer in between.
+func reachesTimed(t reflect.Type) bool {
+	if t.Kind() != reflect.Struct || !reflect.PointerTo(t).Implements(reflect.TypeFor[timed]()) {
+		return false
+	}
+	for f := range t.Fields() {
+		if f.Anonymous && reachesTimed(f.Type) {
+			return true
+		}
+	}
+	return t == reflect.TypeFor[Timed]()
+}
+
+func (m *typedMachine[S, C, R]) keepsTime() bool { return m.timed }
+
+// Stamp implements Stamper.
+func (m *typedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {
+	if !m.timed || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
+		return data
+	}
+	data = append(data[:len(data)-1], `,"time":`...)
+	return append(strconv.AppendInt(data, m.clock.Now().UnixMilli(), 10), '}')
+}
+
+// advance moves the log time to that of an entry, and returns the time for its command.
+func (m *typedMachine[S, C, R]) advance(stampMs int64) time.Time {
+	if stampMs == 0 {
+		return time.Time{}
+	}
+	m.TimeMs = max(m.TimeMs, stampMs)
+	now := time.UnixMilli(m.TimeMs).UTC()
+	m.clock.Observe(now)
+	return now
+}

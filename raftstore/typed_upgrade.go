@@ -1,0 +1,96 @@
+package raftstore
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// Dropped is the type of a field that a state or command no longer has. Whatever is stored under
+// its name is ignored, instead of stopping the node:
+//
+//	type job struct {
+//		Name     string
+//		Priority raftstore.Dropped // an int up to version 1
+//	}
+type Dropped struct{ dropped }
+
+type dropped = roundtrip.Dropped
+
+// Conversion reads a format of an earlier release; see Convert.
+type Conversion struct {
+	to   reflect.Type
+	read func(data []byte, notes roundtrip.Notes) (any, error) // returns a pointer to the result
+}
+
+// Convert returns a conversion for Config.Conversions. New is the state or command type of the
+// Replicated, and Old is what that type was in an earlier release.
+//
+// A stored state or command is read as New if that loses nothing. Otherwise the first conversion
+// applies whose Old reads it without loss. So a field whose meaning changes needs a new name.
+// convert must be deterministic, and apply must do with the new command what it did with the old.
+func Convert[Old, New any](convert func(Old) New) Conversion {
+	codec := roundtrip.NewCodec[Old](0)
+	return Conversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (any, error) {
+		old, err := codec.Decode(data, notes)
+		if err != nil {
+			return nil, err
+		}
+		return new(convert(*old)), nil
+	}}
+}
+
+// format reads and writes the states or the commands of a program.
+type format[T any] struct {
+	roundtrip.Codec[T]
+	what        string
+	conversions []Conversion
+	log         *slog.Logger
+	warned      sync.Once
+}
+
+func newFormat[T any](what string, cfg Config) *format[T] {
+	others := func(c Conversion) bool { return c.to != reflect.TypeFor[T]() }
+	return &format[T]{Codec: roundtrip.NewCodec[T](cfg.Version), what: what, log: cfg.Logger,
+		conversions: slices.DeleteFunc(slices.Clone(cfg.Conversions), others)}
+}
+
+// readWhole decodes what any release of the program has stored, or fails with ErrDataLoss.
+func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
+	v, err := f.Decode(data, notes)
+	if err == nil {
+		return v, nil
+	}
+	tried := ""
+	for i, c := range f.conversions {
+		v, err := c.read(data, notes)
+		if err == nil {
+			return v.(*T), nil
+		}
+		tried += fmt.Sprintf("; for its conversion %d, %v", i+1, err)
+	}
+	return nil, fmt.Errorf("%w: in the %s, %w%s. If a later release of the program wrote this, upgrade this node. "+
+		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", ErrDataLoss, f.what, err, tried)
+}
+
+// read is readWhole, except for data without notes. Other nodes may have read that with whatever
+// losses, so this one must do the same.
+func (f *format[T]) read(data []byte, notes roundtrip.Notes) (*T, error) {
+	v, err := f.readWhole(data, notes)
+	if err == nil || notes.Shape != "" {
+		return v, err
+	}
+	f.warned.Do(func() {
+		f.log.Warn("raftstore: ignoring a loss in data from a release of raftstore that did not check for any; there may be more", "error", err)
+	})
+	v = new(T)
+	if data == nil {
+		return v, nil
+	}
+	return v, json.Unmarshal(data, v)
+}
