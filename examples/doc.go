@@ -1,4 +1,5 @@
 // Package examples contains small programs that import the library: coarse is a
 // backend that survives the loss of any node, and machine is a custom replicated
-// state machine. The tests build them and run them as processes.
+// state machine. The tests build them and run them as processes. The folder library
+// is a separate module with more.
 package examples

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,14 +22,18 @@ func (c *count) Apply(raftstore.Entry) []byte          { c.n.Add(1); return nil 
 func (c *count) Snapshot() (raftstore.Snapshot, error) { return listSnapshot(nil), nil }
 func (c *count) Restore(io.Reader) error               { return nil }
 
-func storeCluster(b *testing.B, keyFile string) (leader, follower *raftstore.Store) {
-	b.Helper()
-	c := storetest.New(b, func() *count { return &count{} }, storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) {
+func benchOptions(keyFile string) storetest.Options {
+	return storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) {
 		cfg.Profile = raftstore.WAN // a busy machine must not trigger elections
 		cfg.Transport = nil         // the default; the network with faults costs time
 		cfg.Hooks = raftstore.Hooks{}
 		cfg.EncryptionKeyFile = keyFile
-	}})
+	}}
+}
+
+func storeCluster(b *testing.B, keyFile string) (leader, follower *raftstore.Store) {
+	b.Helper()
+	c := storetest.New(b, func() *count { return &count{} }, benchOptions(keyFile))
 	l := c.Leader()
 	return l.Store(), c.Others(l)[0].Store()
 }
@@ -109,5 +114,29 @@ func BenchmarkLinearize(b *testing.B) {
 				measure(b, clients, func([]byte) error { _, err := s.Linearize(b.Context()); return err })
 			})
 		}
+	}
+}
+
+// BenchmarkDo compares Do with Propose of as many bytes, by turns on two clusters.
+func BenchmarkDo(b *testing.B) {
+	type submit struct {
+		Name, Payload string
+		Labels        map[string]string
+		Due           time.Time
+	}
+	command := submit{"nightly", strings.Repeat("x", 300), map[string]string{"team": "data"}, time.Now()}
+	bare, _ := storeCluster(b, "")
+	typed := storetest.Replicate(b, func(n *int, _ submit) (int, error) { *n++; return *n, nil }, benchOptions("")).Leader().Inside()
+	for _, clients := range []int{1, 64} {
+		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
+			var done, proposed float64
+			for b.Loop() {
+				done += round(b, clients, func([]byte) error { _, err := typed.Do(b.Context(), command); return err })
+				proposed += round(b, clients, func(cmd []byte) error { _, err := bare.Propose(b.Context(), cmd); return err })
+			}
+			b.ReportMetric(2*done/b.Elapsed().Seconds(), "Do/s")
+			b.ReportMetric(2*proposed/b.Elapsed().Seconds(), "Propose/s")
+			b.ReportMetric(0, "ns/op")
+		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -129,6 +130,14 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.unsaved.Store(nil)
 	f.snapshot = &fsmSnapshot{s: s, metadata: f.metadata.Load(), stopping: f.stopping, released: make(chan struct{})}
 	return f.snapshot, nil
+}
+
+// whyUnsaved returns the machine's own error if that is the cause of err. raft keeps only its text.
+func (f *fsm) whyUnsaved(err error) error {
+	if cause := f.unsaved.Load(); cause != nil && strings.HasSuffix(err.Error(), (*cause).Error()) {
+		return *cause
+	}
+	return err
 }
 
 // Restore reads what fsmSnapshot.Persist wrote, with the position filled in by

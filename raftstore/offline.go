@@ -252,7 +252,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	defer trans.Close()
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.log, o.files.votes, o.snaps, trans, configuration(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", err)
+		return fmt.Errorf("raftstore: recover: %w", f.whyUnsaved(err))
 	}
 	return o.dir.update(func(m *nodeMeta) {
 		m.Cluster = id

@@ -73,7 +73,7 @@ func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
 			break
 		}
 		if ctx.Err() != nil || s.fsm.disturbed.Load() == disturbed {
-			return "", err
+			return "", s.fsm.whyUnsaved(err)
 		}
 		if s.fsm.parts.Load() != nil { // until the restore ends, every snapshot is refused
 			if err := s.fsm.applied.wait(ctx, applied+1, s.closing); err != nil {

@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -55,11 +57,12 @@ type node struct {
 	out, log logbuffer.Buffer
 }
 
-func TestItGoesOnWithoutItsLeader(t *testing.T) {
+// starter returns a function that starts a node of one cluster with a program.
+func starter(t *testing.T) func(program, id string) *node {
 	dir := t.TempDir()
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", port.Addr(t), port.Addr(t), port.Addr(t))
-	start := func(id string) *node {
-		n := &node{Cmd: exec.Command(os.Args[0], "-id", id, "-peers", peers)}
+	return func(program, id string) *node {
+		n := &node{Cmd: exec.Command(program, "-id", id, "-peers", peers)}
 		n.Dir, n.Env = dir, append(os.Environ(), "MACHINE_NODE=1")
 		n.Stdout, n.Stderr = &n.out, &n.log
 		var err error
@@ -72,14 +75,39 @@ func TestItGoesOnWithoutItsLeader(t *testing.T) {
 		t.Cleanup(func() { n.Process.Kill(); n.Wait() })
 		return n
 	}
-	ask := func(n *node, command, want string) {
-		t.Helper()
-		fmt.Fprintln(n.in, command)
-		wait.Until(t, command+" to give "+want, func() bool { return strings.HasSuffix(n.out.String(), want+"\n") })
+}
+
+func (n *node) ask(t *testing.T, command, want string) {
+	t.Helper()
+	fmt.Fprintln(n.in, command)
+	wait.Until(t, command+" to give "+want, func() bool { return strings.HasSuffix(n.out.String(), want+"\n") })
+}
+
+// Each node in turn is killed and upgraded, and then each goes back. All give the same answers throughout.
+func TestRealReleaseWorksInTheSameCluster(t *testing.T) {
+	old := fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), "87dd0c1", "./examples/machine") })
+	start := starter(t)
+	nodes, sum := []*node{start(old, "n1"), start(old, "n2"), start(old, "n3")}, 0
+	for _, program := range []string{old, os.Args[0], old} {
+		for i := range nodes {
+			for _, n := range nodes {
+				sum++
+				n.ask(t, "visits 1", fmt.Sprint(sum, " <nil>"))
+				n.ask(t, "visits -99", "0 a counter must not become negative")
+			}
+			nodes[i].Process.Kill()
+			nodes[i].Wait()
+			nodes[i] = start(program, fmt.Sprint("n", i+1))
+		}
 	}
+}
+
+func TestItGoesOnWithoutItsLeader(t *testing.T) {
+	launch := starter(t)
+	start := func(id string) *node { return launch(os.Args[0], id) }
 	nodes := map[string]*node{"n1": start("n1"), "n2": start("n2"), "n3": start("n3")}
-	ask(nodes["n2"], "visits 3", "3 <nil>")
-	ask(nodes["n3"], "visits -4", "0 a counter must not become negative")
+	nodes["n2"].ask(t, "visits 3", "3 <nil>")
+	nodes["n3"].ask(t, "visits -4", "0 a counter must not become negative")
 
 	leader := ""
 	wait.Until(t, "a leader", func() bool {
@@ -96,11 +124,11 @@ func TestItGoesOnWithoutItsLeader(t *testing.T) {
 	for id, n := range nodes {
 		if id != leader {
 			sum++
-			ask(n, "visits 1", fmt.Sprint(sum, " <nil>"))
+			n.ask(t, "visits 1", fmt.Sprint(sum, " <nil>"))
 		}
 	}
 	nodes[leader] = start(leader)
-	ask(nodes[leader], "visits 0", "5 <nil>")
+	nodes[leader].ask(t, "visits 0", "5 <nil>")
 
 	for id, n := range nodes { // the end of the input is a normal stop
 		n.in.Close()

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -17,25 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
 // releases are the commits from which rolling upgrades start, with their command sets. Add each release.
 var releases = map[string]uint32{"34241c1": 2, "6c9dbbc": 5, "87dd0c1": 6}
-
-func buildRelease(commit string) (string, error) {
-	source := filepath.Join(binaryDir(), "source")
-	path := filepath.Join(binaryDir(), "ha-dispatcher-"+commit)
-	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		return "", &fixture.UnavailableError{Name: "release", Missing: "no commit " + commit, Remedy: "clone the repository with its history"}
-	}
-	script := fmt.Sprintf(`set -e; mkdir -p %[1]q; cd "$(git rev-parse --show-toplevel)"; git archive %[2]s | tar -x -C %[1]q
-cd %[1]q; go build -tags hashicorpmetrics -ldflags='-s -w' -o %[3]q ./cmd/ha-dispatcher`, source, commit, path)
-	out, err := exec.Command("bash", "-c", script).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", commit, err, out)
-	}
-	return path, os.RemoveAll(source)
-}
 
 // release installs a program where the runbooks expect it on the host of node
 // i.
@@ -57,7 +42,7 @@ func TestRollingUpgradeFromRealReleases(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, commit string) {
-	old := fixture.Require(t, func() (string, error) { return buildRelease(commit) })
+	old := fixture.Require(t, func() (string, error) { return released.Build(binaryDir(), commit, "./cmd/ha-dispatcher") })
 	c := start(t, devcluster.Options{Binary: old})
 	s := &story{cluster: c, journal: newJournal(c.dir), think: 60 * time.Millisecond}
 	leader := c.ready(t)

@@ -4,12 +4,14 @@ package released
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/lint"
 )
 
@@ -58,6 +60,20 @@ func Data(t TB, commit string) (dir string) {
 		t.Fatalf("unpack the data of %s: %v\n%s", commit, err, out)
 	}
 	return dir
+}
+
+// Build builds a program of the release with that commit in dir, and returns its path.
+func Build(dir, commit, pkg string) (string, error) {
+	source, path := filepath.Join(dir, "source"), filepath.Join(dir, filepath.Base(pkg)+"-"+commit)
+	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		return "", &fixture.UnavailableError{Name: "release", Missing: "no commit " + commit, Remedy: "clone the repository with its history"}
+	}
+	script := fmt.Sprintf(`set -e; mkdir -p %[1]q; cd "$(git rev-parse --show-toplevel)"; git archive %[2]s | tar -x -C %[1]q
+cd %[1]q; go build -tags hashicorpmetrics -ldflags='-s -w' -o %[3]q %[4]q`, source, commit, path, pkg)
+	if out, err := exec.Command("bash", "-c", script).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", commit, err, out)
+	}
+	return path, os.RemoveAll(source)
 }
 
 func testdata(t TB, name string) string {

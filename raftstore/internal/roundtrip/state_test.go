@@ -1,0 +1,198 @@
+package roundtrip
+
+import (
+	"encoding/json"
+	"io"
+	"math"
+	"math/big"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"pgregory.net/rapid"
+)
+
+type job struct {
+	Name string
+	Tags []string
+	Next *job
+}
+
+type lease struct {
+	time.Time
+	Owner string
+}
+
+// forgetful has an encoding that omits one of its fields.
+type forgetful struct{ kept, forgotten int }
+
+func (f forgetful) MarshalJSON() ([]byte, error)  { return json.Marshal(f.kept) }
+func (f *forgetful) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &f.kept) }
+
+// heap keeps its jobs in an unexported field.
+type heap struct{ jobs []*job }
+
+func (h heap) MarshalJSON() ([]byte, error)  { return json.Marshal(h.jobs) }
+func (h *heap) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &h.jobs) }
+
+type with[T any] struct{ V T }
+
+// restored returns what a node has after it has restarted from a snapshot of v.
+func restored[T any](v *T) (*T, error) {
+	c := NewCodec[T](1)
+	data, notes, err := c.EncodeState(v)
+	if err != nil {
+		return nil, err
+	}
+	stored, _ := json.Marshal(notes)
+	var read Notes
+	if err := json.Unmarshal(stored, &read); err != nil {
+		return nil, err
+	}
+	return NewCodec[T](2).Decode(data, read) // another version, so that it looks for losses
+}
+
+type outcome struct{ state, message error }
+
+func try[T any](v T) outcome {
+	_, state := restored(&with[T]{v})
+	_, message := NewCodec[with[T]](1).EncodeMessage(with[T]{v})
+	return outcome{state, message}
+}
+
+func wantError(t *testing.T, what string, err error, want string) {
+	t.Helper()
+	if want == "" && err != nil || want != "" && (err == nil || !strings.HasPrefix(err.Error(), want)) {
+		t.Errorf("%s: got %v, want %q", what, err, want)
+	}
+}
+
+func TestValuesAreJudgedNotTypes(t *testing.T) {
+	cycle := &job{}
+	cycle.Next = cycle
+	type left struct{ N int }
+	type right struct{ N int }
+	type clash struct {
+		left
+		right
+	}
+	type cached struct {
+		Empty map[string]int `json:",omitempty"`
+		Cache chan int       `json:"-"`
+	}
+	for name, c := range map[string]struct {
+		got            outcome
+		state, message string
+	}{
+		"nil error":            {try[error](nil), "", ""},
+		"error":                {try(map[string]error{"a b": io.EOF}), `V["a b"] is an interface`, `V["a b"] is an interface`},
+		"JSON's types in any":  {try[any](map[string]any{"a": []any{1.5, "x", nil}}), "", ""},
+		"int in any":           {try([]any{1.0, int64(1)}), "V[1] has a int64", ""},
+		"large int in any":     {try[any](int64(1<<60 + 1)), "V has a int64", "V has a number"},
+		"struct in any":        {try[any](job{Name: "a"}), "V has a roundtrip.job", ""},
+		"error in any":         {try[any](io.EOF), "V has a *errors", "V.s does not survive"},
+		"hash":                 {try(job{Tags: []string{"\xff"}}), "V.Tags[0] is not valid UTF-8", "V.Tags[0] is not valid UTF-8"},
+		"hash as a key":        {try(map[string]int{"\xff": 1}), `V["\xff"] has a key`, `V["\xff"] has a key`},
+		"replacement sign":     {try("\ufffd \\ufffd"), "", ""},
+		"bytes":                {try([]byte("\xff")), "", ""},
+		"embedded time":        {try(lease{time.Unix(5, 0), "a"}), "V.Owner does not survive", "V.Owner does not survive"},
+		"embedded time, alone": {try(lease{Time: time.Now()}), "", ""},
+		"forgotten field":      {try(forgetful{1, 2}), "V.forgotten does not", "V.forgotten does not"},
+		"forgotten zero":       {try(forgetful{1, 0}), "", ""},
+		"clashing names":       {try(clash{left{1}, right{}}), "V.left.N does not", "V.left.N does not"},
+		"NaN":                  {try([]float64{0, math.NaN()}), "V[1] cannot be stored", "V[1] cannot be stored"},
+		"cycle":                {try(cycle), "V.Next cannot be stored", "V.Next cannot be stored"},
+		"pointer to nil":       {try(new(*int)), "V does not survive", "V does not survive"},
+		"empty and cache":      {try(cached{map[string]int{}, make(chan int)}), "", ""},
+		"big.Int":              {try(*big.NewInt(7)), "", ""},
+		"addresses":            {try(map[netip.Addr]net.IP{netip.MustParseAddr("fe80::1%a"): net.IPv4(1, 2, 3, 4).To4()}), "", ""},
+		"raw JSON":             {try([]json.RawMessage{nil, []byte(`{ "a": "<" }`)}), "", ""},
+	} {
+		wantError(t, name+" in a state", c.got.state, c.state)
+		wantError(t, name+" in a message", c.got.message, c.message)
+	}
+}
+
+func TestSharedMemoryStaysShared(t *testing.T) {
+	type state struct {
+		First   *job // points into All
+		Name    *string
+		All     []job
+		Recent  []job
+		ByID    map[int]with[*job]
+		Heap    heap
+		Counts  map[string]int
+		Again   with[map[string]int]
+		Numbers with[[2]int]
+		Second  *int
+	}
+	shared := &job{Name: "shared"}
+	s := &state{All: make([]job, 3), ByID: map[int]with[*job]{7: {shared}}, Heap: heap{[]*job{{}, shared}}, Counts: map[string]int{}}
+	s.First, s.Name, s.Recent, s.Again.V, s.Second = &s.All[0], &shared.Name, s.All[1:], s.Counts, &s.Numbers.V[1]
+	r, err := restored(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Counts["a"] = 1
+	for what, ok := range map[string]bool{
+		"element": r.First == &r.All[0], "field": r.Name == &r.ByID[7].V.Name, "subslice": len(r.Recent) == 2 && &r.Recent[0] == &r.All[1],
+		"unexported": r.Heap.jobs[1] == r.ByID[7].V, "map": r.Again.V["a"] == 1, "part of the state": r.Second == &r.Numbers.V[1],
+	} {
+		if !ok {
+			t.Errorf("%s is no longer shared", what)
+		}
+	}
+	all := []int{1, 2, 3}
+	_, err = restored(&[2][]int{all[:2], all[1:]})
+	wantError(t, "slices that overlap in part", err, "[1] shares memory with [0]")
+}
+
+// In a random graph without cycles, two places have the same job after a restart if and only if they had before.
+func TestAnySharingIsRestored(t *testing.T) {
+	type state struct {
+		Queue []*job
+		ByID  map[int]*job
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		jobs := []*job{nil}
+		pick := func() *job { return jobs[rapid.IntRange(0, len(jobs)-1).Draw(t, "job")] }
+		s := &state{ByID: map[int]*job{}}
+		for i := range rapid.IntRange(1, 8).Draw(t, "jobs") {
+			jobs = append(jobs, &job{Next: pick()})
+			s.Queue, s.ByID[i] = append(s.Queue, pick()), pick()
+		}
+		r, err := restored(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		there, back := map[*job]*job{}, map[*job]*job{}
+		for i := range s.Queue {
+			for _, pair := range [][2]*job{{s.Queue[i], r.Queue[i]}, {s.ByID[i], r.ByID[i]}} {
+				for a, b := pair[0], pair[1]; a != nil; a, b = a.Next, b.Next {
+					if there[a] != nil && there[a] != b || back[b] != nil && back[b] != a {
+						t.Fatalf("place %d is shared differently", i)
+					}
+					there[a], back[b] = b, a
+				}
+			}
+		}
+	})
+}
+
+func TestATimeKeepsItsZone(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	winter := time.Date(2026, 1, 1, 2, 0, 0, 0, berlin)
+	r, err := restored(&map[string]with[time.Time]{"nightly": {winter}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if summer := (*r)["nightly"].V.AddDate(0, 6, 0); !summer.Equal(winter.AddDate(0, 6, 0)) {
+		t.Errorf("six months later is %v", summer)
+	}
+}
