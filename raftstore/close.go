@@ -119,7 +119,7 @@ func (s *Store) drainFutures() {
 		s.log.Error("raftstore: running calls do not finish")
 		return
 	}
-	if s.Err() != nil {
+	if s.Err() != nil && s.fsm.whyHalted() == nil {
 		return // raft answers only once it has stopped
 	}
 	select {

@@ -203,6 +203,8 @@ func (s *Store) awaitFutures() {
 	for p := range s.futures {
 		if err := p.future.Error(); err != nil {
 			p.then(nil, err)
+		} else if _, halted := p.future.Response().(notApplied); halted {
+			p.then(nil, raft.ErrRaftShutdown)
 		} else {
 			p.then(p.future.Response(), nil)
 		}

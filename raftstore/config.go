@@ -58,8 +58,8 @@ func (p Profile) announced() Profile {
 	return p
 }
 
-// Config describes a node. NodeID and DataDir are required; everything else has a
-// default.
+// Config describes a node. NodeID, DataDir and an address are required: BindAddr,
+// AdvertiseAddr, or the node's entry in Peers. Everything else has a default.
 type Config struct {
 	// NodeID names this node: 1 to 63 bytes of [A-Za-z0-9._-]. The data directory is
 	// tied to it for good.

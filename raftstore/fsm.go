@@ -31,9 +31,11 @@ type fsm struct {
 	snapshot   *fsmSnapshot    // the latest; only for raft's goroutine that calls Snapshot and Restore
 	// known returns why the machine can't execute a command, or nil.
 	known func(data []byte) error
-	// stop stops this node, because it can't apply an entry. It doesn't return.
-	stop func(error)
-	log  raft.LogStore // for the parts of a restore
+	// halted is why this node can't apply an entry or a snapshot, or nil. From then on, it applies
+	// nothing, but still answers raft, whose goroutines would otherwise wait for ever.
+	halted atomic.Pointer[error]
+	onHalt func(error)
+	log    raft.LogStore // for the parts of a restore
 	// unsaved is why the machine failed to capture the latest snapshot, or nil.
 	unsaved atomic.Pointer[error]
 	// unread is why the machine refused the latest snapshot that it was to restore.
@@ -46,9 +48,9 @@ var _ raft.ConfigurationStore = (*fsm)(nil)
 func newFSM(m Machine, h Hooks, onConfig func()) *fsm {
 	f := &fsm{machine: m, hooks: h, onConfig: onConfig, onMetadata: func(*metadata) {}}
 	f.known = func([]byte) error { return nil }
-	f.stop = func(err error) { panic(unreadable{err}) }
+	f.onHalt = func(error) {}
 	if f.typed, _ = m.(typedExtras); f.typed != nil {
-		f.typed.stopWith(func(err error) { f.stop(err) })
+		f.typed.haltWith(f.halt)
 	}
 	if c, ok := m.(CommandChecker); ok {
 		f.known = c.CheckCommand
@@ -57,9 +59,28 @@ func newFSM(m Machine, h Hooks, onConfig func()) *fsm {
 	return f
 }
 
+func (f *fsm) halt(err error) {
+	if f.halted.CompareAndSwap(nil, &err) {
+		f.onHalt(err)
+	}
+}
+
+func (f *fsm) whyHalted() error {
+	if err := f.halted.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// notApplied is the result of each entry once the node has halted.
+type notApplied struct{}
+
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
 func (f *fsm) Apply(l *raft.Log) any {
+	if f.whyHalted() != nil {
+		return notApplied{}
+	}
 	var result any = l.Term
 	switch entryKind(l) {
 	case entryCommand:
@@ -77,7 +98,10 @@ func (f *fsm) Apply(l *raft.Log) any {
 	case entryRestore:
 		result = f.replace(l)
 	default:
-		f.stop(fmt.Errorf("%w: log entry %d", ErrTooOld, l.Index))
+		f.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, l.Index))
+	}
+	if f.whyHalted() != nil {
+		return notApplied{}
 	}
 	f.tally.entries.Add(1)
 	f.tally.bytes.Add(uint64(len(l.Data)))
@@ -87,7 +111,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 func (f *fsm) command(l *raft.Log, data []byte) []byte {
 	if err := f.known(data); err != nil {
-		f.stop(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, l.Index, err))
+		f.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, l.Index, err))
+		return nil
 	}
 	e := Entry{Index: l.Index, Term: l.Term, Data: data}
 	if f.hooks.BeforeApply != nil {
@@ -98,7 +123,7 @@ func (f *fsm) command(l *raft.Log, data []byte) []byte {
 }
 
 func (f *fsm) shared(l *raft.Log) (results [][]byte) {
-	for rest := l.Data; len(rest) > 0; {
+	for rest := l.Data; len(rest) > 0 && f.whyHalted() == nil; {
 		n := lengthSize + int(binary.BigEndian.Uint32(rest))
 		results = append(results, f.command(l, rest[lengthSize:n:n]))
 		rest = rest[n:]
@@ -113,11 +138,16 @@ func (f *fsm) adopt(c *metadata) {
 
 // StoreConfiguration is called for each committed membership change.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
-	f.applied.set(index)
+	if f.whyHalted() == nil {
+		f.applied.set(index)
+	}
 	f.onConfig()
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	if err := f.whyHalted(); err != nil {
+		return nil, err
+	}
 	if f.parts.Load() != nil && f.stopping != nil { // offline, what has not been restored is dropped
 		f.disturbed.Add(1)
 		return nil, errors.New("raftstore: a restore is under way, and the log must keep its parts")
@@ -144,13 +174,16 @@ func (f *fsm) whyUnsaved(err error) error {
 // snapshotStore.Open.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
+	if err := f.whyHalted(); err != nil {
+		return err
+	}
 	h, state, err := openStream(rc)
 	if err != nil {
 		return err
 	}
 	if err := f.machine.Restore(state); err != nil {
 		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one for ever
-			f.stop(fmt.Errorf("the snapshot at log entry %d: %w", h.index, err))
+			f.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.index, err))
 		}
 		f.unread = err
 		return err

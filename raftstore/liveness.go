@@ -36,7 +36,8 @@ type hello struct {
 	Remembers logPosition `json:"remembers,omitzero"` // how far the log of the node that asks once reached
 	Members   []string    `json:"members,omitempty"`
 	Leads     bool        `json:"leads,omitempty"`
-	ClockMs   int64       `json:"clock,omitempty"` // Unix time
+	ClockMs   int64       `json:"clock,omitempty"`   // Unix time
+	LogTimeMs int64       `json:"logTime,omitempty"` // of a Replicated; the log lacks the time since its latest command
 }
 
 const (
@@ -59,6 +60,9 @@ func (s *Store) hello(to string) hello {
 	}
 	for _, srv := range s.servers() {
 		h.Members = append(h.Members, string(srv.ID))
+	}
+	if s.fsm.typed != nil {
+		h.LogTimeMs = s.fsm.typed.logClock().knownMs()
 	}
 	h.Empty = m.standing() == newcomer && s.raft.LastIndex() == 0
 	return h
@@ -142,6 +146,9 @@ func (s *Store) greetMember(ctx context.Context, p Peer) (net.Conn, hello, error
 		return nil, h, err
 	}
 	conn.SetReadDeadline(time.Time{})
+	if s.fsm.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.dir.info().Cluster {
+		s.fsm.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
+	}
 	return conn, h, nil
 }
 

@@ -7,8 +7,8 @@ import (
 
 // LogClock provides the log time: the latest timestamp in the log plus what this node's monotonic
 // clock has measured since. Waits that are measured in log time depend neither on adjusted clocks
-// nor on differences between nodes. It begins at the first leader's wall-clock time, and stands
-// still while no node runs.
+// nor on differences between nodes. It begins at the first leader's wall-clock time. After all
+// nodes were down, it continues from the latest timestamp.
 //
 // Replicate has its own; see Timed. A Machine that needs one adds Now to each command, as a
 // Stamper, and passes the timestamps to Observe in Apply and Restore.
@@ -38,6 +38,16 @@ func (c *LogClock) Observe(stamp time.Time) {
 	if now := c.local(); c.stamp.IsZero() || stamp.After(c.at(now)) {
 		c.stamp, c.heard = stamp, now
 	}
+}
+
+// knownMs returns the log time in Unix milliseconds, or 0 if the log has none yet.
+func (c *LogClock) knownMs() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stamp.IsZero() {
+		return 0
+	}
+	return c.at(c.local()).UnixMilli()
 }
 
 func (c *LogClock) local() time.Time {

@@ -145,8 +145,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 	return out.Close()
 }
 
-func (o *offline) export(machineName string, m Machine, w io.Writer) (err error) {
-	defer catchUnreadable(&err)
+func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	f := newFSM(m, Hooks{}, func() {})
 	f.log = o.files.log
 	meta, err := o.replay(f)
@@ -206,10 +205,10 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 			return meta, fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogCommand {
-			if err := f.known(l.Data); err != nil && entryKind(&l) == entryCommand {
-				return meta, fmt.Errorf("%w: log entry %d: %w", ErrTooOld, i, err)
-			}
 			f.Apply(&l)
+		}
+		if err := f.whyHalted(); err != nil {
+			return meta, err
 		}
 		meta.Index, meta.Term = l.Index, l.Term
 	}
@@ -225,8 +224,7 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 // can't be used afterwards; open the store with a new one. MachineOf gives that of a
 // Replicated. keyFile is the node's
 // Config.EncryptionKeyFile, or empty.
-func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
-	defer catchUnreadable(&err)
+func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
 		return err
@@ -252,7 +250,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	defer trans.Close()
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.log, o.files.votes, o.snaps, trans, configuration(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", f.whyUnsaved(err))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.whyUnsaved(err)))
 	}
 	return o.dir.update(func(m *nodeMeta) {
 		m.Cluster = id

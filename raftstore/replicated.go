@@ -78,8 +78,8 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 }
 
 // CommandError is the error that a command was refused with. errors.Is also finds the error
-// that the program returned, and those that it wraps, by their texts. errors.As can't find them:
-// put details into the result.
+// that the program returned, and those that it wraps, by their texts. errors.As can't find them,
+// and the result is zero. If callers need details, return them as a result, without an error.
 type CommandError struct {
 	Text   string
 	causes *[]string // a pointer, so that the struct is comparable
@@ -167,13 +167,19 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 
 // explain adds to an error why there were no more attempts.
 func (r *Replicated[S, C, R]) explain(ctx context.Context, err error) error {
+	if failure := r.Err(); failure != nil {
+		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
+			return unknown(failure)
+		}
+		return failure
+	}
 	causes := []error{ctx.Err()}
 	select {
 	case <-r.closing:
 		causes = append(causes, ErrClosed)
 	default:
 	}
-	for _, cause := range append(causes, r.Err()) {
+	for _, cause := range causes {
 		if cause != nil && !errors.Is(err, cause) {
 			err = fmt.Errorf("%w: %w", err, cause)
 		}

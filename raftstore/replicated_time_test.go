@@ -46,6 +46,14 @@ func TestLogTimeIgnoresTheClocksOfLaterLeaders(t *testing.T) {
 		n.Start()
 		c.Applied()
 	}
+	passed.Add(int64(time.Minute))
+	want = want.Add(time.Minute)
+	for _, n := range c.Nodes {
+		n.Stop()
+		n.Start()
+		c.Until(n.ID+" to learn of the time without commands", func() bool { return n.Inside().Now().Equal(want) })
+	}
+	check("after a rolling restart")
 	for _, from := range []string{"logs", "snapshots"} {
 		for _, n := range c.Nodes {
 			n.Crash()
@@ -67,12 +75,12 @@ func refusal[C any](t *testing.T, conversions ...raftstore.Conversion) error {
 func TestReplicateRefusesWhatCannotWork(t *testing.T) {
 	_, noApply := raftstore.Replicate[int, int, int](t.Context(), raftstore.Config{}, nil)
 	for want, err := range map[string]error{
-		"needs an apply function":            noApply,
-		"At would never get the log time":    refusal[struct{ At raftstore.Timed }](t),
-		"Timed would never get the log time": refusal[struct{ *raftstore.Timed }](t),
-		"Claim would never get the log time": refusal[struct{ Claim *tick }](t),
-		"Conversions[0] returns *int":        refusal[string](t, raftstore.Convert(func(string) *int { return nil })),
-		"Conversions[0] returns <nil>":       refusal[string](t, raftstore.Conversion{}),
+		"needs an apply function":                            noApply,
+		"At raftstore.Timed } would never get the log time":  refusal[struct{ At raftstore.Timed }](t),
+		"*raftstore.Timed } would never get the log time":    refusal[struct{ *raftstore.Timed }](t),
+		"[]raftstore_test.tick would never get the log time": refusal[[]tick](t),
+		"Conversions[0] returns *int":                        refusal[string](t, raftstore.Convert(func(string) *int { return nil })),
+		"Conversions[0] returns <nil>":                       refusal[string](t, raftstore.Conversion{}),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

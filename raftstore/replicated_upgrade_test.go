@@ -60,6 +60,7 @@ func upgrade[T, S, C, R any](t *testing.T, n *storetest.Node[T], apply func(*S, 
 
 func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
 	c := storetest.Replicate(t, (*listV1).push, storetest.Options{})
+	do(t, c.Leader().Inside(), pushV1{0}) // must be converted too, although nothing would be lost
 	do(t, c.Leader().Inside(), pushV1{1})
 	c.Applied()
 	fromLog, fromSnapshot := c.Nodes[0], c.Nodes[1]
@@ -88,9 +89,23 @@ func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
 	do(t, nodes[0], pushV2{ID: "two"})
 	for _, n := range nodes {
 		var got string
-		if err := n.Read(c.Ctx(), func(l *listV2) { got = fmt.Sprint(l.Tasks) }); err != nil || got != "[1 two]" {
+		if err := n.Read(c.Ctx(), func(l *listV2) { got = fmt.Sprint(l.Tasks) }); err != nil || got != "[0 1 two]" {
 			t.Errorf("%s, %v", got, err)
 		}
+	}
+}
+
+// goleak, in TestMain, finds what such a leader would leave behind.
+func TestALeaderThatCannotReadItsLogCloses(t *testing.T) {
+	c := storetest.Replicate(t, (*listV1).push, oneNode)
+	do(t, c.Leader().Inside(), pushV1{1})
+	wrong, err := upgrade(t, c.Nodes[0], (*listV2).push)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = wrong.Do(c.Ctx(), pushV2{})
+	if wantLoss(t, err, "ID"); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrNoLeader) {
+		t.Error(err)
 	}
 }
 

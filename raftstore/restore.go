@@ -217,10 +217,10 @@ func (f *fsm) replace(l *raft.Log) error {
 	r := partReader{log: f.log, left: p.entries}
 	err := f.machine.Restore(&r)
 	if r.err != nil {
-		f.stop(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
+		f.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
 	}
 	if errors.Is(err, ErrDataLoss) { // likewise
-		f.stop(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
+		f.halt(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)

@@ -1,13 +1,13 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -231,7 +231,7 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 		s.mesh.nudge()
 		s.leadership.wake()
 	})
-	s.fsm.stopping, s.fsm.onMetadata, s.fsm.stop = s.closing, s.onMetadata, s.stop
+	s.fsm.stopping, s.fsm.onMetadata, s.fsm.onHalt = s.closing, s.onMetadata, s.fail
 	s.files.log.checksums, s.files.log.damaged = &s.checksums, s.stop
 	s.checksums.Store(s.dir.meta.Cluster != "")
 	s.disk = newWatchedLog(&logCache{LogStore: s.files.log}, s.cfg, s.metrics, s.diskFailed)
@@ -252,27 +252,24 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 	stable := &patientStable{s.files.votes, s.cfg.Hooks, s.log, s.stopped}
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = still, still // until begin
-	defer catchUnreadable(&err)
+	defer func() {
+		if why := recover(); why != nil {
+			u, ok := why.(unreadable)
+			if !ok {
+				panic(why)
+			}
+			err = u.error
+		}
+	}()
 	s.raft, err = raft.NewRaft(conf, s.fsm, s.disk, stable, s.snaps, s.trans)
 	if err != nil {
-		return fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread))
+		return cmp.Or(s.fsm.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread)))
 	}
 	return nil
 }
 
-// unreadable is the panic that ends a replay of stored data while raft is not running.
+// unreadable is why NewRaft could not read the log.
 type unreadable struct{ error }
-
-// catchUnreadable, when deferred, turns that panic into an error.
-func catchUnreadable(err *error) {
-	if why := recover(); why != nil {
-		u, ok := why.(unreadable)
-		if !ok {
-			panic(why)
-		}
-		*err = u.error
-	}
-}
 
 // dropOldLog empties a log that ends before the newest snapshot. raft does this
 // when it receives a snapshot, unless the node dies first. The next entry would
@@ -333,36 +330,6 @@ func (s *Store) start() {
 		s.bg.Go(s.watchCertificates)
 	}
 	s.mux.start()
-}
-
-// stop shuts this node down because of err. It also ends the calling goroutine,
-// which is one of raft's and would panic or continue with bad data.
-func (s *Store) stop(err error) {
-	if s.raft == nil {
-		panic(unreadable{err}) // for openRaft
-	}
-	s.failing.Do(func() {
-		s.log.Error("raftstore: stopping this node", "error", err)
-		s.failure = err
-		s.crashed.Store(true)
-		close(s.failed)
-		go s.Crash()
-	})
-	runtime.Goexit()
-}
-
-// Failed returns a channel that is closed when the node stops by itself. Err then
-// returns the reason.
-func (s *Store) Failed() <-chan struct{} { return s.failed }
-
-// Err returns why the node stopped by itself, or nil.
-func (s *Store) Err() error {
-	select {
-	case <-s.failed:
-		return s.failure
-	default:
-		return nil
-	}
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

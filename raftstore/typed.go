@@ -32,7 +32,7 @@ type typedMachine[S, C, R any] struct {
 	clock      LogClock
 	log        *slog.Logger
 	afterApply func(Entry, func() error)
-	stop       func(error) // doesn't return
+	halt       func(error)
 
 	mu    sync.RWMutex
 	value *S
@@ -42,11 +42,12 @@ type typedMachine[S, C, R any] struct {
 
 // typedExtras is what the store needs from a typedMachine besides Machine.
 type typedExtras interface {
-	// stopWith gives the machine the means to stop the node.
-	stopWith(stop func(error))
+	// haltWith gives the machine the means to stop the node. Apply is not called after that.
+	haltWith(halt func(error))
 	// accept returns an error for another node's command that would stop this one.
 	accept(data []byte) error
 	keepsTime() bool
+	logClock() *LogClock
 }
 
 var _ interface {
@@ -59,14 +60,14 @@ func newTypedMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *typ
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	m := &typedMachine[S, C, R]{
 		apply: apply, states: newFormat[S]("state", cfg), commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
-		clock: LogClock{Clock: cfg.Clock}, log: cfg.Logger, afterApply: cfg.Hooks.AfterApply, stop: func(err error) { panic(unreadable{err}) },
+		clock: LogClock{Clock: cfg.Clock}, log: cfg.Logger, afterApply: cfg.Hooks.AfterApply, halt: func(err error) { panic(err) },
 		value: new(S), bookkeeping: bookkeeping{Writers: make(map[string]*writer)},
 	}
 	m.timed, _ = usesTimed(reflect.TypeFor[C]()) // Replicate reports the error
 	return m
 }
 
-func (m *typedMachine[S, C, R]) stopWith(stop func(error)) { m.stop = stop }
+func (m *typedMachine[S, C, R]) haltWith(halt func(error)) { m.halt = halt }
 
 func (m *typedMachine[S, C, R]) accept(data []byte) error {
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.commands.Shape())) {
@@ -89,7 +90,7 @@ func (m *typedMachine[S, C, R]) decode(data []byte) (c typedEntry[C], err error)
 	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
 		return c, errNotACommand
 	}
-	command, err := m.commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set})
+	command, err := m.commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set, Binary: raw.Binary})
 	switch {
 	case errors.Is(err, ErrDataLoss):
 		return c, err
@@ -104,7 +105,7 @@ func (m *typedMachine[S, C, R]) Apply(e Entry) []byte {
 	var answer typedAnswer
 	switch c, err := m.decode(e.Data); {
 	case errors.Is(err, ErrDataLoss):
-		m.stop(fmt.Errorf("log entry %d: %w", e.Index, err))
+		m.halt(fmt.Errorf("log entry %d: %w", e.Index, err))
 	case err != nil:
 		answer = refusal(err)
 	default:

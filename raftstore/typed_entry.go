@@ -30,8 +30,9 @@ type typedEntry[C any] struct {
 // rawEntry is for a command that the writer's release may have encoded from another type.
 type rawEntry struct {
 	typedEntry[json.RawMessage]
-	Zero []string `json:"zero"`
-	Set  []string `json:"set"`
+	Zero   []string `json:"zero"`
+	Set    []string `json:"set"`
+	Binary []string `json:"binary"`
 }
 
 // encodeEntry appends the parts by hand, because encoding/json would parse the command again.
@@ -41,7 +42,9 @@ func encodeEntry(h entryHead, notes roundtrip.Notes, command []byte) []byte {
 	b = strconv.AppendUint(append(append(b, h.Writer...), `","number":`...), h.Number, 10)
 	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
 	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
-	b = appendNames(appendNames(b, `,"zero":`, notes.Zero), `,"set":`, notes.Set)
+	b = appendNames(b, `,"zero":`, notes.Zero)
+	b = appendNames(b, `,"set":`, notes.Set)
+	b = appendNames(b, `,"binary":`, notes.Binary)
 	return append(append(append(b, `,"command":`...), command...), '}')
 }
 

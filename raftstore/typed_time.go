@@ -48,22 +48,31 @@ func usesTimed(t reflect.Type) (bool, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if t.Kind() != reflect.Struct {
-		return false, nil
-	}
 	if reachesTimed(t) {
 		return true, nil
 	}
-	for f := range t.Fields() {
-		inner := f.Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
-		if reachesTimed(inner) {
-			return false, fmt.Errorf("raftstore: %v.%s would never get the log time: embed raftstore.Timed, not a pointer to it, in %v itself", t, f.Name, t)
-		}
+	if containsTimed(t, map[reflect.Type]bool{}) {
+		return false, fmt.Errorf("raftstore: %v would never get the log time: the command must be a struct that itself embeds raftstore.Timed, not a pointer to it", t)
 	}
 	return false, nil
+}
+
+func containsTimed(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return containsTimed(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if containsTimed(f.Type, seen) {
+				return true
+			}
+		}
+	}
+	return t == reflect.TypeFor[Timed]()
 }
 
 // reachesTimed reports whether t is Timed, or embeds it without a pointer in between.
@@ -80,6 +89,8 @@ func reachesTimed(t reflect.Type) bool {
 }
 
 func (m *typedMachine[S, C, R]) keepsTime() bool { return m.timed }
+
+func (m *typedMachine[S, C, R]) logClock() *LogClock { return &m.clock }
 
 // Stamp implements Stamper.
 func (m *typedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {

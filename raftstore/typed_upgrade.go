@@ -24,24 +24,24 @@ type dropped = roundtrip.Dropped
 
 // Conversion reads a format of an earlier release; see Convert.
 type Conversion struct {
-	to   reflect.Type
-	read func(data []byte, notes roundtrip.Notes) (any, error) // returns a pointer to the result
+	to reflect.Type
+	// read decodes the old type. exact says that the data seems to be of that very type. convert
+	// returns a pointer to the result.
+	read func(data []byte, notes roundtrip.Notes) (convert func() any, exact bool, err error)
 }
 
 // Convert returns a conversion for Config.Conversions. New is the state or command type of the
 // Replicated, and Old is what that type was in an earlier release.
 //
-// A stored state or command is read as New if that loses nothing. Otherwise the first conversion
-// applies whose Old reads it without loss. So a field whose meaning changes needs a new name.
+// The conversion is used for stored data that has exactly the fields of Old, and not those of New.
+// It is also used if New can't hold the data, but Old can. Data that fits both types alike is taken
+// for New, so a field whose meaning changes needs a new name.
 // convert must be deterministic, and apply must do with the new command what it did with the old.
 func Convert[Old, New any](convert func(Old) New) Conversion {
 	codec := roundtrip.NewCodec[Old](0)
-	return Conversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (any, error) {
+	return Conversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (func() any, bool, error) {
 		old, err := codec.Decode(data, notes)
-		if err != nil {
-			return nil, err
-		}
-		return new(convert(*old)), nil
+		return func() any { return new(convert(*old)) }, err == nil && codec.Wrote(old, data, notes), err
 	}}
 }
 
@@ -63,16 +63,26 @@ func newFormat[T any](what string, cfg Config) *format[T] {
 // readWhole decodes what any release of the program has stored, or fails with ErrDataLoss.
 func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
 	v, err := f.Decode(data, notes)
-	if err == nil {
+	if err == nil && (len(f.conversions) == 0 || f.Wrote(v, data, notes)) {
 		return v, nil
 	}
+	var fitting func() any // the first conversion that loses nothing
 	tried := ""
 	for i, c := range f.conversions {
-		v, err := c.read(data, notes)
-		if err == nil {
-			return v.(*T), nil
+		switch convert, exact, err := c.read(data, notes); {
+		case exact:
+			return convert().(*T), nil
+		case err != nil:
+			tried += fmt.Sprintf("; for its conversion %d, %v", i+1, err)
+		case fitting == nil:
+			fitting = convert
 		}
-		tried += fmt.Sprintf("; for its conversion %d, %v", i+1, err)
+	}
+	switch {
+	case err == nil:
+		return v, nil
+	case fitting != nil:
+		return fitting().(*T), nil
 	}
 	return nil, fmt.Errorf("%w: in the %s, %w%s. If a later release of the program wrote this, upgrade this node. "+
 		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", ErrDataLoss, f.what, err, tried)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"math/big"
 	"reflect"
 	"time"
 	"unicode/utf8"
@@ -16,7 +17,7 @@ type comparison struct {
 	trail
 	visited map[reference]bool
 	regions []region // of a state: all memory that it refers to
-	zones   []Link
+	restore []Link   // zones and bytes
 }
 
 // reference identifies what a pointer, slice or map refers to.
@@ -34,7 +35,7 @@ func compareStates(original, decoded reflect.Value) ([]Link, error) {
 		return nil, err
 	}
 	shared, err := missingLinks(c.regions)
-	return append(c.zones, shared...), err
+	return append(c.restore, shared...), err
 }
 
 func (c *comparison) differs(format string, args ...any) error {
@@ -52,9 +53,11 @@ func (c *comparison) values(a, b reflect.Value) error {
 	case info.time:
 		return c.times(a.Convert(timeType).Interface().(time.Time), b.Convert(timeType).Interface().(time.Time))
 	case a.Type() == rawType:
-		return c.expect(sameJSON(a.Interface(), b.Interface()))
+		return c.equivalent(a, b, sameJSON(a.Interface(), b.Interface()))
+	case a.Type() == reflect.TypeFor[json.Number]() && a.String() == "":
+		return nil // it becomes "0"
 	case info.equal != nil:
-		return c.expect(info.equal(addressable(a), addressable(b)))
+		return c.equivalent(a, b, info.equal(addressable(a), addressable(b)))
 	}
 	switch a.Kind() {
 	case reflect.Struct:
@@ -84,6 +87,26 @@ func (c *comparison) expect(same bool) error {
 		return c.changed()
 	}
 	return nil
+}
+
+// equivalent is for types with their own notion of equality. In a state, their representation may
+// matter too.
+func (c *comparison) equivalent(a, b reflect.Value, equal bool) error {
+	switch {
+	case !equal || c.message:
+		return c.expect(equal)
+	case isBytes(a.Type()) && !bytes.Equal(a.Bytes(), b.Bytes()): // such as a net.IP of 4 bytes, which returns with 16
+		c.restore = append(c.restore, Link{At: c.here().path(), Bytes: append([]byte{}, a.Bytes()...)})
+	case a.Type() == reflect.TypeFor[big.Float]():
+		if x, y := new(a.Interface().(big.Float)), new(b.Interface().(big.Float)); x.Prec() != 0 && x.Prec() != y.Prec() {
+			return c.differs("is a big.Float, whose precision JSON does not keep: use big.Rat")
+		}
+	}
+	return nil
+}
+
+func isBytes(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[byte]()
 }
 
 // enter notes a reference, and reports whether its content has yet to be compared.
@@ -140,7 +163,7 @@ func (c *comparison) lists(a, b reflect.Value) error {
 		return c.changed()
 	case a.Len() == 0 || element.Size() == 0 || a.Kind() == reflect.Slice && !c.enter(a, b):
 		return nil
-	case a.Kind() == reflect.Slice && element == reflect.TypeFor[byte]():
+	case isBytes(a.Type()):
 		return c.expect(bytes.Equal(a.Bytes(), b.Bytes()))
 	}
 	for i := range a.Len() {
@@ -205,7 +228,7 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 		inner, _ := errors.AsType[*loss](err)
 		return &loss{append(c.here().path(), inner.at...), inner.why}
 	}
-	if !sameJSON(json.RawMessage(data), b.Interface()) {
+	if !sameJSON(json.RawMessage(data), b.Interface()) || !fitsFloats(parse(data)) {
 		return c.differs("has a number in an interface, which JSON rounds to a float64: give it a concrete type")
 	}
 	return nil
@@ -220,7 +243,7 @@ func (c *comparison) times(a, b time.Time) error {
 	if zone := a.Location(); zone != time.Local {
 		from, to := a.ZoneBounds()
 		if otherFrom, otherTo := b.ZoneBounds(); (!from.IsZero() || !to.IsZero()) && (!from.Equal(otherFrom) || !to.Equal(otherTo)) {
-			c.zones = append(c.zones, Link{At: c.here().path(), Zone: zone.String()})
+			c.restore = append(c.restore, Link{At: c.here().path(), Zone: zone.String()})
 			return nil
 		}
 	}

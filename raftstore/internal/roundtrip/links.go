@@ -2,28 +2,30 @@ package roundtrip
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"reflect"
 	"slices"
 	"strconv"
-	"time"
 )
 
 // Link says that the pointer, slice or map at one place of a state shares its memory with another
-// place, or that a time is in a named zone. JSON writes shared things once for each reference, so
-// without the link, a change through one would no longer show through the other.
+// place. JSON writes shared things once for each reference, so without the link, a change through
+// one would no longer show through the other. Instead of To, a link may have the named zone of a
+// time, or the exact bytes of a value whose JSON normalizes them.
 type Link struct {
 	At      path   `json:"at"`
 	To      path   `json:"to,omitempty"`
 	Address bool   `json:"address,omitempty"` // At points to To, instead of being equal to it
 	Offset  int    `json:"offset,omitempty"`  // the slice At begins at this index of To
 	Zone    string `json:"zone,omitempty"`
+	Bytes   []byte `json:"bytes,omitzero"`
 }
 
 func (l Link) failed() error {
 	if l.Zone != "" {
 		return lossAt(l.At, "is a time in the zone %q, which cannot be restored: store it in UTC", l.Zone)
+	}
+	if l.Bytes != nil {
+		return lossAt(l.At, "has bytes that cannot be restored")
 	}
 	return lossAt(l.At, "shares memory with %v in a way that cannot be restored: store a key or a copy instead", l.To)
 }
@@ -118,127 +120,4 @@ func (l *Link) lookInside(home, r *region) bool {
 		}
 	}
 	return true
-}
-
-var (
-	errNoSuchPlace = errors.New("no such place")
-	errDropped     = errors.New("dropped")
-)
-
-// relink establishes the links in the state that root points to.
-func relink(root reflect.Value, links []Link) error {
-	zones := map[string]*time.Location{}
-	for _, l := range links {
-		err := visit(root.Elem(), l.At, func(place reflect.Value) error {
-			if l.Zone != "" {
-				return setZone(place, l.Zone, zones)
-			}
-			if visit(root.Elem(), l.To, func(home reflect.Value) error { return l.share(place, home) }) != nil {
-				return errNoSuchPlace
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, errDropped) {
-			return l.failed()
-		}
-	}
-	return nil
-}
-
-func setZone(place reflect.Value, name string, zones map[string]*time.Location) (err error) {
-	if zones[name] == nil {
-		if zones[name], err = time.LoadLocation(name); err != nil {
-			return err
-		}
-	}
-	if place = reflect.Indirect(place); !place.IsValid() || !infoOf(place.Type()).time {
-		return errNoSuchPlace
-	}
-	t := place.Convert(timeType).Interface().(time.Time)
-	place.Set(reflect.ValueOf(t.In(zones[name])).Convert(place.Type()))
-	return nil
-}
-
-func (l Link) share(place, home reflect.Value) error {
-	old := concrete(place)
-	switch {
-	case !old.IsValid():
-		return errNoSuchPlace
-	case l.Address:
-		home = home.Addr()
-	case old.Kind() == reflect.Slice:
-		home = reflect.Indirect(concrete(home))
-		end := l.Offset + old.Len()
-		if home.Kind() != reflect.Slice && home.Kind() != reflect.Array || l.Offset < 0 || end > home.Len() {
-			return errNoSuchPlace
-		}
-		home = addressable(home).Slice3(l.Offset, end, end) // an append must not overwrite the other's elements
-	default:
-		home = concrete(home)
-	}
-	if home.Kind() != old.Kind() || !isReference(home.Kind()) || !home.CanConvert(old.Type()) {
-		return errNoSuchPlace
-	}
-	place.Set(home.Convert(old.Type()))
-	return nil
-}
-
-func concrete(v reflect.Value) reflect.Value {
-	if v.Kind() == reflect.Interface {
-		return v.Elem()
-	}
-	return v
-}
-
-// visit calls change with the part of v that the path leads to. v must be addressable.
-func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
-	switch {
-	case infoOf(v.Type()).dropped:
-		return errDropped
-	case len(to) == 0:
-		return change(v)
-	case isReference(v.Kind()) && v.IsNil():
-		return errNoSuchPlace
-	}
-	switch v.Kind() {
-	case reflect.Pointer:
-		if isReference(v.Elem().Kind()) {
-			to = to[1:]
-		}
-		return visit(v.Elem(), to, change)
-	case reflect.Interface:
-		content := addressable(v.Elem())
-		defer v.Set(content)
-		return visit(content, to, change)
-	case reflect.Map:
-		if key, ok := parseKey(v.Type().Key(), to[0]); ok && v.MapIndex(key).IsValid() {
-			value := addressable(v.MapIndex(key))
-			defer v.SetMapIndex(key, value)
-			return visit(value, to[1:], change)
-		}
-	case reflect.Slice, reflect.Array:
-		if i, err := strconv.Atoi(to[0]); err == nil && i >= 0 && i < v.Len() {
-			return visit(v.Index(i), to[1:], change)
-		}
-	case reflect.Struct:
-		for _, f := range infoOf(v.Type()).fields {
-			if f.name == to[0] {
-				return visit(fieldOf(v, f), to[1:], change)
-			}
-		}
-	}
-	return errNoSuchPlace
-}
-
-// parseKey is the inverse of keyText.
-func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
-	if t.Kind() == reflect.String {
-		return reflect.ValueOf(text).Convert(t), true
-	}
-	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
-	data, err := json.Marshal(map[string]bool{text: true})
-	if err != nil || json.Unmarshal(data, m.Interface()) != nil {
-		return reflect.Value{}, false
-	}
-	return m.Elem().MapKeys()[0], true
 }

@@ -2,9 +2,10 @@ package roundtrip
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
-	"math/big"
 	"reflect"
 	"slices"
 	"strconv"
@@ -17,51 +18,16 @@ func findLoss(v reflect.Value, stored []byte, notes Notes) error {
 	if err != nil {
 		return locate(v.Elem(), err)
 	}
+	if notes.Shape != "" {
+		if err := usageOf(v).misread(notes); err != nil {
+			return err
+		}
+	}
 	if bytes.Equal(again, stored) {
 		return nil
 	}
 	s := search{notes: notes, converted: map[member]bool{}}
 	return s.compare(v.Type(), "", parse(stored), parse(again))
-}
-
-// parse returns valid JSON as maps, slices and scalars. Numbers keep all their digits.
-func parse(data []byte) (tree any) {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
-	_ = d.Decode(&tree) // it is valid
-	return tree
-}
-
-// sameJSON reports whether two values have the same JSON, apart from its notation.
-func sameJSON(a, b any) bool {
-	x, errX := json.Marshal(a)
-	y, errY := json.Marshal(b)
-	return errX == nil && errY == nil && (bytes.Equal(x, y) || sameTree(parse(x), parse(y)))
-}
-
-func sameTree(a, b any) bool {
-	switch a := a.(type) {
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		return ok && maps.EqualFunc(a, b, sameTree)
-	case []any:
-		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, sameTree)
-	case json.Number:
-		b, ok := b.(json.Number)
-		return ok && sameNumber(a, b)
-	}
-	return a == b
-}
-
-func sameNumber(a, b json.Number) bool {
-	if a == b {
-		return true
-	}
-	precision := uint(64 + 4*(len(a)+len(b))) // more bits than the digits need
-	x, _, errX := big.ParseFloat(string(a), 10, precision, big.ToNearestEven)
-	y, _, errY := big.ParseFloat(string(b), 10, precision, big.ToNearestEven)
-	return errX == nil && errY == nil && x.Cmp(y) == 0
 }
 
 // search looks for a stored value that did not arrive.
@@ -106,57 +72,103 @@ func (s *search) compare(t reflect.Type, name string, stored, again any) error {
 	if sameTree(stored, again) || s.isZero(name, stored) || t != nil && t == s.decoder && s.decodesToValue() {
 		return nil
 	}
-	return lossAt(s.at, "has a value that does not fit the type %v", t)
+	return lossAt(s.at, "has a value that does not fit the type %v", cmp.Or(t, s.decoder, reflect.TypeFor[any]()))
 }
 
 func (s *search) objects(t reflect.Type, stored, again map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
-		s.at = append(s.at, key)
-		name, newKey, isMap := key, key, t != nil && t.Kind() == reflect.Map
-		var inner reflect.Type
-		if isMap {
-			name, inner = "", t.Elem()
-		} else if f, ok := lookup(t, key); ok {
-			newKey, inner = f.name, f.typ
-		}
-		var err error
-		switch value, found := again[newKey]; {
-		case found || inner != nil && !isMap:
-			err = s.compare(inner, name, stored[key], value)
-			if err != nil && !found && s.omitted(inner, stored[key]) {
-				err = nil
-			}
-		case isMap:
-			err = lossAt(s.at, "has a key that does not fit the type %v", t)
-		case !s.isZero(name, stored[key]):
-			err = lossAt(s.at, "has a value, but the program has no such field")
-		}
-		if err != nil && !s.isConverted(name, stored, key, err) {
+		if err := s.member(t, key, stored, again); err != nil {
 			return err
 		}
-		s.at = s.at[:len(s.at)-1]
 	}
 	return nil
 }
 
+func (s *search) member(t reflect.Type, key string, stored, again map[string]any) (err error) {
+	defer s.enter(key)()
+	name, newKey, isMap := key, key, t != nil && t.Kind() == reflect.Map
+	var inner reflect.Type
+	if isMap {
+		name, inner = "", t.Elem()
+	} else if f, ok := lookup(t, key); ok {
+		newKey, inner = f.name, f.typ
+	}
+	value, found := again[newKey]
+	switch {
+	case found || inner != nil && !isMap:
+		err = s.compare(inner, name, stored[key], value)
+	case isMap:
+		err = lossAt(s.at, "has a key that does not fit the type %v", t)
+	case !s.isZero(name, stored[key]):
+		err = lossAt(s.at, "has a value, but the program has no such field")
+	}
+	l, lost := errors.AsType[*loss](err)
+	switch {
+	case !lost, !found && inner != nil && !isMap && s.omitted(inner, stored[key]):
+		return nil
+	case len(l.at) == len(s.at) && !rounded(stored[key], value) && s.isConverted(name, stored, key):
+		return nil
+	}
+	return err
+}
+
+// enter extends the path, and returns the function that undoes this.
+func (s *search) enter(step string) func() {
+	s.at = append(s.at, step)
+	return func() { s.at = s.at[:len(s.at)-1] }
+}
+
+// rounded reports whether two values are numbers that differ only in their precision.
+func rounded(stored, again any) bool {
+	a, isNumber := stored.(json.Number)
+	b, _ := again.(json.Number)
+	x, _ := a.Float64()
+	y, _ := b.Float64()
+	return isNumber && float32(x) == float32(y)
+}
+
 func (s *search) arrays(t reflect.Type, stored, again []any) error {
+	err := s.elements(t, stored, again)
+	if err != nil && s.decoder != nil && s.elements(t, sorted(stored), sorted(again)) == nil {
+		return nil // a set that encodes itself in any order
+	}
+	return err
+}
+
+func sorted(elements []any) []any {
+	type keyed struct {
+		text  []byte
+		value any
+	}
+	all := make([]keyed, len(elements))
+	for i, e := range elements {
+		all[i].value = e
+		all[i].text, _ = json.Marshal(e) // it was parsed from JSON
+	}
+	slices.SortFunc(all, func(a, b keyed) int { return bytes.Compare(a.text, b.text) })
+	result := make([]any, len(all))
+	for i, e := range all {
+		result[i] = e.value
+	}
+	return result
+}
+
+func (s *search) elements(t reflect.Type, stored, again []any) (err error) {
 	var inner reflect.Type
 	if t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) {
 		inner = t.Elem()
 	}
-	for i, value := range stored {
-		s.at = append(s.at, strconv.Itoa(i))
+	for i := 0; i < len(stored) && err == nil; i++ {
+		leave := s.enter(strconv.Itoa(i))
 		switch {
 		case i < len(again):
-			if err := s.compare(inner, "", value, again[i]); err != nil {
-				return err
-			}
-		case !s.isZero("", value):
-			return lossAt(s.at, "is beyond the end of the type %v", t)
+			err = s.compare(inner, "", stored[i], again[i])
+		case !s.isZero("", stored[i]):
+			err = lossAt(s.at, "is beyond the end of the type %v", cmp.Or(t, s.decoder))
 		}
-		s.at = s.at[:len(s.at)-1]
+		leave()
 	}
-	return nil
+	return err
 }
 
 // lookup finds the field for a member of an object as encoding/json does. t may be any type, or nil.
@@ -200,8 +212,8 @@ func (s *search) omitted(t reflect.Type, stored any) bool {
 
 // isConverted reports whether an UnmarshalJSON method uses a member that seems lost, as one that
 // reads old formats does. It does if its result changes without the member.
-func (s *search) isConverted(name string, object map[string]any, key string, lost error) bool {
-	if l, ok := lost.(*loss); s.decoder == nil || !ok || len(l.at) != len(s.at) { //nolint:errorlint // never wrapped
+func (s *search) isConverted(name string, object map[string]any, key string) bool {
+	if s.decoder == nil {
 		return false
 	}
 	m := member{s.decoder, name}

@@ -22,6 +22,8 @@ type Notes struct {
 	// struct has members, and a pointer to false looks like false.
 	Zero []string `json:"zero,omitempty"`
 	Set  []string `json:"set,omitempty"`
+	// Binary names the fields that hold bytes, whose base64 looks like any other string.
+	Binary []string `json:"binary,omitempty"`
 	// Links restore what JSON has no notation for.
 	Links []Link `json:"links,omitempty"`
 }
@@ -43,8 +45,9 @@ func (c Codec[T]) Shape() string { return c.shape }
 
 // Notes returns the notes for a message.
 func (c Codec[T]) Notes(v *T) Notes {
-	zero, set := usageOf(reflect.ValueOf(v).Elem())
-	return Notes{Shape: c.shape, Zero: zero, Set: set}
+	notes := usageOf(reflect.ValueOf(v).Elem()).notes()
+	notes.Shape = c.shape
+	return notes
 }
 
 // EncodeMessage encodes a value that is only ever used in its decoded form, so it is enough that
@@ -118,6 +121,12 @@ func (c Codec[T]) Decode(data []byte, notes Notes) (*T, error) {
 		err = relink(reflect.ValueOf(v), notes.Links)
 	}
 	return v, err
+}
+
+// Wrote reports whether a document, from which v was decoded, looks as if a value of this very type
+// had been encoded: it has neither more nor fewer members.
+func (c Codec[T]) Wrote(v *T, data []byte, notes Notes) bool {
+	return notes.Shape == c.shape || sameJSON(v, json.RawMessage(data))
 }
 
 // Dropped is a field that accepts any value and forgets it. Embed it to get a type of that kind.

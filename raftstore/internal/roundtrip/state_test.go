@@ -7,6 +7,8 @@ import (
 	"math/big"
 	"net"
 	"net/netip"
+	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +94,11 @@ func TestValuesAreJudgedNotTypes(t *testing.T) {
 		"JSON's types in any":  {try[any](map[string]any{"a": []any{1.5, "x", nil}}), "", ""},
 		"int in any":           {try([]any{1.0, int64(1)}), "V[1] has a int64", ""},
 		"large int in any":     {try[any](int64(1<<60 + 1)), "V has a int64", "V has a number"},
+		"round int in any":     {try[any]([]int64{1766711509123457000}), "V has a []int64", "V has a number"},
+		"big.Float":            {try(new(big.Float).SetPrec(200).SetInt64(1)), "V is a big.Float", ""},
+		"unset number":         {try(json.Number("")), "", ""},
+		"URL":                  {try(url.URL{Host: "a"}), "", ""},
+		"URL with a user":      {try(url.URL{User: url.User("a")}), "V.User.username does not", "V.User.username does not"},
 		"struct in any":        {try[any](job{Name: "a"}), "V has a roundtrip.job", ""},
 		"error in any":         {try[any](io.EOF), "V has a *errors", "V.s does not survive"},
 		"hash":                 {try(job{Tags: []string{"\xff"}}), "V.Tags[0] is not valid UTF-8", "V.Tags[0] is not valid UTF-8"},
@@ -180,6 +187,17 @@ func TestAnySharingIsRestored(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBytesThatJSONNormalizesAreKept(t *testing.T) {
+	type state struct {
+		IP  net.IP
+		Raw []json.RawMessage
+	}
+	s := &state{net.IP{10, 0, 0, 1}, []json.RawMessage{nil, []byte(`{"u": "a&b"}`)}}
+	if r, err := restored(s); err != nil || !reflect.DeepEqual(r, s) {
+		t.Errorf("%q, %v", r, err)
+	}
 }
 
 func TestATimeKeepsItsZone(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"net/url"
 	"reflect"
 	"strings"
 	"sync"
@@ -32,6 +33,7 @@ type field struct {
 	typ      reflect.Type
 	hidden   bool // unexported
 	inline   bool // an embedded struct, whose fields JSON takes for those of the parent
+	binary   bool // JSON writes it, or its elements, as base64
 	omitZero bool
 	quoted   bool // the option "string"
 }
@@ -72,13 +74,26 @@ func fieldsOf(t reflect.Type) (fields []field) {
 		}
 		name, options, _ := strings.Cut(tag, ",")
 		embedsStruct := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
-		next := field{index: i, name: name, typ: f.Type, hidden: !f.IsExported() && !embedsStruct, omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string")}
+		next := field{index: i, name: name, typ: f.Type, binary: isBinary(f.Type), hidden: !f.IsExported() && !embedsStruct, omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string")}
 		if name == "" {
 			next.name, next.inline = f.Name, embedsStruct
 		}
 		fields = append(fields, next)
 	}
 	return fields
+}
+
+func isBinary(t reflect.Type) bool {
+	for range 8 { // a type may be its own element
+		if k := t.Kind(); k != reflect.Pointer && k != reflect.Slice && k != reflect.Map || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
+			return false
+		}
+		if isBytes(t) {
+			return true
+		}
+		t = t.Elem()
+	}
+	return false
 }
 
 func indirect(t reflect.Type) reflect.Type {
@@ -129,7 +144,7 @@ func members(t reflect.Type) (all []field) {
 func Unexported(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
 
 func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
-	if seen[t] || infoOf(t).encodes {
+	if seen[t] || infoOf(t).encodes || t == reflect.TypeFor[*url.Userinfo]() { // nil in most URLs; others are caught by their value
 		return ""
 	}
 	seen[t] = true

@@ -3,6 +3,7 @@ package roundtrip
 import (
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // usage collects, by the name of a field, whether it holds a value anywhere in a document. Names
@@ -15,25 +16,43 @@ type usage struct {
 
 type fieldUsage struct {
 	name                string
-	set                 bool
+	set, binary         bool
 	looksSet, looksZero bool // its JSON may mislead in this way
 }
 
-// usageOf returns Notes.Zero and Notes.Set.
-func usageOf(v reflect.Value) (zero, set []string) {
-	u := usage{fields: make([]fieldUsage, 0, 16)}
+func usageOf(v reflect.Value) *usage {
+	u := &usage{fields: make([]fieldUsage, 0, 16)}
 	u.holdsValue(v)
+	return u
+}
+
+func (u *usage) notes() (n Notes) {
 	for _, f := range u.fields {
 		switch {
 		case f.set && f.looksZero:
-			set = append(set, f.name)
+			n.Set = append(n.Set, f.name)
 		case !f.set && f.looksSet:
-			zero = append(zero, f.name)
+			n.Zero = append(n.Zero, f.name)
+		}
+		if f.binary {
+			n.Binary = append(n.Binary, f.name)
 		}
 	}
-	slices.Sort(zero)
-	slices.Sort(set)
-	return zero, set
+	slices.Sort(n.Zero)
+	slices.Sort(n.Set)
+	slices.Sort(n.Binary)
+	return n
+}
+
+// misread returns an error if text was read as base64, or base64 as text.
+func (u *usage) misread(written Notes) error {
+	for _, f := range u.fields {
+		was := slices.ContainsFunc(written.Binary, func(name string) bool { return strings.EqualFold(name, f.name) })
+		if f.set && f.binary != was {
+			return lossAt(path{f.name}, "has changed between []byte and another type")
+		}
+	}
+	return nil
 }
 
 func (u *usage) holdsValue(v reflect.Value) bool {
@@ -85,6 +104,7 @@ func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {
 		return !v.IsZero()
 	}
 	if info.encodes {
+		holds = !v.IsZero() // its method may write any field
 		u.custom++
 		defer func() { u.custom-- }()
 	}
@@ -107,7 +127,7 @@ func (u *usage) note(f field, set bool) {
 		i, u.fields = len(u.fields), append(u.fields, fieldUsage{name: f.name})
 	}
 	known := &u.fields[i]
-	known.set = known.set || set
+	known.set, known.binary = known.set || set, known.binary || set && f.binary
 	switch kind := f.typ.Kind(); {
 	case kind == reflect.Pointer || kind == reflect.Interface:
 		known.looksZero = known.looksZero || set

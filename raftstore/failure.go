@@ -1,0 +1,41 @@
+package raftstore
+
+import "runtime"
+
+// fail shuts this node down because of err. While raft starts, Open returns the error instead.
+func (s *Store) fail(err error) {
+	if s.raft == nil {
+		return
+	}
+	s.failing.Do(func() {
+		s.log.Error("raftstore: stopping this node", "error", err)
+		s.failure = err
+		s.crashed.Store(true)
+		close(s.failed)
+		go s.Crash()
+	})
+}
+
+// stop is fail for a damaged log. It also ends the calling goroutine, which is one of raft's and
+// would panic or continue with bad data.
+func (s *Store) stop(err error) {
+	if s.raft == nil {
+		panic(unreadable{err}) // for openRaft
+	}
+	s.fail(err)
+	runtime.Goexit()
+}
+
+// Failed returns a channel that is closed when the node stops by itself. Err then
+// returns the reason.
+func (s *Store) Failed() <-chan struct{} { return s.failed }
+
+// Err returns why the node stopped by itself, or nil.
+func (s *Store) Err() error {
+	select {
+	case <-s.failed:
+		return s.failure
+	default:
+		return nil
+	}
+}
