@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net/netip"
 	"strings"
@@ -137,7 +138,7 @@ func TestErrorsOfDo(t *testing.T) {
 		s.Executed++
 		switch command {
 		case "wrapped":
-			return nil, errors.Join(io.EOF, fmt.Errorf("lock \xff: %w, try later", errBusy))
+			return nil, errors.Join(io.EOF, fmt.Errorf("%w", (*fs.PathError)(nil)), fmt.Errorf("lock \xff: %w, try later", errBusy))
 		case "no JSON":
 			return func() {}, nil
 		case "hash":

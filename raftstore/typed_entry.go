@@ -3,6 +3,7 @@ package raftstore
 import (
 	"encoding/json"
 	"errors"
+	"reflect"
 	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -79,7 +80,9 @@ func causesOf(err error, texts []string) []string {
 		causes = several.Unwrap()
 	}
 	for _, cause := range causes {
-		if cause != nil && len(texts) < maxCauses {
+		v := reflect.ValueOf(cause)
+		isNil := cause == nil || v.Kind() == reflect.Pointer && v.IsNil() // whose methods may panic
+		if !isNil && len(texts) < maxCauses {
 			texts = causesOf(cause, append(texts, validText(cause.Error())))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Snapshot implements Machine. It fails unless Restore would bring back an equivalent state.
@@ -19,9 +20,13 @@ func (m *typedMachine[S, C, R]) Snapshot() (Snapshot, error) {
 	return typedSnapshot{value, m.bookkeeping, notes}.encode()
 }
 
+// encode inserts the value by hand, because encoding/json would parse it again.
 func (s typedSnapshot) encode() (Snapshot, error) {
-	data, err := json.Marshal(s)
-	return encoded{bytes.NewReader(data)}, err
+	value := s.Value
+	s.Value = nil
+	rest, err := json.Marshal(s)
+	rest = bytes.TrimPrefix(rest, []byte(`{"value":null`))
+	return encoded{bytes.NewReader(slices.Concat([]byte(`{"value":`), value, rest))}, err
 }
 
 type encoded struct{ *bytes.Reader }

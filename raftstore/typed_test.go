@@ -4,9 +4,18 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 )
+
+// Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
+func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
+	m := newTypedMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
+	if out := m.Apply(Entry{Index: 1, Data: []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)}); *m.value != 0 {
+		t.Errorf("it was executed: %s", out)
+	}
+}
 
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)

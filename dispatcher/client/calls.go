@@ -15,8 +15,8 @@ import (
 )
 
 // Submit submits a driver. It sets Action, and ClientSparkVersion if that is
-// empty; maps and slices may be nil. With a key, the request is safe to repeat;
-// it may be empty.
+// empty. SparkProperties needs spark.app.name; other maps and slices may be nil. With
+// a key, the request is safe to repeat; it may be empty.
 //
 // Errors: *APIError, with Status 200 if the dispatcher refused in Spark's way
 // (queue full, not ready); ErrOutcomeUnknown; ErrUnavailable.

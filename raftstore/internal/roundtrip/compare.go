@@ -177,7 +177,7 @@ func (c *comparison) lists(a, b reflect.Value) error {
 }
 
 func (c *comparison) maps(a, b reflect.Value) error {
-	if !a.IsNil() && !b.IsNil() && !c.enter(a, b) {
+	if !a.IsNil() && !c.enter(a, b) {
 		return nil
 	}
 	var byText map[string]reflect.Value // keys such as times need not be identical in a message

@@ -12,13 +12,20 @@ import (
 // one would no longer show through the other. Instead of To, a link may have the named zone of a
 // time, or the exact bytes of a value whose JSON normalizes them.
 type Link struct {
-	At      path   `json:"at"`
-	To      path   `json:"to,omitempty"`
-	Address bool   `json:"address,omitempty"` // At points to To, instead of being equal to it
-	Offset  int    `json:"offset,omitempty"`  // the slice At begins at this index of To
-	Zone    string `json:"zone,omitempty"`
-	Bytes   []byte `json:"bytes,omitzero"`
+	At      path `json:"at"`
+	To      path `json:"to,omitempty"`
+	Address bool `json:"address,omitempty"` // At points to To, instead of being equal to it
+	Offset  int  `json:"offset,omitempty"`  // the slice At begins at this index of To
+	// Capacity is that of the slice At, which decides when an append ends the sharing.
+	Capacity int    `json:"capacity,omitempty"`
+	Resize   bool   `json:"resize,omitempty"` // the link only sets the capacity
+	Zone     string `json:"zone,omitempty"`
+	Bytes    []byte `json:"bytes,omitzero"`
 }
+
+// intricate reports whether a link does more than to make two pointers or maps equal. Such links
+// may undo each other, or be inexact.
+func (l Link) intricate() bool { return l.To == nil || l.Address || l.Capacity > 0 }
 
 func (l Link) failed() error {
 	if l.Zone != "" {
@@ -34,19 +41,28 @@ func (l Link) failed() error {
 type region struct {
 	start, end uintptr
 	decoded    uintptr // where its counterpart starts in the copy
+	capacity   int     // of a slice
 	typ        reflect.Type
 	at         *position
 }
 
 func newRegion(a, b reflect.Value, at *position) region {
-	size := uintptr(1) // a map
+	size, capacity := uintptr(1), 0 // a map
 	switch a.Kind() {
 	case reflect.Pointer:
 		size = a.Type().Elem().Size()
 	case reflect.Slice:
-		size = a.Type().Elem().Size() * uintptr(a.Len())
+		size, capacity = a.Type().Elem().Size()*uintptr(a.Len()), a.Cap()
 	}
-	return region{a.Pointer(), a.Pointer() + size, b.Pointer(), a.Type(), at}
+	return region{a.Pointer(), a.Pointer() + size, b.Pointer(), capacity, a.Type(), at}
+}
+
+// limit returns where the memory ends, including a slice's spare capacity.
+func (r *region) limit() uintptr {
+	if r.capacity == 0 {
+		return r.end
+	}
+	return r.start + uintptr(r.capacity)*r.typ.Elem().Size()
 }
 
 // missingLinks returns links for the regions that overlap in the original, but not in the copy.
@@ -64,30 +80,42 @@ func missingLinks(regions []region) ([]Link, error) {
 	})
 	homes := make([]*region, len(regions))
 	var outer *region
+	var end uintptr // of all regions that overlap with outer, or with each other
 	for _, r := range sorted {
-		if outer == nil || r.start >= outer.end {
+		if outer == nil || r.start >= end {
 			outer = r.region
-		} else if r.decoded-outer.decoded != r.start-outer.start {
+		} else if r.decoded == 0 || r.decoded-outer.decoded != r.start-outer.start { // an empty map may have become nil
 			homes[r.n] = outer
 		}
+		end = max(end, r.end)
 	}
-	var equal, inside []Link // the latter come last, because they need their homes in place
+	return linksTo(homes, regions)
+}
+
+// linksTo returns a link for each region that has a home, in an order in which no link moves the
+// home of an earlier one.
+func linksTo(homes []*region, regions []region) ([]Link, error) {
+	var equal, sized, inside []Link
+	hasSize := map[*region]bool{}
 	for i, home := range homes {
 		if home == nil {
 			continue
 		}
+		if home.capacity > 0 && !hasSize[home] {
+			hasSize[home], sized = true, append(sized, Link{At: home.at.path(), Capacity: home.capacity, Resize: true})
+		}
 		r := &regions[i]
-		link := Link{At: r.at.path(), To: home.at.path()}
+		link := Link{At: r.at.path(), To: home.at.path(), Capacity: r.capacity}
 		switch {
 		case r.start == home.start && r.end == home.end && r.typ.ConvertibleTo(home.typ) && r.typ.Kind() == home.typ.Kind() && home.at != nil:
 			equal = append(equal, link)
-		case r.end <= home.end && link.lookInside(home, r):
+		case r.end <= home.limit() && link.lookInside(home, r):
 			inside = append(inside, link)
 		default:
 			return nil, Link{At: link.At, To: home.at.path()}.failed()
 		}
 	}
-	return append(equal, inside...), nil
+	return slices.Concat(sized, equal, inside), nil
 }
 
 // lookInside extends l.To from home to the field or element at which r starts.

@@ -210,6 +210,10 @@ func (s *search) omitted(t reflect.Type, stored any) bool {
 	return sameJSON(reflect.New(t).Interface(), stored)
 }
 
+// maxProbes limits the work of isConverted. If decoders have used so many different members that
+// no field has, these are data, such as the keys of an old map.
+const maxProbes = 64
+
 // isConverted reports whether an UnmarshalJSON method uses a member that seems lost, as one that
 // reads old formats does. It does if its result changes without the member.
 func (s *search) isConverted(name string, object map[string]any, key string) bool {
@@ -217,7 +221,7 @@ func (s *search) isConverted(name string, object map[string]any, key string) boo
 		return false
 	}
 	m := member{s.decoder, name}
-	if !s.converted[m] {
+	if !s.converted[m] && len(s.converted) < maxProbes {
 		with, ok := s.decode()
 		value := object[key]
 		delete(object, key)
@@ -225,7 +229,8 @@ func (s *search) isConverted(name string, object map[string]any, key string) boo
 		object[key] = value
 		s.converted[m] = ok && (&comparison{message: true}).values(with, without) != nil
 	}
-	return s.converted[m]
+	used, probed := s.converted[m]
+	return used || !probed
 }
 
 // decodesToValue reports whether the decoder makes something other than zero of its input.

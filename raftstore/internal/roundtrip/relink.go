@@ -26,6 +26,8 @@ func relink(root reflect.Value, links []Link) error {
 			case l.Bytes != nil && isBytes(place.Type()):
 				place.SetBytes(append([]byte(nil), l.Bytes...))
 			case l.Bytes != nil: // the field has another type now
+			case l.Resize:
+				return setCapacity(place, l.Capacity)
 			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(place, home) }) != nil:
 				return errNoSuchPlace
 			}
@@ -77,6 +79,17 @@ func setZone(place reflect.Value, name string, zones map[string]*time.Location) 
 	return nil
 }
 
+func setCapacity(place reflect.Value, capacity int) error {
+	old := concrete(place)
+	if old.Kind() != reflect.Slice || capacity < old.Len() {
+		return errNoSuchPlace
+	}
+	resized := reflect.MakeSlice(old.Type(), old.Len(), capacity)
+	reflect.Copy(resized, old)
+	place.Set(resized)
+	return nil
+}
+
 func (l Link) share(place, home reflect.Value) error {
 	old := concrete(place)
 	switch {
@@ -87,10 +100,14 @@ func (l Link) share(place, home reflect.Value) error {
 	case old.Kind() == reflect.Slice:
 		home = reflect.Indirect(concrete(home))
 		end := l.Offset + old.Len()
-		if home.Kind() != reflect.Slice && home.Kind() != reflect.Array || l.Offset < 0 || end > home.Len() {
+		if home.Kind() != reflect.Slice && home.Kind() != reflect.Array || home.Type().Elem() != old.Type().Elem() || l.Offset < 0 || end > home.Cap() {
 			return errNoSuchPlace
 		}
-		home = addressable(home).Slice3(l.Offset, end, end) // an append must not overwrite the other's elements
+		beyond := min(max(home.Len()-l.Offset, 0), old.Len()) // these elements are in the home's spare capacity
+		home = addressable(home).Slice3(l.Offset, end, max(end, min(l.Offset+l.Capacity, home.Cap())))
+		reflect.Copy(home.Slice(beyond, home.Len()), old.Slice(beyond, old.Len()))
+	case home.Kind() == reflect.Map && home.IsNil():
+		home.Set(reflect.MakeMap(home.Type()))
 	default:
 		home = concrete(home)
 	}
@@ -165,6 +182,9 @@ func visitField(v reflect.Value, to path, change func(reflect.Value) error) erro
 func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
 	if t.Kind() == reflect.String {
 		return reflect.ValueOf(text).Convert(t), true
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && !infoOf(t).custom() && reflect.ValueOf(n).CanConvert(t) {
+		return reflect.ValueOf(n).Convert(t), true
 	}
 	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
 	data, err := json.Marshal(map[string]bool{text: true})

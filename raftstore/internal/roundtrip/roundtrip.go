@@ -8,9 +8,11 @@ package roundtrip
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 )
 
 // Notes accompany a document.
@@ -56,7 +58,7 @@ func (c Codec[T]) Notes(v *T) Notes {
 // if there is one.
 func (c Codec[T]) EncodeMessage(v T) ([]byte, error) {
 	data, err := json.Marshal(v)
-	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) { // which stands for invalid UTF-8
+	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) { // which may replace invalid UTF-8
 		return data, nil
 	}
 	return encodeMessage(reflect.ValueOf(new(v)).Elem(), data, err)
@@ -102,6 +104,9 @@ func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
 	if err := relink(reflect.ValueOf(decoded), notes.Links); err != nil {
 		return nil, Notes{}, err
 	}
+	if !slices.ContainsFunc(notes.Links, Link.intricate) {
+		return data, notes, nil
+	}
 	left, err := compareStates(original, reflect.ValueOf(decoded))
 	if len(left) > 0 {
 		err = left[0].failed()
@@ -113,8 +118,10 @@ func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
 func (c Codec[T]) Decode(data []byte, notes Notes) (*T, error) {
 	v := new(T)
 	err := json.Unmarshal(data, v)
-	// After a value of the wrong type, Unmarshal continues. Nothing is lost if that value was zero.
-	if err == nil && notes.Shape != c.shape || errors.As(err, new(*json.UnmarshalTypeError)) {
+	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
+	case mismatch && notes.Shape == "": // readers that know no notes refuse this document, too
+		err = cmp.Or(findLoss(reflect.ValueOf(v), data, notes), err)
+	case mismatch, err == nil && notes.Shape != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
 		err = findLoss(reflect.ValueOf(v), data, notes)
 	}
 	if err == nil {

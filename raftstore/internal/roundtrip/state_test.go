@@ -153,8 +153,29 @@ func TestSharedMemoryStaysShared(t *testing.T) {
 		}
 	}
 	all := []int{1, 2, 3}
-	_, err = restored(&[2][]int{all[:2], all[1:]})
-	wantError(t, "slices that overlap in part", err, "[1] shares memory with [0]")
+	_, err = restored(&[2][]int{all[:2:2], all[1:]})
+	wantError(t, "a slice that ends beyond the capacity of the other", err, "[1] shares memory with [0]")
+}
+
+func TestSharedSlicesKeepTheirCapacity(t *testing.T) {
+	type state struct {
+		Jobs    []job
+		First   *job
+		Windows [3][]int
+		A, B    map[int]int `json:",omitempty"`
+	}
+	all := []int{1, 2, 3, 4}
+	s := &state{Jobs: make([]job, 1, 100), Windows: [3][]int{all[:2], all[1:3], all[2:]}, A: map[int]int{}}
+	s.First, s.B = &s.Jobs[0], s.A
+	r, err := restored(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Jobs = append(r.Jobs, make([]job, 50)...)
+	r.Windows[1][1], r.A[1] = 30, 1
+	if r.First != &r.Jobs[0] || !reflect.DeepEqual(r.Windows, [3][]int{{1, 2}, {2, 30}, {30, 4}}) || r.B[1] != 1 {
+		t.Errorf("%v, %v, %v", r.First == &r.Jobs[0], r.Windows, r.B)
+	}
 }
 
 // In a random graph without cycles, two places have the same job after a restart if and only if they had before.
