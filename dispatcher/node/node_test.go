@@ -87,6 +87,12 @@ func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
 	}
 }
 
+func TestANodeOnAnyPortAdvertisesThatPort(t *testing.T) {
+	if addr := start(t, config(t)).Store().Address(); strings.HasSuffix(addr, ":0") {
+		t.Errorf("other nodes would dial %s", addr)
+	}
+}
+
 func TestTLSAndTokens(t *testing.T) {
 	const token = "0123456789abcdef0123456789abcdef"
 	cfg, ca := config(t), storetest.NewAuthority(t)

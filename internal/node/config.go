@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,6 +204,9 @@ func (c *Config) raftConfig() raftstore.Config {
 	rc.Able, rc.JoinHelp, rc.Peers = c.reachMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
 	for _, p := range c.Peers {
 		rc.Peers = append(rc.Peers, raftstore.Peer{ID: p.ID, Addr: p.Raft})
+	}
+	if len(rc.Peers) == 1 && strings.HasSuffix(rc.Peers[0].Addr, ":0") {
+		rc.Peers[0].Addr = "" // raftstore fills in the port that it gets
 	}
 	return rc
 }

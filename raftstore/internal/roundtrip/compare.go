@@ -24,12 +24,14 @@ type comparison struct {
 type reference struct {
 	address uintptr
 	length  int
-	typ     reflect.Type
+	info    *typeInfo
 }
 
 // compareStates takes pointers to two states, and returns the links that the second one lacks.
-func compareStates(original, decoded reflect.Value) ([]Link, error) {
-	c := &comparison{}
+// data is their JSON.
+func compareStates(original, decoded reflect.Value, data []byte) ([]Link, error) {
+	guess := min(bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")), len(data)/16) // of the number of references
+	c := &comparison{visited: make(map[reference]bool, guess), regions: make([]region, 0, guess)}
 	c.enter(original, decoded)
 	if err := c.values(original.Elem(), decoded.Elem()); err != nil {
 		return nil, err
@@ -111,7 +113,7 @@ func isBytes(t reflect.Type) bool {
 
 // enter notes a reference, and reports whether its content has yet to be compared.
 func (c *comparison) enter(a, b reflect.Value) bool {
-	r := reference{address: a.Pointer(), typ: a.Type()}
+	r := reference{address: a.Pointer(), info: infoOf(a.Type())}
 	if a.Kind() == reflect.Slice {
 		r.length = a.Len()
 	}
@@ -128,9 +130,9 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 	if c.visited == nil {
 		c.visited = make(map[reference]bool)
 	}
-	first := !c.visited[r]
+	before := len(c.visited)
 	c.visited[r] = true
-	return first
+	return len(c.visited) > before
 }
 
 func (c *comparison) structs(a, b reflect.Value, fields []field) error {

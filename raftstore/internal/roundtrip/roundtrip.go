@@ -97,7 +97,7 @@ func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
 		return nil, Notes{}, locate(original.Elem(), err)
 	}
 	notes := c.Notes(v)
-	notes.Links, err = compareStates(original, reflect.ValueOf(decoded))
+	notes.Links, err = compareStates(original, reflect.ValueOf(decoded), data)
 	if err != nil || len(notes.Links) == 0 {
 		return data, notes, err
 	}
@@ -107,7 +107,7 @@ func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
 	if !slices.ContainsFunc(notes.Links, Link.intricate) {
 		return data, notes, nil
 	}
-	left, err := compareStates(original, reflect.ValueOf(decoded))
+	left, err := compareStates(original, reflect.ValueOf(decoded), data)
 	if len(left) > 0 {
 		err = left[0].failed()
 	}
