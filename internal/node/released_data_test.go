@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
@@ -25,13 +26,18 @@ var releases = map[string][]string{
 	"87dd0c1": {"127.0.0.1:47185", "127.0.0.1:60953", "127.0.0.1:58345"},
 }
 
+// dataRecorded is when the data of the latest release was complete.
+var dataRecorded = time.Date(2026, 12, 25, 23, 30, 0, 0, time.UTC)
+
 // The data of a stopped cluster opens on all its nodes, and a backup of it in a new
 // cluster. Mesos is away, so everything is as it was.
 func TestDataOfEarlierReleasesOpens(t *testing.T) {
 	for commit, addrs := range releases {
 		t.Run(commit, func(t *testing.T) {
 			dir := released.Data(t, commit)
-			stored := inventory(t, cluster(t, dir, addrs))
+			opened := cluster(t, dir, addrs)
+			stored := inventory(t, opened)
+			checkSchedulesAndQuotas(t, dir, opened)
 			if want := recorded(t, dir); want != "" && stored.drivers != want {
 				t.Errorf("drivers\n%s\nwant\n%s", stored.drivers, want)
 			}
@@ -107,7 +113,9 @@ func inventory(t *testing.T, n *node.Node) contents {
 		return status == http.StatusOK && json.Unmarshal([]byte(body), &list) == nil
 	})
 	for _, d := range list.Drivers {
-		lines = append(lines, line(d.ID, d.Name, d.State, d.AttemptCount))
+		if d.ScheduledFor == nil || d.ScheduledFor.Before(dataRecorded) { // stored schedules start further runs at once
+			lines = append(lines, line(d.ID, d.Name, d.State, d.AttemptCount))
+		}
 	}
 	slices.Sort(lines)
 	var apps api.AppList
@@ -143,4 +151,36 @@ func recorded(t *testing.T, dir string) string {
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")
+}
+
+// checkSchedulesAndQuotas compares them with what the release itself showed, if it had any.
+func checkSchedulesAndQuotas(t *testing.T, dir string, n *node.Node) {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join(dir, "shown.json"))
+	if os.IsNotExist(err) {
+		return
+	}
+	must(t, err)
+	type schedule struct { // what the passing of time does not change
+		Name, AppName, Cron, Timezone, Overlap, User, Note string
+		CatchUpMs, JitterMs, Keep                          int64
+		Paused                                             bool
+		Waiting                                            [4]time.Time
+	}
+	var shown struct {
+		Schedules []schedule  `json:"schedule list"`
+		Quotas    []api.Quota `json:"user list"`
+	}
+	var served struct {
+		Schedules []schedule
+		Quotas    []api.Quota
+	}
+	must(t, json.Unmarshal(raw, &shown))
+	for _, path := range []string{"/v1/schedules", "/v1/quotas"} {
+		_, body := get(t, n.RESTURL()+path)
+		must(t, json.Unmarshal([]byte(body), &served))
+	}
+	if len(shown.Schedules) == 0 || !slices.Equal(served.Schedules, shown.Schedules) || !slices.Equal(served.Quotas, shown.Quotas) {
+		t.Errorf("the node serves\n%+v\nthe release showed\n%+v", served, shown)
+	}
 }
