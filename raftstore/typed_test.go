@@ -17,6 +17,17 @@ func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
 	}
 }
 
+func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
+	var log bytes.Buffer
+	m := newTypedMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil })
+	defer func() {
+		if why := recover(); why == nil || !strings.Contains(log.String(), "index=7") || !strings.Contains(log.String(), "returning an error") {
+			t.Errorf("the panic is %v, and the log has %q", why, log.String())
+		}
+	}()
+	m.Apply(Entry{Index: 7, Data: []byte(`{"writer":"w","number":1,"command":0}`)})
+}
+
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
 	m := newTypedMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })

@@ -27,8 +27,8 @@ func (t *Timed) setLogTime(now time.Time) { t.Now = now }
 type timed interface{ setLogTime(time.Time) }
 
 // Now returns this node's estimate of the log time. Use it to decide when to send a command, for
-// example one that ends expired leases, and let apply decide by the command's own time. Unless the
-// command type embeds Timed, this is just the node's clock.
+// example one that ends expired leases, and let apply decide by the command's own time. Until the
+// node has heard of a command that embeds Timed, this is just the node's clock.
 func (r *Replicated[S, C, R]) Now() time.Time { return r.machine.clock.Now().UTC() }
 
 // timedOf returns the Timed of a command, which may be a struct or a pointer to one, or nil.

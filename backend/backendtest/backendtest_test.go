@@ -23,9 +23,6 @@ type (
 	member  = storetest.Node[*backend.Coarse]
 )
 
-// Both kinds of backend fit.
-var _ = backendtest.Start[*backend.Fine]
-
 func coarse(cfg backend.Config) (*backend.Coarse, error) {
 	cfg.Context = backend.Context{AppName: "pi", SparkHome: "/opt/spark", Conf: map[string]string{
 		"spark.driver.host": "127.0.0.1", "spark.driver.port": "7078",

@@ -210,6 +210,44 @@ func TestAnySharingIsRestored(t *testing.T) {
 	})
 }
 
+// Random slices and pointers into two arrays: after the same writes, the restored state has the same values.
+func TestWritesThroughAnySliceHaveTheSameEffect(t *testing.T) {
+	type state struct {
+		Pointers [3]*int
+		Slices   map[int][]int
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		arrays := [2][]int{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}
+		upTo := func(n int) int { return rapid.IntRange(0, n).Draw(t, "n") }
+		s := &state{Slices: map[int][]int{}}
+		for i := range 3 {
+			from := upTo(4)
+			s.Slices[i], s.Pointers[i] = arrays[upTo(1)][from:from+1+upTo(4-from)], &arrays[upTo(1)][upTo(4)]
+		}
+		r, err := restored(s)
+		if err != nil {
+			if !strings.Contains(err.Error(), "shares memory") {
+				t.Fatal(err)
+			}
+			return // it is reported
+		}
+		for n := range 10 {
+			i := upTo(2)
+			j, viaPointer := upTo(len(s.Slices[i])-1), upTo(1) == 0
+			for _, s := range []*state{s, r} {
+				if viaPointer {
+					*s.Pointers[i] = 100 + n
+				} else {
+					s.Slices[i][j] = 100 + n
+				}
+			}
+			if !reflect.DeepEqual(s, r) {
+				t.Fatalf("write %d has another effect", n)
+			}
+		}
+	})
+}
+
 func TestBytesThatJSONNormalizesAreKept(t *testing.T) {
 	type state struct {
 		IP  net.IP
