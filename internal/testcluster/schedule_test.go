@@ -108,7 +108,10 @@ func TestAfterAnOutageThereIsOneRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := func(n *testcluster.Node) int64 {
-		s, _ := n.State().View().Schedule("minutes")
+		s, ok := n.State().View().Schedule("minutes")
+		if !ok {
+			return 0 // a follower has not applied it yet
+		}
 		return s.NextMs
 	}
 	for _, n := range c.Nodes() {
