@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	wal "github.com/hashicorp/raft-wal"
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/segment"
 	"go.etcd.io/bbolt"
 )
 
@@ -185,7 +187,8 @@ func (d *dataDir) openLog(kind LogStore) (*storage, error) {
 	}
 	var w *wal.WAL
 	err := guard(func() (err error) {
-		w, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()))
+		w, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()),
+			wal.WithSegmentFiler(segment.NewFiler(path, walFiles{walfs.New()})))
 		return err
 	})
 	if err != nil {
