@@ -8,6 +8,8 @@ DECLARED    := $(shell sed -n 's/^const declaredVersion = "\(.*\)"$$/\1/p' cmd/h
 COMMIT      := $(shell git describe --always --abbrev=7 --exclude '*' --dirty=' dirty' 2>/dev/null)
 VERSION     ?= $(DECLARED)$(if $(filter %~dev,$(DECLARED)),$(addprefix +,$(firstword $(COMMIT))))$(addprefix +,$(word 2,$(COMMIT)))
 LDFLAGS     := -s -w -X main.version=$(VERSION)
+# The CPU profile that guides the compiler. It is not called default.pgo, because tests would then compile everything twice.
+PGO         := $(CURDIR)/cmd/ha-dispatcher/cpu.pgo
 GOLANGCI    := go tool -modfile=tools/go.mod golangci-lint
 
 PARALLEL    ?= 2
@@ -30,14 +32,14 @@ EXAMPLES    := examples/library
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release plugin test test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench gobench demo generate missing clean
+.PHONY: help build release plugin test test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in to bin/
 	@echo 'building bin/ha-dispatcher; the first time, this compiles several hundred packages, which takes minutes'
-	CGO_ENABLED=0 go build -v -trimpath -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
+	CGO_ENABLED=0 go build -v -trimpath -pgo '$(PGO)' -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
 	cp $(PLUGIN)/ha-dispatcher-spark.jar bin/
 
 release: build ## static binaries, Debian and RPM packages and a container image's files, in dist/
@@ -119,7 +121,10 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	HA_DISPATCHER_REAL=1 go test -run 'TestReal$(RUN)' -count=1 -timeout 0 -v ./internal/test/bench \
-	  -args -turns 5 -time 2s -drivers 120000 -agents 10000 -node-flags '' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
+	  -args -turns 5 -time 2s -drivers 120000 -agents 10000 -node-flags '' -pgo '$(PGO)' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
+
+profile: ## record a new CPU profile for profile-guided builds
+	HA_DISPATCHER_REAL=1 go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'
 
 gobench: ## Go benchmarks; BENCH=regexp PKG=./fsm narrow
 	go test -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)

@@ -20,7 +20,7 @@ done
 for ARCH in $ARCHS; do
   export ARCH
   binary=ha-dispatcher_${VERSION}_linux_$ARCH
-  GOOS=linux GOARCH=$ARCH go build -trimpath -buildvcs=false -ldflags "$ldflags" -o "$DIST/$binary" ./cmd/ha-dispatcher
+  GOOS=linux GOARCH=$ARCH go build -trimpath -pgo cmd/ha-dispatcher/cpu.pgo -buildvcs=false -ldflags "$ldflags" -o "$DIST/$binary" ./cmd/ha-dispatcher
   for packager in deb rpm; do
     $nfpm package --config tools/release/nfpm.yaml --packager $packager --target "$DIST"
   done

@@ -28,6 +28,7 @@ var (
 	drivers = flag.Int("drivers", 1200, "the largest number of drivers in TestRealScale")
 	others  = flag.Float64("others", 10, "the largest share of the processors, in percent, that other work may take if a table is to be written")
 	write   = flag.String("write", "", "Markdown file in which to replace the tables")
+	pgo     = flag.String("pgo", "off", "CPU profile with which to build the program")
 	program string
 )
 
@@ -47,7 +48,11 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		program = filepath.Join(dir, "ha-dispatcher")
-		if out, err := exec.Command("go", "build", "-o", program, "../../../cmd/ha-dispatcher").CombinedOutput(); err != nil {
+		build := exec.Command("go", "build", "-pgo", *pgo, "-o", program, "../../../cmd/ha-dispatcher")
+		if *pgo != "off" || *profileFile != "" { // as `make build` does; a profile must not contain this machine's paths
+			build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
+		}
+		if out, err := build.CombinedOutput(); err != nil {
 			panic(string(out))
 		}
 		return m.Run()

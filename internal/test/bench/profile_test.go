@@ -1,0 +1,51 @@
+package bench_test
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
+)
+
+var profileFile = flag.String("profile", "", "file to which TestRealProfile writes the leader's CPU profile")
+
+// TestRealProfile records the leader's CPU profile under submissions and reads. `make profile` saves it for
+// profile-guided optimization.
+func TestRealProfile(t *testing.T) {
+	c := start(t, devcluster.Options{NodeArgs: []string{"--pprof=true"}})
+	leader := c.Info().Nodes[c.leader()]
+	s := dispatcher(t, "ha-dispatcher", func() string { return leader.REST })
+	loads := []load{{submission, 64}, {submission, 1}, {submission, 64}, {read, 64}}
+	each := *length
+	seconds := max(1, int(each.Seconds())*len(loads))
+
+	var recording errgroup.Group
+	var profile []byte
+	recording.Go(func() error {
+		r, err := http.Get(fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", leader.WebUI, seconds))
+		if err != nil {
+			return err
+		}
+		defer r.Body.Close()
+		if profile, err = io.ReadAll(r.Body); r.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s: %s", r.Status, profile)
+		}
+		return err
+	})
+	for _, l := range loads {
+		if r := s.request(l.what, loadgen.Load{Clients: l.clients, Duration: each}); r.OK == 0 {
+			t.Errorf("%s: %+v", l.what, r)
+		}
+	}
+	ok(t, recording.Wait())
+	if *profileFile != "" {
+		ok(t, os.WriteFile(*profileFile, profile, 0o644))
+	}
+}
