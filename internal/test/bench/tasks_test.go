@@ -116,15 +116,17 @@ func scaled(n float64) int { return int(n*length.Seconds()) + 1 }
 func (s *session) warmUp(t *testing.T) {
 	t.Helper()
 	s.many = scaled(400)
+	limit := time.Duration(*turns-1) * *length
 	if s.bare != nil {
 		s.bare.run(slots)
 	} else {
+		limit *= 6
 		s.job(t, slots, slots-1)
 		for range scaled(50) {
 			s.job(t, 1, 0)
 		}
 	}
-	for end := time.Now().Add(time.Duration(*turns-1) * 3 * *length / 2); time.Now().Before(end); {
+	for end := time.Now().Add(limit); time.Now().Before(end); {
 		s.many = max(scaled(400), scaled(1.5*s.rate(t)))
 	}
 }
