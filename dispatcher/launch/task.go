@@ -38,9 +38,14 @@ type builder struct {
 // dispatcher's configuration has changed since, or if an earlier release has accepted
 // a driver that no agent could start.
 func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, error) {
-	return build(conf, d, d.Conf(), p, mesossize.Text.MayFit)
+	task, err := build(conf, d, d.Conf(), p, mesossize.Text.MayFit)
+	if err == nil {
+		task.Name = "Driver for " + d.DisplayName(conf.withDefaults().Redaction) // Mesos shows it to everyone
+	}
+	return task, err
 }
 
+// build builds a task without its name, which cannot make it fail.
 func build(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p Placement, enough func(mesossize.Text) bool) (mesos.TaskInfo, error) {
 	conf = conf.withDefaults()
 	b := &builder{conf: conf, d: d, p: p, submitted: submitted}
@@ -68,7 +73,6 @@ func build(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p Plac
 		return mesos.TaskInfo{}, err
 	}
 	return mesos.TaskInfo{
-		Name:       "Driver for " + d.DisplayName(conf.Redaction), // Mesos shows it to everyone
 		TaskID:     mesos.TaskID{Value: p.TaskID},
 		AgentID:    mesos.AgentID{Value: p.AgentID},
 		Resources:  p.Resources,

@@ -2,13 +2,17 @@ package sparkconf
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
+
+// keyKinds are the words that make a following "key" a secret.
+var keyKinds = []string{"api", "access", "account", "private", "auth", "signing", "encryption", "shared", "master", "ssh"}
 
 var (
 	// usualName matches common names of secrets, in the form that nameWords returns.
 	usualName = regexp.MustCompile(`secret|passw(?:or)?d|pass_?phrase|passcode|token|credential|(?:pass|pwd|_pw|_creds?|_cookie)\d*_|` +
-		`(?:api|access|account|private|auth|signing|encryption|shared|master|ssh)_?key`)
+		`(?:` + strings.Join(keyKinds, "|") + `)_?key`)
 	// otherName matches names that only look like a secret's, or that refer to its location or type.
 	otherName = regexp.MustCompile(`tokeni[sz]|secretar|_(?:max|min|num|new)_(?:\w+_)?tokens_|(?:by|com|tres)pass_|_(?:file|path|dir|ur[il]|type|provider|class|exception|error|ttl|timeout|enabled|length|limit|stdin)_$`)
 	// className matches a Java class with its package.
@@ -30,7 +34,18 @@ func secretKey(pattern *regexp.Regexp, key string) bool {
 	if pattern != DefaultRedaction {
 		return pattern.MatchString(key)
 	}
-	return mayBeSecret(key) && usualName.MatchString(nameWords(key))
+	if !mayBeSecret(key) {
+		return false
+	}
+	words := nameWords(key)
+	return mayBeUsual(words) && usualName.MatchString(words)
+}
+
+// mayBeUsual is a second filter, for what nameWords returns. The pattern takes microseconds, and many ordinary
+// properties pass the first filter, such as those with "mapreduce" or "keytab".
+func mayBeUsual(words string) bool {
+	has := func(word string) bool { return strings.Contains(words, word) }
+	return slices.ContainsFunc([]string{"secret", "pass", "pw", "token", "cred", "cookie"}, has) || has("key") && slices.ContainsFunc(keyKinds, has)
 }
 
 // mayBeSecret is a fast filter: every name that usualName matches contains one of these sequences.
