@@ -3,6 +3,7 @@ package placement
 import (
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement/internal/index"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
@@ -74,20 +75,22 @@ func (d *decision) reserveIn(forDrivers, declined *pool) {
 	}
 	// The agents may be busy for ever, so other drivers get a chance from time to time.
 	if len(unmet) > 0 && (d.HoldFor <= 0 || d.inTurn(time.UnixMilli(since), longestOnAgents)) {
-		shapes := make(map[string]bool)
-		for _, executor := range unmet {
-			if !shapes[executor.Shape] {
-				shapes[executor.Shape] = true
-				d.claim(executor, true)
-			}
-		}
+		d.claim(unmet, true)
 	}
 }
 
-// claim keeps further drivers off the agents on which an executor could run. If it is owed, they are needed as well.
-func (d *decision) claim(executor *Need, owed bool) {
+// claim keeps further drivers off the agents on which any of the executors could run. If these are owed, the
+// agents are needed as well.
+func (d *decision) claim(executors []*Need, owed bool) {
 	r, c := d.reserved, d.capacity()
-	listed, others := c.listed.allHosts(executor), c.others.allHosts(executor)
+	var listed, others index.Set
+	shapes := make(map[string]bool)
+	for _, executor := range executors {
+		if !shapes[executor.Shape] {
+			shapes[executor.Shape] = true
+			listed, others = listed.Or(c.listed.allHosts(executor)), others.Or(c.others.allHosts(executor))
+		}
+	}
 	r.declined.closed = r.declined.closed.Or(listed)
 	if r.pool.load != nil { // an Explainer has no offers, and uses the known agents instead
 		r.pool.closed = r.pool.closed.Or(listed)
@@ -121,7 +124,7 @@ func (d *decision) agentBesideReserve(w *fsm.Driver, n *Need) *agent {
 	if driver == nil {
 		r.full[shape] = true
 		if d.capacity().mayFit(n.Executor) && d.takeTurn(w, fsm.Account{}, longestOnAgents) {
-			d.claim(n.Executor, false)
+			d.claim([]*Need{n.Executor}, false)
 		}
 		return nil
 	}

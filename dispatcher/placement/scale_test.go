@@ -141,6 +141,47 @@ func BenchmarkLargeCluster(b *testing.B) {
 	}
 }
 
+// owing returns a situation in which one small driver waits, and launched drivers are owed executors that all differ
+// and need two cores. The agents have only this many free.
+func owing(tb testing.TB, agents, owed int, cpus float64) placement.Situation {
+	c := newCrowd(tb, agents, 0, 1, false)
+	for i := range owed + 1 {
+		n := constrained(1, 512, "")
+		n.Executor = constrained(2, float64(1024+i), "")
+		if id := c.add(n, "u", "", 0); i < owed {
+			c.launch(id, fmt.Sprint("a", i))
+		}
+	}
+	c.situation(c.offers)
+	for i := range c.offers {
+		c.offers[i] = variedOffer(i, cpus, 8192)
+	}
+	return c.situation(c.offers)
+}
+
+func BenchmarkOwedExecutors(b *testing.B) {
+	for name, cpus := range map[string]float64{"with room": 4, "without room": 1} {
+		s := owing(b, 10_000, 1000, cpus)
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				placement.Decide(s)
+			}
+		})
+	}
+}
+
+func TestAllocationsForAnOwedExecutor(t *testing.T) {
+	const owed = 100
+	allocs := func(s placement.Situation) float64 { return testing.AllocsPerRun(3, func() { placement.Decide(s) }) }
+	for cpus, most := range map[float64]float64{4: 40, 1: 8} {
+		each := (allocs(owing(t, 200, 2*owed, cpus)) - allocs(owing(t, 200, owed, cpus))) / owed
+		if t.Logf("%g free cores: %g allocations", cpus, each); each > most {
+			t.Errorf("%g free cores: %g allocations, more than %g", cpus, each, most)
+		}
+	}
+}
+
 func TestPlanDoesNotReadEqualDriversAgain(t *testing.T) {
 	for _, sharing := range []bool{false, true} {
 		asked := func(drivers int) int {
