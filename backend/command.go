@@ -63,11 +63,16 @@ const executorClass = "org.apache.spark.executor.CoarseGrainedExecutorBackend"
 
 // Command builds the same executor command as Spark's coarse-grained backend.
 func (s *Settings) Command(e ExecutorSpec) (*mesos.CommandInfo, error) {
+	return s.command(e, s.archive)
+}
+
+// command is Command with a choice of the commands that run first; see sparkClass.
+func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*mesos.CommandInfo, error) {
 	variables, err := s.environment(e)
 	if err != nil {
 		return nil, err
 	}
-	value, uris, err := s.sparkClass(s.archive)
+	value, uris, err := s.sparkClass(prepare)
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +146,9 @@ func (s *Settings) archive(home string) string {
 	}
 	return classdata.PrepareExecutor(path.Clean(home))
 }
+
+// noArchive is the alternative to Settings.archive.
+func noArchive(string) string { return "" }
 
 func (s *Settings) javaOptions() string {
 	return strings.TrimSpace(sparkconf.ExecutorDefaultJavaOptions.Get(s.conf) + " " + sparkconf.ExecutorJavaOptions.Get(s.conf))

@@ -62,12 +62,13 @@ func (e *InvalidError) Error() string {
 
 // invalid converts a parser's error to an InvalidError. It returns nil for nil.
 func invalid(err error, key string) error {
+	if err == nil { // before the variables below, which are allocated on the heap
+		return nil
+	}
 	var value *sparkconf.ValueError
 	var parse *mesosutil.ParseError
 	var already *InvalidError
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &already):
 		return already
 	case errors.As(err, &value):

@@ -88,7 +88,7 @@ func (s *Settings) taskExecutorLine() (string, []mesos.CommandInfo_URI, error) {
 	start := `dir=$PWD; [ -w "$dir" ] || dir=$(mktemp -d); ` + mesosutil.WriteFile(s.context.TaskExecutor, jar) + " && " +
 		"export SPARK_EXECUTOR_CLASSPATH=" + jar + `"${SPARK_EXECUTOR_CLASSPATH:+:$SPARK_EXECUTOR_CLASSPATH}" ` +
 		fmt.Sprintf(`SPARK_EXECUTOR_OPTS="$SPARK_EXECUTOR_OPTS -XX:MaxHeapSize=%dm %s" && `, s.HeapMiB, TaskExecutorClass)
-	line, uris, err := s.sparkClass(func(string) string { return "" })
+	line, uris, err := s.sparkClass(noArchive)
 	return start + line, uris, err
 }
 

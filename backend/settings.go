@@ -159,12 +159,13 @@ func parseSettings(sc Context, m mode) (*Settings, error) {
 		r.fine(s)
 	}
 	if len(r.Errors) == 0 {
-		// Detect problems with the command now, rather than at the first offer.
+		// Detect problems with the command now, rather than at the first offer. The archive's script cannot
+		// cause any, and would take most of the time.
 		var err error
 		if m == fineGrained {
 			_, err = s.AgentExecutor(AgentExecutorSpec{AppID: "app", ExecutorID: "agent", Host: "host"})
 		} else {
-			_, err = s.Command(ExecutorSpec{AppID: "app", ExecutorID: "0", Host: "host", Cores: 1})
+			_, err = s.command(ExecutorSpec{AppID: "app", ExecutorID: "0", Host: "host", Cores: 1}, noArchive)
 		}
 		r.note(err, "command")
 	}
