@@ -35,6 +35,7 @@ type application struct {
 	held     map[Reason]uint64
 	problem  error
 	agents   map[string]seen
+	partial  bool   // some agents were left out of agents
 	leads    uint64 // how often this node has begun to lead
 	gpus     bool   // the latest subscription asked for agents with GPUs
 

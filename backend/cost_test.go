@@ -7,6 +7,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend/internal/share"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -62,4 +63,57 @@ func TestAnApplicationAtRestForgetsALargeCluster(t *testing.T) {
 	s.offer(offerOf("large", execMem, 1))
 	s.launched("olarge")
 	wait.Until(t, "them to be forgotten", func() bool { return known() == 0 })
+}
+
+func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
+	var plan Plan
+	plan.declineAll(manyOffers(maxAgents, 1, 1), ReasonCores)
+	ctx := share.NewContext(t.Context(), share.NewBoard(fsm.New(), time.Now))
+	apps, total := make([]application, 50), 0
+	for i := range apps {
+		apps[i].forget("")
+		apps[i].member.Store(share.Join(ctx, func() {}))
+		apps[i].remember(&plan)
+		total += len(apps[i].agents)
+	}
+	wantEqual(t, "agents in total", total, 100_000+len(apps)*maxAgentsAtRest)
+	first, last := &apps[0], &apps[len(apps)-1]
+	knows := func(c *application, agents int) {
+		t.Helper()
+		s := Shortage{Agents: make(map[Reason]int)}
+		c.countAgents(&s, new(fsm.App), time.UnixMilli(1))
+		wantEqual(t, "agents", s.Agents[ReasonCores], agents)
+		wantEqual(t, "partial", s.Partial, agents < maxAgents)
+	}
+	knows(first, maxAgents)
+	knows(last, maxAgentsAtRest)
+
+	first.rest()
+	last.rest()
+	last.remember(&plan)
+	knows(last, maxAgents)
+}
+
+func TestAFineGrainedApplicationAtRestForgetsUnusedAgents(t *testing.T) {
+	s := newFineSuite(t, nil)
+	for agents, kept := range map[int]int{maxAgentsAtRest: maxAgentsAtRest, maxAgentsAtRest + 1: 0} {
+		policy := newFinePolicy(s.Fine, nil)
+		p := sortOffers(new(fsm.App), s.settings, manyOffers(agents, execMem, 4), time.UnixMilli(1), func(string) bool { return false })
+		policy.noteChoice(&p, true)
+		policy.rest()
+		wantEqual(t, "unused agents", len(policy.unused), kept)
+	}
+}
+
+// The dispatcher parses the settings for each submission that uses the plug-in.
+func TestAllocationsOfParseSettings(t *testing.T) {
+	sc := Context{AppName: "a", SparkHome: "/s", Conf: props("spark.executor.cores", "2")}
+	n := testing.AllocsPerRun(10, func() {
+		if _, err := ParseSettings(sc); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if t.Logf("%g allocations", n); n > 90 {
+		t.Errorf("%g allocations", n)
+	}
 }

@@ -40,7 +40,7 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	if f.fine.async != nil && !f.fine.async.HasTasks() {
 		f.fine.wantNothing()
 		f.spareSince = time.Time{}
-		f.fine.rest()
+		f.rest()
 		f.session.Decline(framework.MesosDefault, framework.OfferIDs(f.session.Offers())...)
 		return framework.DemandNone, nil
 	}

@@ -26,8 +26,8 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	tokens.Go(func() { c.renewTokens(ctx) })
 	c.member.Store(share.Join(ctx, c.engine.Wake))
 	c.engine.Run(ctx, term)
-	c.member.Store(nil)
 	c.forget("")
+	c.member.Store(nil)
 	cancel()
 	tokens.Wait()
 }

@@ -8,6 +8,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend/internal/share"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -37,6 +38,8 @@ type Shortage struct {
 	// Agents with room count under the empty reason.
 	Agents  map[Reason]int
 	Largest Room // of the non-excluded agent with the most free cores, or GPUs if any are needed
+	// Partial reports that Agents and Largest leave out some agents, because the leader cannot remember all.
+	Partial bool
 }
 
 // seen is what a leader remembers about an agent's offer, because offers are declined at once and
@@ -48,20 +51,25 @@ type seen struct {
 }
 
 const (
-	// maxAgents bounds how many agents are remembered for each application.
+	// maxAgents bounds how many agents are remembered for each application. Hosted ones also share a bound.
 	maxAgents = 5000
 	// maxAgentsAtRest is the bound while it needs none, because a leader may host a thousand such applications.
-	maxAgentsAtRest = 256
+	maxAgentsAtRest = share.AgentsEach
 )
 
 // remember notes what a plan leaves of the offers.
 func (c *application) remember(plan *Plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	full := false
 	note := func(id string, a seen) {
-		if _, known := c.agents[id]; known || len(c.agents) < maxAgents {
-			c.agents[id] = a
+		if _, known := c.agents[id]; !known {
+			if full = full || len(c.agents) >= maxAgents || !c.member.Load().Remember(len(c.agents)+1); full {
+				c.partial = true
+				return
+			}
 		}
+		c.agents[id] = a
 	}
 	for i := range plan.Accepts {
 		note(plan.Accepts[i].AgentID, seen{plan.Accepts[i].Host, plan.Accepts[i].reason, roomIn(plan.Accepts[i].left)})
@@ -76,16 +84,26 @@ func (c *application) forget(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if delete(c.agents, id); id == "" {
-		c.agents = make(map[string]seen)
+		c.agents, c.partial = make(map[string]seen), false
 	}
+	c.member.Load().Remember(len(c.agents))
 }
 
 // rest forgets the agents of a large cluster. They are offered again when the application needs more.
 func (c *application) rest() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.agents) > maxAgentsAtRest {
-		c.agents = make(map[string]seen)
+	large := c.partial || len(c.agents) > maxAgentsAtRest
+	c.mu.Unlock()
+	if large {
+		c.forget("")
+	}
+}
+
+// rest also forgets for which of these agents the scheduler had no task.
+func (f *finePolicy) rest() {
+	f.fine.rest()
+	if len(f.unused) > maxAgentsAtRest {
+		f.unused = make(map[string]uint64)
 	}
 }
 
@@ -164,6 +182,7 @@ func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, refused bool) {
 func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	out.Partial = c.partial
 	for id, g := range c.agents {
 		if exclusionOf(a, id, g.host, now.UnixMilli()) != nil { // perhaps since its last offer
 			out.Agents[ReasonExcluded]++

@@ -40,6 +40,9 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 	if out.Agents == 0 {
 		out.Reason = wording.NoOffer(strings.Join(set.Framework.Roles, ", "))
 	}
+	if s.Partial {
+		out.Reason += "; further agents have made offers, but are not counted"
+	}
 	if s.OverLimit != (fsm.Usage{}) { // it gets no offers, so what is known of the agents may be old
 		out = api.Placement{Reason: overLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil)}
 	}

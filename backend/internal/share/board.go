@@ -1,8 +1,8 @@
 // Package share coordinates the applications that one leader hosts.
 //
-// Each application decides on its own what to launch. A Board adds the two things that none of them can do
-// alone. It wakes those that wait for room under a limit, and only when there is some. And it keeps busy
-// applications from starving one that has nothing running; see claim.
+// Each application decides on its own what to launch. A Board adds what none of them can do
+// alone. It wakes those that wait for room under a limit, and only when there is some. It keeps busy
+// applications from starving one that has nothing running; see claim. And it bounds how many agents they remember.
 //
 // None of this is replicated, because Apply enforces the limits. A new leader starts with an empty board.
 package share
@@ -29,6 +29,7 @@ type Board struct {
 	tickets uint64
 	turns   map[string]turn // by driver
 	claims  []claim         // in the order of their tickets
+	agents  int             // how many of sharedAgents are in use
 
 	tasks     map[taskID]bool  // the live fine-grained tasks
 	taskCores map[string]int64 // of these, in thousandths, by agent

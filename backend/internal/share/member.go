@@ -18,6 +18,7 @@ type Member struct {
 	waiting bool // it is in Board.waiting
 	woken   bool
 	wait    *wait // nil unless it is idle
+	agents  int   // its part of Board.agents
 }
 
 // Want is what an application would launch next. The zero value means nothing.
