@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
 
 // metrics combines the framework's metrics with the number of drivers by state.
@@ -38,9 +37,6 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() i
 		{"retry_drivers", "Supervised drivers waiting for their next attempt.", func(v *fsm.View) int { return v.Counts().Retrying }},
 		{"finished_drivers", "Finished drivers retained.", func(v *fsm.View) int { return v.Counts().Finished }},
 		{"impossible_drivers", "Drivers in the queue that no known agent could ever run, or that are larger than a limit, among a sample of at most 2000; 0 on followers.", func(*fsm.View) int { return impossible() }},
-		{"queue_room", "Drivers that can be submitted before spark.mesos.maxDrivers is reached, apart from those that a limit or a pause holds back.", func(v *fsm.View) int {
-			return max(int(v.Policy().MaxDrivers)-query.SharedAllowanceUsed(v), 0)
-		}},
 	} {
 		all = append(all, prometheus.NewGaugeFunc(opts(g.name, g.help), func() float64 { return float64(g.value(state.View())) }))
 	}

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -13,9 +14,11 @@ import (
 // namesInMetrics is how many queues, and how many users, have series of their own.
 const namesInMetrics = 100
 
-// quotaMetrics collects the usage and the limits of queues and users. All nodes report the same values.
+// quotaMetrics collects the usage and the limits of queues and users, and the room in the queue, which depends
+// on them. All nodes report the same values.
 type quotaMetrics struct {
 	state  *fsm.State
+	room   *prometheus.Desc
 	gauges []quotaGauge
 }
 
@@ -26,7 +29,8 @@ type quotaGauge struct {
 
 func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	const mib = 1 << 20
-	m := &quotaMetrics{state: state}
+	m := &quotaMetrics{state: state, room: prometheus.NewDesc("ha_dispatcher_queue_room",
+		"Drivers that can be submitted before spark.mesos.maxDrivers is reached, apart from those that a limit or a pause holds back.", nil, nil)}
 	add := func(name, help string, value func(*api.Usage) float64) {
 		m.gauges = append(m.gauges, quotaGauge{prometheus.NewDesc("ha_dispatcher_quota_"+name, help, []string{"kind", "name"}, nil), value})
 	}
@@ -51,6 +55,7 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 
 // Describe sends the descriptions of the metrics.
 func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
+	out <- m.room
 	for _, g := range m.gauges {
 		out <- g.desc
 	}
@@ -58,15 +63,11 @@ func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 
 // Collect sends the metrics.
 func (m *quotaMetrics) Collect(out chan<- prometheus.Metric) {
-	byKind := map[string][]api.Usage{}
-	for _, u := range query.Usage(m.state.View()) {
-		kind := "queue"
-		if u.User != "" {
-			kind = "user"
-		}
-		byKind[kind] = append(byKind[kind], u)
-	}
-	for kind, all := range byKind {
+	v := m.state.View()
+	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(max(int(v.Policy().MaxDrivers)-query.SharedAllowanceUsed(v), 0)))
+	usage := query.Usage(v)
+	queues := sort.Search(len(usage), func(i int) bool { return usage[i].User != "" })
+	for kind, all := range map[string][]api.Usage{"queue": usage[:queues], "user": usage[queues:]} {
 		for _, u := range busiestAndRest(all) {
 			if u.Quota == nil {
 				u.Quota = new(api.Quota)

@@ -1,147 +1,11 @@
 package fsm
 
 import (
-	"cmp"
-	"math"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
-
-// A group is the queued drivers with the same queue, user and size. Quotas treat them all
-// alike, so whoever applies quotas looks at each group instead of each driver.
-type group struct {
-	groupKey
-	size  int
-	first *Driver // in launch order
-}
-
-type groupKey struct {
-	queue, user string
-	cores       float64
-	memMiB      int64
-	executor    Usage
-}
-
-func (d *Driver) group() groupKey {
-	return groupKey{cmp.Or(d.Queue, defaultQueue), d.User, d.Cores, d.MemMiB, Usage{TotalCores: d.ExecutorCores, TotalMemMiB: d.ExecutorMemMiB}}
-}
-
-// group returns the group of the schedule's runs.
-func (s *Schedule) group() groupKey { return groupOf(s.Driver) }
-
-func groupOf(c *fsmpb.SubmitDriver) groupKey {
-	return groupKey{cmp.Or(c.Queue, defaultQueue), c.User, c.Cores, c.MemMib, Usage{TotalCores: c.ExecutorCores, TotalMemMiB: c.ExecutorMemMib}}
-}
-
-// head returns a driver that is ordered before all of the group.
-func (k groupKey) head() *Driver {
-	return &Driver{
-		Queue: k.queue, User: k.user, Cores: k.cores, MemMiB: k.memMiB, Priority: math.Inf(1),
-		ExecutorCores: k.executor.TotalCores, ExecutorMemMiB: k.executor.TotalMemMiB,
-	}
-}
-
-// room returns what a driver needs under its limits: its own usage, and that of its first executor.
-func (d *Driver) room() Usage { return d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB) }
-
-// UsageWith returns the usage of a launched driver together with one executor of this size.
-func (d *Driver) UsageWith(cores float64, memMiB int64) Usage {
-	return d.Usage().Plus(UsageOf(cores, memMiB))
-}
-
-func (k groupKey) compare(o groupKey) int {
-	if k == o {
-		return 0
-	}
-	return cmp.Or(cmp.Compare(k.queue, o.queue), cmp.Compare(k.user, o.user), cmp.Compare(k.cores, o.cores), cmp.Compare(k.memMiB, o.memMiB),
-		cmp.Compare(k.executor.TotalCores, o.executor.TotalCores), cmp.Compare(k.executor.TotalMemMiB, o.executor.TotalMemMiB))
-}
-
-func groupBefore(a, b group) bool { return a.compare(b.groupKey) < 0 }
-
-func launchesBeforeByGroup(a, b *Driver) bool {
-	if c := a.group().compare(b.group()); c != 0 {
-		return c < 0
-	}
-	return launchesBefore(a, b)
-}
-
-// enqueue adds a queued driver to the indexes of the queue.
-func (t *trees) enqueue(d *Driver) {
-	t.waiting.Load(d) // like Set, but faster at the end, where most drivers go
-	if d.Run.Held {
-		return
-	}
-	g := t.groupOf(d)
-	if _, replaced := t.grouped.Load(d); !replaced {
-		g.size++
-	}
-	if g.first == nil || !launchesBefore(g.first, d) {
-		g.first = d
-	}
-	t.groups.Set(g)
-}
-
-func (t *trees) dequeue(d *Driver) {
-	t.waiting.Delete(d)
-	if _, found := t.grouped.Delete(d); !found {
-		return
-	}
-	g := t.groupOf(d)
-	if g.size--; g.size == 0 {
-		t.groups.Delete(g)
-		return
-	}
-	if g.first.Seq == d.Seq {
-		g.first = t.nextInGroup(d)
-	}
-	t.groups.Set(g)
-}
-
-// groupOf returns the group of a driver, which may be empty.
-func (t *trees) groupOf(d *Driver) group {
-	g, _ := t.groups.Get(group{groupKey: d.group()})
-	g.groupKey = d.group()
-	return g
-}
-
-// Groups visits each group of queued drivers that have the same queue, user and size, with its
-// first driver in launch order and its size. A limit that holds back one of them holds back all. Runs that are
-// Held are in no group, and count against no allowance.
-func (v *View) Groups(visit func(first *Driver, size int) bool) {
-	v.records.groups.Scan(func(g group) bool { return visit(g.first, g.size) })
-}
-
-// UnpausedGroups is like Groups, but skips each paused queue in one step.
-func (v *View) UnpausedGroups(visit func(first *Driver, size int) bool) {
-	it := v.records.groups.Iter()
-	defer it.Release()
-	for more := it.First(); more; {
-		g := it.Item()
-		if v.Quota(g.queue, "").GetPaused() {
-			more = it.Seek(group{groupKey: groupKey{queue: g.queue + "\x00"}})
-		} else {
-			more = visit(g.first, g.size) && it.Next()
-		}
-	}
-}
-
-// NextInGroup returns the queued driver of the same group that follows d in launch order, or nil.
-func (v *View) NextInGroup(d *Driver) *Driver { return v.records.nextInGroup(d) }
-
-func (t *trees) nextInGroup(d *Driver) (next *Driver) {
-	t.grouped.Ascend(d, func(o *Driver) bool {
-		if o.Seq == d.Seq {
-			return true
-		}
-		if o.group() == d.group() {
-			next = o
-		}
-		return false
-	})
-	return next
-}
 
 // Backlog divides the queued drivers among the allowances, each of which is Policy.MaxDrivers.
 type Backlog struct {
@@ -151,83 +15,201 @@ type Backlog struct {
 	Held map[Account]int
 }
 
-// Backlog returns how the allowances are used. With quotas, it visits each group; see Groups.
-func (v *View) Backlog() Backlog { return v.records.backlog().Backlog }
-
-// backlog is a Backlog, with what the accounts would hold if all were launched that their limits allow.
-type backlog struct {
-	Backlog
-	records  *trees
-	accounts map[Account]*standing
+// Backlog returns how the allowances are used. The result must not be changed. With quotas, the first call
+// visits each group; see Groups.
+func (v *View) Backlog() Backlog {
+	v.countBacklog.Do(func() {
+		b := v.records.newBacklog()
+		all := slices.Concat(b.staleUsers, b.staleQueues)
+		b.recount(&v.records)
+		v.backlog = Backlog{Shared: v.records.grouped.Len() - b.held, Held: make(map[Account]int, len(all))}
+		for _, a := range all {
+			if a.held > 0 {
+				v.backlog.Held[a.Account] = a.held
+			}
+		}
+	})
+	return v.backlog
 }
 
-// standing is the quota of an account, and what it would hold.
+// backlog counts the queued drivers that quotas hold back. It follows from the records. Apply keeps it from one
+// entry to the next, and recounts only the accounts that have changed.
+type backlog struct {
+	accounts                map[Account]*standing // those with a quota and queued drivers
+	staleUsers, staleQueues []*standing
+	held                    int // by all accounts
+}
+
+// standing is an account with a quota.
 type standing struct {
 	Account
-	quota *Quota
-	usage Usage
+	quota  *Quota
+	claims []*claim // in the order of their groups
+	usage  Usage    // if all were launched that the quota allows
+	held   int
+	stale  bool // usage and held must be recounted
 }
 
-func (t *trees) backlog() *backlog {
-	b := &backlog{records: t}
+// claim is what a group of queued drivers asks of its accounts. The user's quota comes first, so that a limited
+// user can't use up the allowance of a queue, unless that queue is paused.
+type claim struct {
+	driver *Driver // any of the group
+	each   Usage
+	size   int
+	passed int       // how many of them the user's quota allows
+	queue  *standing // nil without a quota
+}
+
+// newBacklog returns a backlog in which all accounts are stale.
+func (t *trees) newBacklog() *backlog {
+	b := &backlog{accounts: make(map[Account]*standing, min(t.quotas.Len(), t.groups.Len()))}
 	if t.quotas.Len() == 0 {
-		b.Shared = t.grouped.Len()
 		return b
 	}
-	b.Held = make(map[Account]int)
 	var last groupKey
-	var limiting []*standing
+	var limiting [2]*standing
 	t.groups.Scan(func(g group) bool {
-		d, n := g.first, g.size
 		if g.queue != last.queue || g.user != last.user { // the groups of the same accounts are adjacent
-			last, limiting = g.groupKey, b.limiting(d)
+			last, limiting = g.groupKey, b.limiting(t, g.groupKey)
 		}
-		room := d.room()
-		for _, a := range limiting {
-			fit, _ := a.usage.room(a.quota, room, n)
-			if fit < n {
-				b.Held[a.Account] += n - fit
-			}
-			a.usage, n = a.usage.plus(room, fit), fit
-		}
-		b.Shared += n
+		b.put(g, limiting, func(claims []*claim) (int, bool) { return len(claims), false })
 		return true
 	})
 	return b
 }
 
-// limiting returns a driver's accounts in the order in which they are held responsible. The user comes
-// first, so that a limited user can't use up the allowance of a queue, unless that queue is paused.
-func (b *backlog) limiting(d *Driver) (all []*standing) {
-	if b.accounts == nil {
-		b.accounts = make(map[Account]*standing)
+// limiting returns the user and the queue of a group. Each is nil if it can't hold the group back.
+func (b *backlog) limiting(t *trees, k groupKey) [2]*standing {
+	queue := b.standingOf(t, Account{Queue: k.queue})
+	if k.user == "" || queue != nil && queue.quota.Paused {
+		return [2]*standing{nil, queue}
 	}
-	for _, a := range d.Accounts() {
-		if b.accounts[a] == nil {
-			b.accounts[a] = &standing{a, b.records.quotaOf(a), b.records.usageOf(a)}
+	return [2]*standing{b.standingOf(t, Account{User: k.user}), queue}
+}
+
+// standingOf returns nil for an account without a quota.
+func (b *backlog) standingOf(t *trees, a Account) *standing {
+	if known := b.accounts[a]; known != nil {
+		return known
+	}
+	if q := t.quotaOf(a); q != nil {
+		return &standing{Account: a, quota: q, usage: t.usageOf(a)}
+	}
+	return nil
+}
+
+// put adds, replaces or removes the claim of a group. find locates it among the claims of an account.
+func (b *backlog) put(g group, limiting [2]*standing, find func([]*claim) (at int, found bool)) {
+	if limiting == [2]*standing{} {
+		return
+	}
+	c := &claim{driver: g.first, each: g.head().room(), size: g.size, passed: g.size, queue: limiting[1]}
+	for _, a := range limiting {
+		if a == nil {
+			continue
 		}
-		all = append(all, b.accounts[a])
+		switch at, found := find(a.claims); {
+		case !found:
+			a.claims = slices.Insert(a.claims, at, c)
+		case g.size > 0:
+			a.claims[at] = c
+		default:
+			a.claims = slices.Delete(a.claims, at, at+1)
+		}
+		b.markStale(a)
 	}
-	if len(all) == 2 && !all[0].quota.GetPaused() {
-		all[0], all[1] = all[1], all[0]
+}
+
+// markStale has the account recounted, unless it is nil.
+func (b *backlog) markStale(a *standing) {
+	if a == nil || a.stale {
+		return
 	}
-	return all
+	a.stale, b.accounts[a.Account] = true, a
+	if a.User != "" {
+		b.staleUsers = append(b.staleUsers, a)
+	} else {
+		b.staleQueues = append(b.staleQueues, a)
+	}
+}
+
+// groupChanged tells the backlog the new size of a group.
+func (t *trees) groupChanged(g group) {
+	b := t.backlog
+	if b == nil {
+		return
+	}
+	b.put(g, b.limiting(t, g.groupKey), func(claims []*claim) (int, bool) {
+		return slices.BinarySearchFunc(claims, g.groupKey, func(c *claim, k groupKey) int { return c.driver.group().compare(k) })
+	})
+	if len(b.accounts) > 2*(t.groups.Len()+1) { // some have no drivers left, and nothing has needed a recount
+		t.backlog = nil
+	}
+}
+
+// usageChanged tells the backlog that an account holds more or less than before.
+func (t *trees) usageChanged(a Account) {
+	if b := t.backlog; b != nil {
+		b.markStale(b.accounts[a])
+	}
+}
+
+// currentBacklog returns the backlog for Apply.
+func (t *trees) currentBacklog() *backlog {
+	if t.backlog == nil {
+		t.backlog = t.newBacklog()
+	}
+	t.backlog.recount(t)
+	return t.backlog
+}
+
+func (b *backlog) recount(t *trees) {
+	for _, a := range b.staleUsers { // this can make queues stale
+		b.recountAccount(t, a)
+	}
+	for _, a := range b.staleQueues {
+		b.recountAccount(t, a)
+	}
+	b.staleUsers, b.staleQueues = nil, nil
+}
+
+func (b *backlog) recountAccount(t *trees, a *standing) {
+	b.held -= a.held
+	a.usage, a.held, a.stale = t.usageOf(a.Account), 0, false
+	for _, c := range a.claims {
+		n := c.size
+		if a == c.queue {
+			n = c.passed
+		}
+		fit, _ := a.usage.room(a.quota, c.each, n)
+		a.usage, a.held = a.usage.plus(c.each, fit), a.held+n-fit
+		if a != c.queue && fit != c.passed {
+			c.passed = fit
+			b.markStale(c.queue)
+		}
+	}
+	b.held += a.held
+	if len(a.claims) == 0 {
+		delete(b.accounts, a.Account)
+	}
 }
 
 // admits returns nil, or the refusal of one more driver in a group because its allowance is used up.
-func (b *backlog) admits(k groupKey, allowance int) *fsmpb.Result {
-	d := k.head()
-	for _, a := range b.limiting(d) {
-		switch limit := a.usage.Exceeds(a.quota, d.room()); {
+func (b *backlog) admits(t *trees, k groupKey, allowance int) *fsmpb.Result {
+	for _, a := range b.limiting(t, k) {
+		if a == nil {
+			continue
+		}
+		switch limit := a.usage.Exceeds(a.quota, k.head().room()); {
 		case limit == "":
-		case b.Held[a.Account] < allowance:
+		case a.held < allowance:
 			return nil
 		default:
 			return refuse(CodeQueueFull, "%s: %s holds back %d drivers, which is all that spark.mesos.maxDrivers allows; "+
-				"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.of(a.Account), b.Held[a.Account])
+				"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.of(a.Account), a.held)
 		}
 	}
-	if b.Shared >= allowance {
+	if t.grouped.Len()-b.held >= allowance {
 		return refuse(CodeQueueFull, queueFull)
 	}
 	return nil
@@ -249,8 +231,8 @@ func (t *txn) admission() func(groupKey) *fsmpb.Result {
 	case t.records.counts().Limited(p) < int(p.MaxDrivers):
 		return admitAll
 	case t.set >= commandset.SharingSince && !p.MaxDriversCountsLaunched:
-		b := t.records.backlog()
-		return func(k groupKey) *fsmpb.Result { return b.admits(k, int(p.MaxDrivers)) }
+		b := t.records.currentBacklog()
+		return func(k groupKey) *fsmpb.Result { return b.admits(&t.records, k, int(p.MaxDrivers)) }
 	default:
 		all = refuse(CodeQueueFull, queueFull)
 	}

@@ -1,7 +1,10 @@
 package fsm
 
 import (
+	"fmt"
 	"maps"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,5 +116,114 @@ func TestADriverWithoutRoomForItsExecutorIsHeld(t *testing.T) {
 	}
 	if b := n.s.View().Backlog(); b.Shared != 1 || b.Held[etl] != 5 {
 		t.Errorf("%+v", b)
+	}
+}
+
+// countedBacklog is the definition of the backlog. It also returns what each account would hold.
+func countedBacklog(v *View) (Backlog, map[Account]Usage) {
+	b, added := Backlog{Held: map[Account]int{}}, map[Account]Usage{}
+	v.Groups(func(d *Driver, n int) bool {
+		accounts := d.Accounts()
+		if !v.QuotaOf(accounts[0]).GetPaused() {
+			slices.Reverse(accounts)
+		}
+		for _, a := range accounts {
+			if _, found := added[a]; !found {
+				added[a] = v.Usage(a)
+			}
+			fit, _ := added[a].room(v.QuotaOf(a), d.room(), n)
+			if fit < n {
+				b.Held[a] += n - fit
+			}
+			added[a], n = added[a].plus(d.room(), fit), fit
+		}
+		b.Shared += n
+		return true
+	})
+	return b, added
+}
+
+// checkBacklog compares the backlogs of a View and of Apply with the definition.
+func checkBacklog(t fataler, s *State) {
+	v := s.View()
+	want, usage := countedBacklog(v)
+	if got := v.Backlog(); got.Shared != want.Shared || !maps.Equal(got.Held, want.Held) {
+		t.Fatalf("the backlog is %+v, want %+v", got, want)
+	}
+	kept := s.records.currentBacklog()
+	if shared := s.records.grouped.Len() - kept.held; shared != want.Shared {
+		t.Fatalf("Apply counts %d drivers in the shared allowance, want %d", shared, want.Shared)
+	}
+	for a, got := range kept.accounts {
+		if got.held != want.Held[a] || got.usage != usage[a] {
+			t.Fatalf("for %s, Apply counts %d held drivers and %+v, want %d and %+v", a, got.held, got.usage, want.Held[a], usage[a])
+		}
+	}
+}
+
+func TestTheBacklogFollowsEveryChange(t *testing.T) {
+	random, n := rand.New(rand.NewPCG(1, 2)), subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 12 })
+	oneOf := func(names ...string) string { return names[random.IntN(len(names))] }
+	var live []string
+	for range 4000 {
+		switch step := random.IntN(40); {
+		case step == 0:
+			q := &Quota{Running: random.Uint32N(6), TotalCores: float64(random.IntN(20)), Paused: random.IntN(6) == 0}
+			if q.User = oneOf("", "", "", "ann", "bob", AnyUser); q.User == "" {
+				q.Queue = oneOf("default", "etl")
+			}
+			n.quota(q)
+		case step < 20 || len(live) == 0:
+			if r := n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{
+				IdPrefix: "d-", Queue: oneOf("", "etl", "night"), User: oneOf("", "ann", "bob", "eve"),
+				Cores: float64(1 + random.IntN(3)), MemMib: 1024, ExecutorCores: float64(random.IntN(2)),
+			}); r.DriverId != "" {
+				live = append(live, r.DriverId)
+			}
+		default:
+			i := random.IntN(len(live))
+			switch id := live[i]; {
+			case n.driver(id).State != DriverQueued:
+				n.status(id, TaskFinished)
+			case step < 30:
+				n.tryLaunch(id)
+				continue
+			default:
+				n.kill(id)
+			}
+			live = slices.Delete(live, i, i+1)
+		}
+		if random.IntN(3) == 0 { // changes also pile up
+			checkBacklog(t, n.s)
+		}
+	}
+}
+
+func TestAFullQueueIsNotCountedAgainForEachSubmission(t *testing.T) {
+	allocations := func(users int) float64 {
+		n := subscribed(t)
+		n.policy(func(p *Policy) { p.MaxDrivers = int32(users + 5) })
+		n.quota(&Quota{User: AnyUser, Running: 1})
+		n.quota(&Quota{Queue: "default", TotalCores: 1e6})
+		for i := range 3 * users {
+			n.submit(func(c *fsmpb.SubmitDriver) { c.User = fmt.Sprint("user", i%users) })
+		}
+		return testing.AllocsPerRun(20, func() { n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.User = "newcomer" })) })
+	}
+	if few, many := allocations(10), allocations(300); many > few+50 {
+		t.Errorf("a submission and a kill make %v allocations with 10 limited users, and %v with 300", few, many)
+	}
+}
+
+func TestTheBacklogForgetsUsersWhileTheQueueHasRoom(t *testing.T) {
+	n := subscribed(t)
+	n.quota(&Quota{User: AnyUser, Running: 1})
+	n.s.records.currentBacklog()
+	for i := range 20 {
+		n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.User = fmt.Sprint("user", i) }))
+	}
+	if b := n.s.records.backlog; b != nil && len(b.accounts) > 4 {
+		t.Errorf("it keeps %d accounts without drivers", len(b.accounts))
 	}
 }

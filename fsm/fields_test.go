@@ -46,8 +46,8 @@ func TestSnapshotsKeepEveryField(t *testing.T) {
 func TestAViewHasEveryTree(t *testing.T) {
 	v := reflect.ValueOf(New().View().records)
 	for i := range v.NumField() {
-		if v.Field(i).IsNil() {
-			t.Errorf("%s is missing", v.Type().Field(i).Name)
+		if name := v.Type().Field(i).Name; v.Field(i).IsNil() && name != "backlog" { // only Apply has one
+			t.Errorf("%s is missing", name)
 		}
 	}
 }

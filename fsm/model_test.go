@@ -22,6 +22,7 @@ func checkInvariants(t fataler, s *State) {
 	}
 	checkUsage(t, v)
 	checkGroups(t, v)
+	checkBacklog(t, s)
 	placed := 0
 	in := func(state func(DriverState) bool) func(*Driver) bool {
 		return func(d *Driver) bool {

@@ -50,6 +50,7 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	default:
 		t.records.quotas.Delete(key)
 	}
+	t.records.backlog = nil // a pause or a default limit concerns many accounts
 	t.appendEvent(&ClusterEvent{What: JournalQuotaSet, Subject: key, User: q.ChangedBy, Message: q.Note})
 	t.emit(Change{Kind: ChangeQuota, ID: key, Event: "set"})
 	return ok()

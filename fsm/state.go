@@ -42,7 +42,7 @@ func DefaultPolicy() *Policy {
 	return &Policy{MaxDrivers: 200, RetainedDrivers: 200, RetryWaitMaxS: 60, DedupWindow: 65536}
 }
 
-// trees holds the records and their indexes. All of them are copy-on-write:
+// trees holds the records and their indexes. The trees are copy-on-write:
 // copying one is O(1), and a write copies only the path that it touches.
 type trees struct {
 	bySeq    *btree.Map[uint64, *Driver]  // all drivers, in order of acceptance
@@ -72,6 +72,8 @@ type trees struct {
 	executors *btree.Map[string, *Executor] // by application and number
 	live      *btree.Map[string, *Executor] // not terminal
 	ended     *btree.Map[string, *Executor] // terminal, by application and EndSeq
+
+	backlog *backlog // nil until Apply needs it; it is changed in place, so a copy has none
 }
 
 // treeDegree is small, because after each View, Apply copies one node per level
@@ -301,6 +303,9 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 type View struct {
 	records trees
 	scalars scalars
+
+	countBacklog sync.Once
+	backlog      Backlog
 }
 
 // View returns the current state.

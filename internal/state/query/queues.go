@@ -62,10 +62,10 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 			return true
 		})
 	}
-	for _, u := range usage {
-		if u.User == "" {
+	for i := range usage {
+		if u := &usage[i]; u.User == "" {
 			q := of(u.Queue, 0)
-			q.Waiting, q.Launched, q.Limits, q.Usage = u.Waiting, u.Running, Limits(v.Quota(u.Queue, "")), &u
+			q.Waiting, q.Launched, q.Limits, q.Usage = u.Waiting, u.Running, Limits(v.Quota(u.Queue, "")), new(*u)
 		}
 	}
 	out := api.QueueList{Queues: []api.Queue{}}

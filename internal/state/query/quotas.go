@@ -55,7 +55,7 @@ func Usage(v *fsm.View) []api.Usage {
 		for _, a := range first.Accounts() {
 			u := of(a)
 			if u.Waiting += size; u.WaitingSince == nil || since.Before(*u.WaitingSince) {
-				u.WaitingSince = &since
+				u.WaitingSince = new(since)
 			}
 		}
 		return true
@@ -97,17 +97,13 @@ func whyBlocked(v *fsm.View, s *fsm.Schedule) string {
 	because := func(what string) string {
 		return "runs wait because " + what + " already holds back as many drivers as spark.mesos.maxDrivers allows"
 	}
-	var held map[fsm.Account]int
 	for _, a := range accounts {
 		switch limit := v.Usage(a).Exceeds(v.QuotaOf(a), d.Usage()); {
 		case limit == fsm.LimitPause:
 			return because("the pause of " + a.String())
 		case limit != "":
 			return because(fmt.Sprintf("the --%s limit of %s", limit, a))
-		case held == nil: // drivers that wait for agents may be about to reach the limit
-			held = v.Backlog().Held
-		}
-		if held[a] >= int(v.Policy().MaxDrivers) {
+		case v.Backlog().Held[a] >= int(v.Policy().MaxDrivers): // drivers that wait for agents are about to reach the limit
 			return because(fmt.Sprintf("the limit of %s (%s)", a, Limits(v.QuotaOf(a))))
 		}
 	}

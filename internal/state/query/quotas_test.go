@@ -1,6 +1,7 @@
 package query
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -110,5 +111,36 @@ func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 		if got := Schedule(n.state.View(), s).Problem; !strings.Contains(got, want) {
 			t.Errorf("%q does not say %q", got, want)
 		}
+	}
+}
+
+func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
+	allocations := func(sizes int) float64 {
+		n := newNode()
+		for i := range sizes {
+			n.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, MemMib: int64(1024 + i)})
+		}
+		return testing.AllocsPerRun(2, func() {
+			v := n.state.View()
+			Queues(v, nil, Usage(v))
+		})
+	}
+	if few, many := allocations(5), allocations(500); many > few+20 {
+		t.Errorf("%v allocations with 5 sizes, and %v with 500", few, many)
+	}
+}
+
+func TestBlockedSchedulesShareOneCountOfTheQueue(t *testing.T) {
+	allocations := func(users int) float64 {
+		n := newNode()
+		n.limit(&fsm.Quota{User: fsm.AnyUser, Running: 9})
+		for i := range users {
+			n.queue(1, "", fmt.Sprint("user", i))
+		}
+		v, s := n.state.View(), &fsm.Schedule{Blocked: true, Driver: &fsmpb.SubmitDriver{User: "ann", Cores: 1, MemMib: 1024}}
+		return testing.AllocsPerRun(2, func() { Schedule(v, s) })
+	}
+	if few, many := allocations(5), allocations(500); many > few+20 {
+		t.Errorf("each schedule makes %v allocations if 5 users wait, and %v if 500 do", few, many)
 	}
 }
