@@ -56,8 +56,9 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 	if err != nil {
 		return nil, withoutSecrets(pattern, err, sub)
 	}
+	redactor := sparkconf.NewRedactor(pattern, secretsOf(pattern, sub))
 	for _, w := range warnings {
-		draft.warnings = append(draft.warnings, launch.Warning{Key: w.Key, Text: sparkconf.Redact(pattern, w.Text, secretsOf(pattern, sub)...)})
+		draft.warnings = append(draft.warnings, launch.Warning{Key: w.Key, Text: redactor.Text(w.Text)})
 	}
 	cmd.IdPrefix, cmd.User = "", user
 	owned := proto.CloneOf(cmd)
@@ -169,11 +170,12 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 
 // settingsOf returns the settings of a schedule by name, with the given secrets redacted.
 func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[string]string {
+	redactor := sparkconf.NewRedactor(nil, secrets)
 	hide := func(text string) string {
 		if len(secrets) == 0 {
 			return text
 		}
-		return sparkconf.Redact(nil, text, secrets...)
+		return redactor.Text(text)
 	}
 	duration := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 	out := map[string]string{

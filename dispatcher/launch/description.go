@@ -86,13 +86,12 @@ type Display struct {
 // Display returns the description with its secrets redacted; pattern matches their names. A value that
 // is secret in one place is redacted everywhere.
 func (d *Description) Display(pattern *regexp.Regexp) Display {
-	secrets := d.repeatedSecrets(pattern)
-	text := func(in string) string { return sparkconf.Redact(pattern, in, secrets...) }
-	words := func(in []string) []string { return sparkconf.RedactWords(pattern, in, secrets...) }
+	redactor := sparkconf.NewRedactor(pattern, d.repeatedSecrets(pattern))
+	text, words := redactor.Text, redactor.Words
 	pairs := func(in []KV) []KV {
 		out := make([]KV, 0, len(in))
 		for _, p := range in {
-			out = append(out, KV{p.Key, sparkconf.RedactValue(pattern, p.Key, p.Value, secrets...)})
+			out = append(out, KV{p.Key, redactor.Value(p.Key, p.Value)})
 		}
 		return out
 	}

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -41,5 +42,22 @@ func TestASecretIsHiddenWhereverItIsRepeated(t *testing.T) {
 	shown := d.Display(sparkconf.DefaultRedaction)
 	if text := fmt.Sprint(shown); strings.Contains(text, "hush") || !strings.Contains(text, "visible") || !strings.Contains(text, "yes") {
 		t.Error(text)
+	}
+}
+
+func TestDisplayAllocatesInProportionToTheSecrets(t *testing.T) {
+	bytesForEach := func(secrets int) uint64 {
+		d := new(Description)
+		for i := range secrets {
+			d.Properties = append(d.Properties, KV{fmt.Sprintf("spark.db%d.password", i), fmt.Sprintf("hush-%06d", i)}, KV{fmt.Sprintf("spark.db%d.user", i), "ann"})
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		d.Display(sparkconf.DefaultRedaction)
+		runtime.ReadMemStats(&after)
+		return (after.TotalAlloc - before.TotalAlloc) / uint64(secrets)
+	}
+	if few, many := bytesForEach(100), bytesForEach(1500); many > 3*few {
+		t.Errorf("%d bytes for each of 100 secrets, and %d for each of 1,500", few, many)
 	}
 }

@@ -1,6 +1,7 @@
 package sparkconf
 
 import (
+	"math"
 	"net/url"
 	"regexp"
 	"slices"
@@ -35,42 +36,54 @@ func Redaction(conf Conf) (*regexp.Regexp, error) {
 // Redact hides the secrets in a text: known secrets wherever they appear, values whose name matches pattern
 // in any common notation, credentials in URLs and commands, and anything that looks like a key or a token.
 // Everything that users can read about a driver or an application goes through it, or through RedactValue or
-// RedactWords, which do the same for values whose boundaries are known. An empty pattern only hides
+// Redactor.Words, which do the same for values whose boundaries are known. An empty pattern only hides
 // credentials in URLs. Redacting a text again does not change it.
 func Redact(pattern *regexp.Regexp, text string, known ...string) string {
-	text = without(known, text)
-	return hide(text, find(pattern, text, false))
-}
-
-// without redacts known secrets in a text.
-func without(known []string, text string) string {
-	for _, secret := range known {
-		if !strings.Contains(RedactedText, secret) {
-			text = strings.ReplaceAll(text, secret, RedactedText)
-		}
-	}
-	return text
+	return Redactor{pattern, newDictionary(known, len(text))}.Text(text)
 }
 
 // RedactValue redacts the value of a property or an environment variable. As in Spark, the whole value is
 // hidden if its key matches pattern.
 func RedactValue(pattern *regexp.Regexp, key, value string, known ...string) string {
-	if value != "" && !isOff(pattern) && secretKey(pattern, key) {
-		return RedactedText
-	}
-	return RedactWords(pattern, []string{value}, known...)[0]
+	return NewRedactor(pattern, known).Value(key, value)
 }
 
-// RedactWords redacts the arguments of a command.
-func RedactWords(pattern *regexp.Regexp, words []string, known ...string) []string {
+// Redactor redacts many texts with the same known secrets. The cost of a text doesn't depend on their number.
+type Redactor struct {
+	pattern *regexp.Regexp
+	known   dictionary
+}
+
+// NewRedactor takes the same arguments as Redact.
+func NewRedactor(pattern *regexp.Regexp, known []string) Redactor {
+	return Redactor{pattern, newDictionary(known, math.MaxInt32)}
+}
+
+// Text is like Redact.
+func (r Redactor) Text(text string) string {
+	text = hide(text, r.known.find(text))
+	return hide(text, find(r.pattern, text, false))
+}
+
+// Value is like RedactValue.
+func (r Redactor) Value(key, value string) string {
+	if value != "" && !isOff(r.pattern) && secretKey(r.pattern, key) {
+		return RedactedText
+	}
+	return r.Words([]string{value})[0]
+}
+
+// Words redacts the arguments of a command.
+func (r Redactor) Words(words []string) []string {
 	if len(words) == 0 {
 		return []string{}
 	}
-	text := without(known, strings.Join(words, wordEnd))
-	return strings.Split(hide(text, find(pattern, text, true)), wordEnd)
+	text := strings.Join(words, wordEnd)
+	text = hide(text, r.known.find(text))
+	return strings.Split(hide(text, find(r.pattern, text, true)), wordEnd)
 }
 
-// Secrets returns what RedactWords hides. For user:password in a URL, it returns the password, both as
+// Secrets returns what Redactor.Words hides. For user:password in a URL, it returns the password, both as
 // written and decoded.
 func Secrets(pattern *regexp.Regexp, words []string) (secrets []string) {
 	text := strings.Join(words, wordEnd)

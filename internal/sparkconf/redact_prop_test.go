@@ -108,7 +108,7 @@ func check(t *rapid.T, write func(name, secret string) string, secret string) {
 	text := anyWords(t, "before") + "\n" + part + "\n" + anyWords(t, "after")
 	for what, shown := range map[string]string{
 		"text": Redact(DefaultRedaction, text), "property": RedactValue(DefaultRedaction, "spark.x", part),
-		"word": RedactWords(DefaultRedaction, []string{"a", part, "b"})[1], "words": strings.Join(RedactWords(DefaultRedaction, strings.Split(part, " ")), " "),
+		"word": NewRedactor(DefaultRedaction, nil).Words([]string{"a", part, "b"})[1], "words": strings.Join(NewRedactor(DefaultRedaction, nil).Words(strings.Split(part, " ")), " "),
 	} {
 		if what == "words" && (strings.ContainsAny(secret, " =") || strings.Contains(part, "\n")) {
 			continue
@@ -125,7 +125,7 @@ func TestWhatHoldsNoSecretIsUnchanged(t *testing.T) {
 		if got := Redact(DefaultRedaction, text); got != text {
 			t.Fatalf("%s\nfrom %s", got, text)
 		}
-		if got := RedactWords(DefaultRedaction, strings.Fields(text)); strings.Join(got, " ") != text {
+		if got := NewRedactor(DefaultRedaction, nil).Words(strings.Fields(text)); strings.Join(got, " ") != text {
 			t.Fatalf("%q\nfrom %s", got, text)
 		}
 	})
@@ -135,7 +135,7 @@ func TestRedactingTwiceChangesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		once := Redact(DefaultRedaction, strings.ReplaceAll(rapid.String().Draw(t, "text"), "\x00", ""))
 		words := strings.Split(once, " ")
-		if got := RedactWords(DefaultRedaction, words); len(got) != len(words) {
+		if got := NewRedactor(DefaultRedaction, nil).Words(words); len(got) != len(words) {
 			t.Fatalf("%q has other words: %q", words, got)
 		}
 		if got := Redact(DefaultRedaction, once); got != once {

@@ -80,7 +80,7 @@ func TestOrdinaryTextIsUnchanged(t *testing.T) {
 		if got := Redact(DefaultRedaction, text); got != text {
 			t.Errorf("%q: %q", text, got)
 		}
-		if got := strings.Join(RedactWords(DefaultRedaction, strings.Fields(text)), " "); got != text {
+		if got := strings.Join(NewRedactor(DefaultRedaction, nil).Words(strings.Fields(text)), " "); got != text {
 			t.Errorf("%q as words: %q", text, got)
 		}
 	}
@@ -132,12 +132,12 @@ func TestSecretsInCommandLines(t *testing.T) {
 		"mysql|-phunter2|db":               "mysql|-p" + hidden + "|db",
 		`{"password":"a b"}|c`:             `{"password":"` + hidden + `"}|c`,
 	} {
-		got := RedactWords(DefaultRedaction, strings.Split(line, "|"))
+		got := NewRedactor(DefaultRedaction, nil).Words(strings.Split(line, "|"))
 		if !slices.Equal(got, strings.Split(want, "|")) {
 			t.Errorf("%q: %q, not %q", line, got, want)
 		}
 	}
-	if got := RedactWords(nil, []string{"--password", "x"}); got[1] != "x" {
+	if got := NewRedactor(nil, nil).Words([]string{"--password", "x"}); got[1] != "x" {
 		t.Errorf("without a pattern, everything is kept except %q", got)
 	}
 }

@@ -1,0 +1,83 @@
+package sparkconf
+
+import "strings"
+
+// dictionary finds any number of known secrets in one pass over a text. It is an Aho-Corasick automaton: a trie
+// of the secrets, whose root is the first node. It is nil if there are none.
+type dictionary []trieNode
+
+// trieNode stands for a prefix of a secret. Links are indexes, and 0 means none.
+type trieNode struct {
+	last           byte
+	child, sibling int32
+	suffix         int32 // the longest proper suffix that is also in the trie
+	secret         int32 // the length of the longest secret that the prefix ends with
+}
+
+// newDictionary leaves out the secrets that are longer than any text to be searched, and those that would make
+// redacting a text again change it.
+func newDictionary(secrets []string, longestText int) dictionary {
+	if len(secrets) == 0 {
+		return nil
+	}
+	d := make(dictionary, 1, 64)
+	for _, secret := range secrets {
+		if len(secret) > longestText || strings.Contains(RedactedText, secret) {
+			continue
+		}
+		var at, length int32
+		for _, c := range []byte(secret) {
+			next := d.child(at, c)
+			if next == 0 {
+				next = int32(len(d))
+				d = append(d, trieNode{last: c, sibling: d[at].child})
+				d[at].child = next
+			}
+			at, length = next, length+1
+		}
+		d[at].secret = length
+	}
+	order := make([]int32, 1, len(d)) // breadth first, because a suffix is shorter
+	for i := 0; i < len(order); i++ {
+		parent := order[i]
+		for at := d[parent].child; at != 0; at = d[at].sibling {
+			if n := &d[at]; parent != 0 {
+				n.suffix = d.step(d[parent].suffix, n.last)
+				n.secret = max(n.secret, d[n.suffix].secret)
+			}
+			order = append(order, at)
+		}
+	}
+	return d
+}
+
+func (d dictionary) child(parent int32, c byte) int32 {
+	at := d[parent].child
+	for at != 0 && d[at].last != c {
+		at = d[at].sibling
+	}
+	return at
+}
+
+// step returns the longest prefix of a secret that a text ends with after one more byte.
+func (d dictionary) step(at int32, c byte) int32 {
+	for ; ; at = d[at].suffix {
+		if next := d.child(at, c); next != 0 || at == 0 {
+			return next
+		}
+	}
+}
+
+// find returns spans that cover every occurrence of a secret, including those that overlap.
+func (d dictionary) find(text string) (secrets []span) {
+	if d == nil {
+		return nil
+	}
+	var at int32
+	for i := range len(text) {
+		if at = d.step(at, text[i]); d[at].secret > 0 {
+			secrets = append(secrets, span{i + 1 - int(d[at].secret), i + 1})
+		}
+	}
+	return secrets
+}

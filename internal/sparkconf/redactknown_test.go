@@ -1,0 +1,37 @@
+package sparkconf
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestADictionaryAgreesWithSearchingForEachSecret(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		secrets := rapid.SliceOfN(rapid.StringMatching(`[xyü]{1,5}`), 0, 8).Draw(t, "secrets")
+		text := rapid.StringMatching(`[xyü ]{0,40}`).Draw(t, "text")
+		var want []span
+		for _, secret := range secrets {
+			for i := range len(text) {
+				if strings.HasPrefix(text[i:], secret) {
+					want = append(want, span{i, i + len(secret)})
+				}
+			}
+		}
+		if got, want := merged(newDictionary(secrets, len(text)).find(text)), merged(want); !slices.Equal(got, want) {
+			t.Fatalf("found %v, want %v", got, want)
+		}
+	})
+}
+
+func TestOverlappingSecretsAreHiddenCompletely(t *testing.T) {
+	known := []string{"fox-jumps-high", "brown-fox", "", "redacted"}
+	const want = "a " + RedactedText + " b"
+	for _, text := range []string{"a brown-fox-jumps-high b", want} {
+		if got := Redact(DefaultRedaction, text, known...); got != want {
+			t.Errorf("%q became %q", text, got)
+		}
+	}
+}
