@@ -59,7 +59,7 @@ func TestAllocationsOfASubmission(t *testing.T) {
 		most         uint64 // 15 % more than with the race detector, which adds a few
 	}{
 		{"job", "local[1]", 160},
-		{"nightly-report", "spark+mesos://", 345},
+		{"nightly-report", "spark+mesos://", 280},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			submit, fewest := submitter(t, c.name, c.master), uint64(math.MaxUint64)

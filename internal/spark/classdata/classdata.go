@@ -24,8 +24,7 @@ var (
 	//go:embed executor.sh
 	executor string
 
-	comments = regexp.MustCompile(`(?m)^ *#.*\n`)
-	option   = regexp.MustCompile(OptionPattern)
+	option = regexp.MustCompile(OptionPattern)
 )
 
 // PrepareDriver returns shell commands that speed up any driver that the same shell starts afterwards. They must
@@ -43,8 +42,20 @@ func PrepareExecutor(home string) string {
 // variable that holds the JVM's options. first is a command that succeeds only for the first JVM to try, and write
 // is the commands that make that JVM write an archive.
 func prepare(home, options, first, write string) string {
-	text := strings.NewReplacer("@HOME@", home, "@OPTIONS@", options, "@CONCERNS@", OptionPattern, "@FIRST@", first, "@WRITE@", write).Replace(script)
-	return comments.ReplaceAllString(text, "")
+	return strings.NewReplacer("@HOME@", home, "@OPTIONS@", options, "@CONCERNS@", OptionPattern, "@FIRST@", first, "@WRITE@", withoutComments(write)).
+		Replace(withoutComments(script))
+}
+
+// withoutComments removes the lines of a script that only have a comment.
+func withoutComments(script string) string {
+	var out strings.Builder
+	out.Grow(len(script))
+	for line := range strings.Lines(script) {
+		if !strings.HasPrefix(strings.TrimLeft(line, " "), "#") {
+			out.WriteString(line)
+		}
+	}
+	return out.String()
 }
 
 // OptionPattern matches the Java options that control class data sharing. It is also valid for grep -E.
