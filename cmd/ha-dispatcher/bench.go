@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 func newBench() *cobra.Command {
@@ -21,17 +24,28 @@ func newBench() *cobra.Command {
 		Short: "Benchmark a server that speaks Spark's REST protocol",
 		Long: `Sends submissions, status queries or both, and prints rates and latencies. At the end, it queries
 every acknowledged submission, and reports those that were lost. The submitted drivers cannot run,
-because their jar does not exist. Use a separate cluster.
+because their jar does not exist.
 
+Use a separate cluster; this command ignores contexts and $HA_DISPATCHER_* variables. Set its
+spark.mesos.maxDrivers and spark.mesos.retainedDrivers above the number of submissions. Otherwise,
+it refuses submissions once its queue is full, and forgets drivers soon after they fail.
+
+  ha-dispatcher dev --conf spark.mesos.maxDrivers=100000 --conf spark.mesos.retainedDrivers=100000
   ha-dispatcher bench --clients 64 --count 2000
   ha-dispatcher bench --mode mixed --status-share 0.8 --duration 10s --rate 500 --json
 
-Exit code 1: an acknowledged submission was lost, or no request succeeded.`,
+Exit code 1: an acknowledged submission is missing, or no request succeeded.`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context()) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if c.Flags().Changed("status-share") && f.cfg.Mode != loadgen.Mixed {
+				c.PrintErrln("warning: --status-share has no effect without --mode mixed")
+			}
+			f.stderr = c.ErrOrStderr()
+			return f.run(c.Context())
+		},
 	}
 	fl := c.Flags()
-	fl.StringSliceVar(&f.cfg.Servers, "server", []string{"http://127.0.0.1:7077"}, "base URLs; the clients are distributed over them, and switch to the next one when a connection breaks")
+	fl.StringSliceVar(&f.cfg.Servers, "server", []string{"http://127.0.0.1:7077"}, "base URLs or host:port; the clients are distributed over them, and switch to the next one when a connection breaks")
 	fl.BoolVar(&f.cfg.AnyHost, "any-host", false, "allow servers that are not on this machine")
 	fl.StringVar((*string)(&f.cfg.Mode), "mode", string(loadgen.Submit), "submit, status (which submits some drivers first) or mixed")
 	fl.IntVar(&f.cfg.Clients, "clients", 8, "number of clients")
@@ -45,7 +59,10 @@ Exit code 1: an acknowledged submission was lost, or no request succeeded.`,
 	fl.BoolVar(&f.cfg.IdempotencyKeys, "idempotency-keys", false, "send an Idempotency-Key with each submission")
 	fl.Float64Var(&f.cfg.StatusShare, "status-share", 0.5, "with --mode mixed: share of status queries")
 	fl.BoolVar(&f.cfg.Stale, "stale", false, "accept statuses that may be outdated (consistency=stale)")
-	fl.StringVar(&f.tokenFile, "token-file", "", "file with the token to authenticate with")
+	fl.StringVar(&f.connection.tokenFile, "token-file", "", "file with the token to authenticate with")
+	fl.StringVar(&f.connection.caFile, "ca", "", "CA of the servers' certificates (PEM); implies HTTPS")
+	fl.StringVar(&f.connection.certFile, "cert", "", "certificate to authenticate with (PEM)")
+	fl.StringVar(&f.connection.keyFile, "key", "", "private key for --cert")
 	fl.DurationVar(&f.cfg.Timeout, "timeout", 30*time.Second, "time limit for each request")
 	fl.BoolVar(&f.noVerify, "no-verify", false, "do not check the acknowledged submissions at the end")
 	fl.BoolVar(&f.json, "json", false, "print the report as JSON")
@@ -55,8 +72,9 @@ Exit code 1: an acknowledged submission was lost, or no request succeeded.`,
 type benchFlags struct {
 	cfg            loadgen.Config
 	conf           []string
-	tokenFile      string
+	connection     clientFlags // only its files
 	noVerify, json bool
+	stderr         io.Writer
 }
 
 // statusIDs is how many drivers --mode status submits, to query them.
@@ -81,7 +99,11 @@ func (f *benchFlags) run(ctx context.Context) error {
 	if err != nil {
 		return usageError("%v", err)
 	}
-	if !f.noVerify && len(r.IDs) > 0 {
+	switch {
+	case f.noVerify || len(r.IDs) == 0:
+	case ctx.Err() != nil:
+		fmt.Fprintln(f.stderr, "warning: interrupted, so the acknowledged submissions were not checked")
+	default:
 		if r.Verified, err = loadgen.Verify(ctx, f.cfg, r.IDs); err != nil {
 			return err
 		}
@@ -89,7 +111,7 @@ func (f *benchFlags) run(ctx context.Context) error {
 	if err := f.print(r); err != nil {
 		return err
 	}
-	return benchVerdict(r)
+	return f.verdict(r)
 }
 
 func (f *benchFlags) complete() error {
@@ -104,10 +126,26 @@ func (f *benchFlags) complete() error {
 		}
 		f.cfg.Extra[k] = v
 	}
-	if f.tokenFile != "" {
-		var err error
-		if f.cfg.Token, err = readToken(f.tokenFile); err != nil {
+	return f.connect()
+}
+
+// connect reads the credentials, and completes the servers' URLs.
+func (f *benchFlags) connect() (err error) {
+	if f.connection.tokenFile != "" {
+		if f.cfg.Token, err = readToken(f.connection.tokenFile); err != nil {
 			return err
+		}
+	}
+	scheme := "http://"
+	if f.connection.caFile != "" || f.connection.certFile != "" {
+		if f.cfg.TLS, err = f.connection.tls(); err != nil {
+			return err
+		}
+		scheme = "https://"
+	}
+	for i, server := range f.cfg.Servers {
+		if _, _, err := net.SplitHostPort(server); err == nil && !strings.Contains(server, "/") {
+			f.cfg.Servers[i] = scheme + server
 		}
 	}
 	return nil
@@ -122,7 +160,7 @@ func (f *benchFlags) print(r *loadgen.Report) error {
 	return enc.Encode(r)
 }
 
-func benchVerdict(r *loadgen.Report) error {
+func (f *benchFlags) verdict(r *loadgen.Report) error {
 	answered := 0
 	var first string
 	for _, s := range []*loadgen.Stats{r.Submit, r.Status} {
@@ -132,10 +170,15 @@ func benchVerdict(r *loadgen.Report) error {
 		}
 	}
 	switch {
+	case r.Verified != nil && r.Verified.MayBeForgotten():
+		return fmt.Errorf("%d of %d acknowledged submissions are missing, but the server may have forgotten them after they finished; "+
+			"to check for losses, set its %s above %[2]d and run this again", r.Verified.Lost, r.Verified.Acknowledged, sparkconf.RetainedDrivers.Name)
 	case r.Verified != nil && r.Verified.Lost > 0:
 		return fmt.Errorf("%d of %d acknowledged submissions are lost", r.Verified.Lost, r.Verified.Acknowledged)
 	case answered == 0:
-		return fmt.Errorf("no request succeeded: %s", first)
+		return fmt.Errorf("no request succeeded: %s", cmp.Or(first, "none was sent before the end; raise --rate or --duration"))
+	case strings.Contains(first, "maximum submission size"):
+		fmt.Fprintf(f.stderr, "warning: the queue was full; raise the server's %s\n", sparkconf.MaxDrivers.Name)
 	}
 	return nil
 }

@@ -179,7 +179,7 @@ func (c *client) connect(ctx context.Context) error {
 	dialer := &net.Dialer{Timeout: c.cfg.Timeout}
 	dial, port := dialer.DialContext, "80"
 	if u.Scheme == "https" {
-		dial, port = (&tls.Dialer{NetDialer: dialer}).DialContext, "443"
+		dial, port = (&tls.Dialer{NetDialer: dialer, Config: c.cfg.TLS}).DialContext, "443"
 	}
 	if u.Port() != "" {
 		port = u.Port()

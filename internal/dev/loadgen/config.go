@@ -2,6 +2,7 @@ package loadgen
 
 import (
 	"cmp"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,6 +61,7 @@ type Config struct {
 	Stale       bool     // use consistency=stale for status queries
 	// Token is sent as "Authorization: Bearer".
 	Token   string
+	TLS     *tls.Config   // for https; nil trusts the system's CAs
 	Timeout time.Duration // per request; default 30 s
 
 	urls       []*url.URL

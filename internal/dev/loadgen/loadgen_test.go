@@ -235,3 +235,12 @@ func TestTableAndJSONTellTheSame(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInterruptedVerificationCountsWhatItDidNotCheck(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	v, err := loadgen.Verify(ctx, loadgen.Config{Servers: []string{start(t, &server{})}}, []string{"a", "b", "c"})
+	if err != nil || v.Failed != 3 || v.Known+v.Lost != 0 {
+		t.Errorf("%+v, %v", v, err)
+	}
+}

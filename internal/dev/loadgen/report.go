@@ -62,8 +62,12 @@ func (r *Report) WriteTable(w io.Writer) error {
 		fmt.Fprintf(w, "\nstates: %s\n", counts(r.States))
 	}
 	if v := r.Verified; v != nil {
-		fmt.Fprintf(w, "\nof %d acknowledged: %d known (%s), %d lost, %d not answered, %d duplicate ids\n",
-			v.Acknowledged, v.Known, counts(v.States), v.Lost, v.Failed, v.Duplicates)
+		lost := "lost"
+		if v.MayBeForgotten() {
+			lost = "lost or forgotten"
+		}
+		fmt.Fprintf(w, "\nof %d acknowledged: %d known (%s), %d %s, %d not answered, %d duplicate ids\n",
+			v.Acknowledged, v.Known, counts(v.States), v.Lost, lost, v.Failed, v.Duplicates)
 	}
 	return nil
 }

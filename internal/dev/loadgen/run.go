@@ -38,10 +38,16 @@ type Verification struct {
 	Known        int `json:"known"`
 	// Lost counts the ids reported as NOT_FOUND.
 	Lost int `json:"lost"`
-	// Failed counts the ids without a response after several attempts.
+	// Failed counts the ids without a response.
 	Failed     int            `json:"failed"`
 	Duplicates int            `json:"duplicates"`
 	States     map[string]int `json:"states"`
+}
+
+// MayBeForgotten reports whether the lost drivers may only have left the server's history. A server forgets
+// finished drivers only to make room for others, so some of those are known in that case.
+func (v *Verification) MayBeForgotten() bool {
+	return v.Lost > 0 && v.States["FINISHED"]+v.States["FAILED"]+v.States["KILLED"]+v.States["ERROR"] > 0
 }
 
 // Verify queries every id on cfg's servers, because an acknowledgement is worthless if the
@@ -60,6 +66,7 @@ func Verify(ctx context.Context, cfg Config, ids []string) (*Verification, error
 		var mu sync.Mutex
 		Load{Clients: cfg.Clients, Count: len(ids)}.Run(ctx, func(i int) Client { return &verifier{cfg.client(i), ids, &mu, v} })
 	}
+	v.Failed = len(ids) - v.Known - v.Lost // including those that were not queried before ctx was done
 	return v, nil
 }
 
@@ -77,7 +84,6 @@ func (c *verifier) Send(ctx context.Context, n int) (string, error) {
 	defer c.mu.Unlock()
 	switch {
 	case err != nil:
-		c.v.Failed++
 	case r.DriverState == "NOT_FOUND":
 		c.v.Lost++
 	default:
