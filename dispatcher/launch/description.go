@@ -102,14 +102,6 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	}
 }
 
-// DisplayName returns the name, redacted as in Display. It is often a copy of the command.
-func (d *Description) DisplayName(pattern *regexp.Regexp) string {
-	if len(d.Name) < repeatedLength {
-		return sparkconf.Redact(pattern, d.Name)
-	}
-	return sparkconf.Redact(pattern, d.Name, d.repeatedSecrets(pattern)...)
-}
-
 // repeatedSecrets returns the secrets that are redacted wherever they appear.
 func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
 	return slices.DeleteFunc(d.Secrets(pattern), func(s string) bool { return len(s) < repeatedLength })

@@ -183,10 +183,10 @@ func wholeWords(pattern *regexp.Regexp, text string, found []span) (secrets []sp
 		for ; len(found) > 0 && found[0].from < to; found = found[1:] {
 			covered = max(covered, found[0].to)
 		}
-		if word == "" || covered > from || pattern == DefaultRedaction && !mayBeSecret(word) || !pattern.MatchString(word) {
+		if word == "" || covered > from || pattern == DefaultRedaction && (!mayBeSecret(word) || !opaque.MatchString(word)) || !pattern.MatchString(word) {
 			continue
 		}
-		if pattern != DefaultRedaction || opaque.MatchString(word) && !onlyName.MatchString(word) && !variable.MatchString(word) {
+		if pattern != DefaultRedaction || !onlyName.MatchString(word) && !variable.MatchString(word) {
 			secrets = append(secrets, span{from, to})
 		}
 	}

@@ -8,7 +8,7 @@ import (
 var (
 	// signature matches query parameters that grant access to anyone who has them, as in pre-signed
 	// links (S3, GCS, Azure).
-	signature = regexp.MustCompile(`(?i)(?:[?&]|&amp;)(?:sig|key|auth|[\w.-]*(?:signature|credential|secret|passw|token|api[_-]?key|access[._-]?key)[\w.-]*)=`)
+	signature = regexp.MustCompile(`(?i)^(?:[?&]|&amp;)(?:sig|key|auth|[\w.-]*(?:signature|credential|secret|passw|token|api[_-]?key|access[._-]?key)[\w.-]*)=`)
 	// port matches what may follow a host.
 	port = regexp.MustCompile(`^\d*(?:[/?#,\s"'\x00]|$)`)
 	// alone matches a token that is used as the user name in a URL.
@@ -16,24 +16,24 @@ var (
 	// tokens and shapes recognize secrets by their form; the capture group is the secret. For speed, a
 	// pattern only runs on texts that contain one of its markers (see begin). A token can be the whole text.
 	tokens = []shape{
-		{begin("eyJ"), regexp.MustCompile(`\b(eyJ[\w-]+\.[\w-]+\.[\w-]*)`)},
-		{begin("AKIA", "ASIA"), regexp.MustCompile(`\b((?:AKIA|ASIA)[A-Z0-9]{16})\b`)},
-		{begin("ghp_", "gho_", "ghs_", "ghu_", "github_pat_", "glpat-", "xox", "AIza", "hvs.", "token_"),
-			regexp.MustCompile(`\b(gh[opsu]_\w{16,}|github_pat_\w{16,}|glpat-[\w-]{16,}|xox[a-z]-[\w-]{10,}|AIza[\w-]{30,}|hvs\.\w{16,}|token_[A-Z2-7]{16,})`)},
+		inField(begin("eyJ"), `\b(eyJ[\w-]+\.[\w-]+\.[\w-]*)`),
+		inField(begin("AKIA", "ASIA"), `\b((?:AKIA|ASIA)[A-Z0-9]{16})\b`),
+		inField(begin("ghp_", "gho_", "ghs_", "ghu_", "github_pat_", "glpat-", "xox", "AIza", "hvs.", "token_"),
+			`\b(gh[opsu]_\w{16,}|github_pat_\w{16,}|glpat-[\w-]{16,}|xox[a-z]-[\w-]{10,}|AIza[\w-]{30,}|hvs\.\w{16,}|token_[A-Z2-7]{16,})`),
 	}
 	// shapes always contain a separator. The first is user:password@host:port, often written without a
 	// scheme.
 	shapes = []shape{
-		{begin("@"), regexp.MustCompile(`(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`)},
-		{begin("orization", "ORIZATION"), regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
-		{begin("earer", "EARER"), regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
-		{begin("%40"), regexp.MustCompile(`(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`)}, // a URL in a URL
-		{begin("sqlplus", "jdbc:oracle"), regexp.MustCompile(`(?:\bjdbc:oracle:\w+:|\bsqlplus[\s\x00]+(?:-\S+[\s\x00]+)*)[^\s\x00/@:]+/([^\s\x00@]+)@`)},
-		{begin("dentified", "DENTIFIED"), regexp.MustCompile(`(?i)\bidentified[\s\x00]+by[\s\x00]+(?:password[\s\x00]+)?(?:"([^"]+)|'([^']+))`)},
-		{begin("login"), regexp.MustCompile(`\blogin[\s\x00]+[^\s\x00]+[\s\x00]+password[\s\x00]+([^\s\x00]+)`)}, // .netrc
-		{begin("echo"), regexp.MustCompile(`\becho[\s\x00]+(?:-n[\s\x00]+)?([^\s\x00|]+)[\s\x00]*\|[^|]*(?:-stdin\b|\bkinit\b|\bsudo -S)`)},
-		{begin("aws_"), regexp.MustCompile(`\baws_s(?:ecret_access_key|ession_token)[\s\x00]+([^\s\x00=:]+)`)},
-		{begin("PRIVATE KEY"), regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`)},
+		inField(begin("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
+		{begins: begin("orization", "ORIZATION"), re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
+		{begins: begin("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
+		inField(begin("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
+		{begins: begin("sqlplus", "jdbc:oracle"), re: regexp.MustCompile(`(?:\bjdbc:oracle:\w+:|\bsqlplus[\s\x00]+(?:-\S+[\s\x00]+)*)[^\s\x00/@:]+/([^\s\x00@]+)@`)},
+		{begins: begin("dentified", "DENTIFIED"), re: regexp.MustCompile(`(?i)\bidentified[\s\x00]+by[\s\x00]+(?:password[\s\x00]+)?(?:"([^"]+)|'([^']+))`)},
+		{begins: begin("login"), also: "password", re: regexp.MustCompile(`\blogin[\s\x00]+[^\s\x00]+[\s\x00]+password[\s\x00]+([^\s\x00]+)`)}, // .netrc
+		{begins: begin("echo"), also: "|", re: regexp.MustCompile(`\becho[\s\x00]+(?:-n[\s\x00]+)?([^\s\x00|]+)[\s\x00]*\|[^|]*(?:-stdin\b|\bkinit\b|\bsudo -S)`)},
+		{begins: begin("aws_"), re: regexp.MustCompile(`\baws_s(?:ecret_access_key|ession_token)[\s\x00]+([^\s\x00=:]+)`)},
+		{begins: begin("PRIVATE KEY"), re: regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`)},
 	}
 	// commands match a command line up to the password, for programs in which an option such as -p takes one.
 	commands = []shape{
@@ -48,8 +48,8 @@ var (
 		inCommand("--user", `curl`, userOf),
 		inCommand("--proxy-user", `curl`, userOf),
 		inCommand("-U", `smbclient`, `[\s\x00]*[^\s\x00%]+%`),
-		{begin("auth", "credentials", "login"), regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userOf)},
-		{begin(" -p", "\x00-p"), regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
+		{begins: begin("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userOf)},
+		{begins: begin(" -p", "\x00-p"), re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
 	}
 	// notAfterP matches what -p takes in other commands: ports and paths.
 	notAfterP = regexp.MustCompile(`^(?:[\d.:]+(?:/\w+)?(?:[\s\x00]|$)|[-/])`)
@@ -57,7 +57,14 @@ var (
 
 type shape struct {
 	begins []beginning
+	also   string // every match contains this too
 	re     *regexp.Regexp
+	field  bool // no match contains white space, so only the fields with a marker are searched
+}
+
+// inField returns a shape that lies within a field. The pattern has one group.
+func inField(begins []beginning, pattern string) shape {
+	return shape{begins: begins, re: regexp.MustCompile(pattern), field: true}
 }
 
 type beginning struct {
@@ -74,13 +81,40 @@ func begin(texts ...string) (out []beginning) {
 
 // in returns the indexes of the matches in a text and of their groups. bytes must be bytesOf(text).
 func (s *shape) in(text string, bytes byteSet) [][]int {
+	switch {
+	case !s.marked(text, bytes) || !strings.Contains(text, s.also):
+		return nil
+	case !s.field:
+		return s.re.FindAllStringSubmatchIndex(text, -1)
+	}
+	var matches [][]int
+	for from := 0; from < len(text); {
+		field := text[from:]
+		if end := strings.IndexAny(field, blanks); end >= 0 {
+			field = field[:end]
+		}
+		if s.marked(field, bytes) {
+			for _, m := range s.re.FindAllStringSubmatchIndex(field, -1) {
+				matches = append(matches, []int{from + m[0], from + m[1], from + m[2], from + m[3]})
+			}
+		}
+		from += len(field) + 1
+	}
+	return matches
+}
+
+// marked reports whether a text contains a marker. bytes must include those of the text.
+func (s *shape) marked(text string, bytes byteSet) bool {
 	for i := range s.begins {
 		if b := &s.begins[i]; bytes.hasAll(b.bytes) && strings.Contains(text, b.text) {
-			return s.re.FindAllStringSubmatchIndex(text, -1)
+			return true
 		}
 	}
-	return nil
+	return false
 }
+
+// blanks is the same as [\s\x00].
+const blanks = " \t\n\f\r\x00"
 
 // byteSet is the set of ASCII characters in a text. Checking it is much faster than searching the text. Other
 // bytes are mapped to ASCII characters, which can only cause unnecessary searches.
@@ -105,12 +139,12 @@ const userOf = `[\s\x00=]*["']?[^\s\x00:"'/]+:`
 
 // inCommand matches a program with an option, up to the option's value.
 func inCommand(option, programs, value string) shape {
-	return shape{begin(" "+option, "\x00"+option), regexp.MustCompile(`(?:^|[\s\x00;&|(/"'` + "`" + `])(?:` + programs + `)(?:[\s\x00][^|;&\n]*?)??[\s\x00]` + option + value)}
+	return shape{begins: begin(" "+option, "\x00"+option), re: regexp.MustCompile(`(?:^|[\s\x00;&|(/"'` + "`" + `])(?:` + programs + `)(?:[\s\x00][^|;&\n]*?)??[\s\x00]` + option + value)}
 }
 
 // separators contains at least one character of every shape, every command, and every delimiter between a
 // name and its value. Most logged values have none of them, and every request logs several values.
-var separators = bytesOf(" \t\n\f\r\x00@:=,%>(\"'")
+var separators = bytesOf(blanks + "@:=,%>(\"'")
 
 var dash, scheme, parameters = bytesOf("-"), bytesOf("://"), bytesOf("?&")
 
@@ -170,9 +204,23 @@ func inURLs(text string, bytes byteSet) (secrets []span) {
 		}
 	}
 	if bytes.hasAny(parameters) {
-		s := scan{text: text}
-		for _, m := range signature.FindAllStringIndex(text, -1) {
-			secrets = append(secrets, s.valueAt(m[1], endsInURL))
+		secrets = append(secrets, inParameters(text)...)
+	}
+	return secrets
+}
+
+// inParameters finds the values of the query parameters that signature matches.
+func inParameters(text string) (secrets []span) {
+	s, start := scan{text: text}, -1
+	for i := range len(text) {
+		switch text[i] {
+		case '?', '&':
+			start = i
+		case '=':
+			if start >= 0 && signature.MatchString(text[start:i+1]) {
+				secrets = append(secrets, s.valueAt(i+1, endsInURL))
+			}
+			start = -1
 		}
 	}
 	return secrets
