@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -17,18 +16,10 @@ const LabelsKey = "spark.mesos.driver.labels"
 
 // Labels returns the labels of a driver's task, each as key:value.
 func Labels(d *fsm.Driver) []string {
-	if !bytes.Contains(d.Spec, []byte(LabelsKey)) { // faster than decoding
-		return nil
+	if value := property(d, LabelsKey); len(value) > 0 {
+		return LabelsIn(string(value))
 	}
-	spec := new(specpb.Spec)
-	if proto.Unmarshal(d.Spec, spec) != nil {
-		return nil
-	}
-	i := slices.IndexFunc(spec.Properties, func(p *specpb.KeyValue) bool { return p.Key == LabelsKey })
-	if i < 0 {
-		return nil
-	}
-	return LabelsIn(spec.Properties[i].Value)
+	return nil
 }
 
 // LabelsIn returns the labels in the value of LabelsKey.
@@ -70,13 +61,47 @@ func HasLabels(labels, wanted []string) bool {
 	return true
 }
 
-// labelled reports whether a driver has all wanted labels. It decodes the specification only if it could
-// match.
+// labelled reports whether a driver has all wanted labels. It parses them only if they could match.
 func labelled(d *fsm.Driver, wanted []string) bool {
+	if len(wanted) == 0 {
+		return true
+	}
+	value := property(d, LabelsKey)
 	for _, w := range wanted {
-		if escaped := bytes.IndexByte(d.Spec, '\\') >= 0; !escaped && !bytes.Contains(d.Spec, []byte(w)) {
+		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) {
 			return false
 		}
 	}
-	return len(wanted) == 0 || HasLabels(Labels(d), wanted)
+	return HasLabels(LabelsIn(string(value)), wanted)
+}
+
+// property returns a property of a driver, or nil, without decoding the rest of its specpb.Spec.
+func property(d *fsm.Driver, key string) []byte {
+	const properties, keyField, valueField = 6, 1, 2
+	if !bytes.Contains(d.Spec, []byte(key)) {
+		return nil
+	}
+	for pair, rest := nextField(d.Spec, properties); pair != nil; pair, rest = nextField(rest, properties) {
+		if name, _ := nextField(pair, keyField); string(name) == key {
+			value, _ := nextField(pair, valueField)
+			return value
+		}
+	}
+	return nil
+}
+
+// nextField returns the first string or message with this number in an encoded message, or nil, and what follows it.
+func nextField(message []byte, number protowire.Number) (value, rest []byte) {
+	for len(message) > 0 {
+		found, kind, size := protowire.ConsumeField(message)
+		if size < 0 {
+			break
+		}
+		if found == number && kind == protowire.BytesType {
+			value, _ = protowire.ConsumeBytes(message[protowire.SizeTag(number):])
+			return value, message[size:]
+		}
+		message = message[size:]
+	}
+	return nil, nil
 }
