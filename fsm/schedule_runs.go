@@ -86,6 +86,9 @@ func (s *Schedule) skip(ms int64) {
 // startRuns starts pending runs, as far as the overlap rule and the room in the queue allow: first regular
 // ones, then reruns, then those of the backfill. It returns the id of the first that it has submitted.
 func (t *txn) startRuns(name string) (first string) {
+	// Runs give way at most once. Without them, the regular run may count against another allowance and find
+	// that full, which releases them again.
+	gaveWay := false
 	for {
 		s, found := t.records.schedules.Get(name)
 		if !found {
@@ -94,10 +97,11 @@ func (t *txn) startRuns(name string) (first string) {
 		next, live := *s, t.liveRuns(s)
 		free := s.Overlap == OverlapAllow || live.regular+live.extra == 0
 		ms, kind := s.firstWaiting()
-		if !free && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued) && t.admission()(s.group()) == nil {
+		if !free && !gaveWay && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued) && t.admission()(s.group()) == nil {
 			for _, d := range live.queued { // they give way, because they may never be launched
 				t.setHeld(d, true)
 			}
+			gaveWay = true
 			continue
 		}
 		ready := free && ms != 0 && (kind == RunRegular || !live.backfillQueued)
