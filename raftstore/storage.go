@@ -45,6 +45,8 @@ type storage struct {
 	crypt *encryptedLog // beneath log; nil in format 1
 	votes *votes
 	end   func() error // closes the log
+	// sealed means that the log accepts no appends until it is copied; see walSegments.
+	sealed bool
 }
 
 func (s *storage) close() error { return errors.Join(s.end(), s.votes.close()) }
@@ -69,7 +71,7 @@ func (s *storage) check() error {
 }
 
 // openChecked opens the log and the votes at startup, and makes sure that every entry is readable and
-// encrypted with the first key.
+// encrypted with the first key, and that more can be appended.
 func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error) {
 	s, err := d.openStorage(want, log)
 	if err != nil {
@@ -78,10 +80,14 @@ func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error)
 	if err := s.check(); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
-	if s.crypt == nil || !s.crypt.old.Load() {
+	switch {
+	case s.crypt != nil && s.crypt.old.Load():
+		log.Info("raftstore: encrypting the log with the first key", "file", d.keys.file)
+	case s.sealed:
+		log.Info("raftstore: rewriting the log, because the node stopped just when one of its files was full")
+	default:
 		return s, nil
 	}
-	log.Info("raftstore: encrypting the log with the first key", "file", d.keys.file)
 	other := WAL
 	if want == WAL {
 		other = Bolt
@@ -186,9 +192,9 @@ func (d *dataDir) openLog(kind LogStore) (*storage, error) {
 		return nil, fmt.Errorf("raftstore: %w", made)
 	}
 	var w *wal.WAL
+	segments := &walSegments{SegmentFiler: segment.NewFiler(path, walFiles{walfs.New()})}
 	err := guard(func() (err error) {
-		w, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()),
-			wal.WithSegmentFiler(segment.NewFiler(path, walFiles{walfs.New()})))
+		w, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()), wal.WithSegmentFiler(segments))
 		return err
 	})
 	if err != nil {
@@ -198,7 +204,7 @@ func (d *dataDir) openLog(kind LogStore) (*storage, error) {
 		return nil, damage(path, "the log", err)
 	}
 	crypt.LogStore = walLog{w}
-	return &storage{log: s, crypt: crypt, end: w.Close}, nil
+	return &storage{log: s, crypt: crypt, end: w.Close, sealed: segments.sealed}, nil
 }
 
 // walLog hides deleted entries: raft-wal returns them for as long as their file exists.

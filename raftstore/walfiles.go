@@ -1,7 +1,10 @@
 package raftstore
 
 import (
+	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
@@ -20,6 +23,11 @@ type walFiles struct{ *walfs.FS }
 
 func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	f, err := w.FS.Create(dir, name, size)
+	if err != nil && !errors.Is(err, fs.ErrExist) && os.Remove(filepath.Join(dir, name)) == nil {
+		// The disk is too full to preallocate it, and raft-wal would never try again. This way, appends only fail
+		// for as long as there is no room for them.
+		return w.FS.Create(dir, name, 0)
+	}
 	if file, ok := f.(*walfs.File); ok && err == nil {
 		return &segmentFile{WritableFile: f, file: &file.File, size: int64(size)}, nil
 	}
@@ -56,4 +64,19 @@ func (f *segmentFile) Sync() error {
 	err := f.WritableFile.Sync()
 	f.synced = err == nil
 	return err
+}
+
+// walSegments notices a log whose last segment is full. That is left by a crash between the append that fills a
+// segment and the creation of the next. raft-wal opens such a log, but refuses all appends.
+type walSegments struct {
+	types.SegmentFiler
+	sealed bool
+}
+
+func (s *walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	tail, err := s.SegmentFiler.RecoverTail(info)
+	if err == nil {
+		s.sealed, _, err = tail.Sealed()
+	}
+	return tail, err
 }

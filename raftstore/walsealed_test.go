@@ -1,0 +1,130 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"math"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// openWAL opens the storage of a node as Open does.
+func openWAL(t *testing.T, path string) (s *storage, end func()) {
+	t.Helper()
+	d, err := openDataDir(path, "n1", &keyring{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err = d.openChecked(WAL, slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	s.log.checksums = new(atomic.Bool)
+	s.log.checksums.Store(true)
+	return s, func() {
+		if err := s.close(); err != nil {
+			t.Error(err)
+		}
+		d.close()
+	}
+}
+
+func TestCrashAfterTheAppendThatFillsASegment(t *testing.T) {
+	entry := func(index uint64, size int) *raft.Log {
+		return &raft.Log{Index: index, Term: 1, Data: bytes.Repeat([]byte{byte(index)}, size)}
+	}
+	for name, torn := range map[string]bool{"complete": false, "torn": true} {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			path := t.TempDir()
+			dir, want := filepath.Join(path, logPaths[WAL]), []*raft.Log{entry(1, 10), entry(2, segmentSize)}
+			s, end := openWAL(t, path)
+			must(s.log.StoreLog(want[0]))
+			before, err := os.ReadFile(filepath.Join(dir, "wal-meta.db"))
+			must(err)
+			must(s.log.StoreLog(want[1]))
+			end()
+			must(os.WriteFile(filepath.Join(dir, "wal-meta.db"), before, 0o600)) // it does not list the next segment yet
+			if torn {
+				segments, _ := filepath.Glob(filepath.Join(dir, "*.wal"))
+				f, err := os.OpenFile(segments[0], os.O_WRONLY, 0)
+				must(err)
+				_, err = f.WriteAt(make([]byte, 512), 4096)
+				must(errors.Join(err, f.Close()))
+				want = want[:1]
+			}
+
+			for range 2 {
+				s, end := openWAL(t, path)
+				want = append(want, entry(uint64(len(want)+1), 10))
+				must(s.log.StoreLog(want[len(want)-1]))
+				for _, w := range want {
+					var got raft.Log
+					if must(s.log.GetLog(w.Index, &got)); !bytes.Equal(got.Data, w.Data) {
+						t.Errorf("entry %d has changed", w.Index)
+					}
+				}
+				end()
+			}
+		})
+	}
+}
+
+func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
+	f, path := createSegment(t, walFiles{walfs.New()}, math.MaxInt32+1) // raft-wal refuses this where a full disk would
+	_, err := f.WriteAt([]byte("entry"), 0)
+	if err = errors.Join(err, f.Sync()); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := os.ReadFile(path); string(got) != "entry" {
+		t.Errorf("the file has %q", got)
+	}
+	if _, err := (walFiles{walfs.New()}).Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
+		t.Errorf("creating it again: %v", err)
+	}
+}
+
+func TestANodeWhoseLogStaysSealedStops(t *testing.T) {
+	var sealed atomic.Bool
+	cfg := Config{NodeID: "n1", DataDir: t.TempDir(), BindAddr: "127.0.0.1:0", Peers: []Peer{{ID: "n1"}}, Logger: slog.New(slog.DiscardHandler)}
+	cfg.Hooks.Disk = func(op DiskOp, write func() error) error {
+		if op.Kind == "append" && sealed.Load() {
+			return types.ErrSealed
+		}
+		return write()
+	}
+	s, err := Open(t.Context(), cfg, idle{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Crash()
+	if err := Retry(t.Context(), s, func() error { _, err := s.Propose(t.Context(), []byte("x")); return err }); err != nil {
+		t.Fatal(err)
+	}
+	sealed.Store(true)
+	if _, err := s.Propose(t.Context(), []byte("y")); err == nil {
+		t.Fatal("the command was committed")
+	}
+	if <-s.Failed(); !errors.Is(s.Err(), types.ErrSealed) {
+		t.Error(s.Err())
+	}
+}
+
+// idle is a machine without a state.
+type idle struct{}
+
+func (idle) Apply(Entry) []byte          { return nil }
+func (idle) Snapshot() (Snapshot, error) { return nil, errors.ErrUnsupported }
+func (idle) Restore(io.Reader) error     { return errors.ErrUnsupported }
