@@ -60,9 +60,14 @@ func NewRedactor(pattern *regexp.Regexp, known []string) Redactor {
 }
 
 // Text is like Redact.
-func (r Redactor) Text(text string) string {
-	text = hide(text, r.known.find(text))
-	return hide(text, find(r.pattern, text, false))
+func (r Redactor) Text(text string) string { return r.redact(text, false) }
+
+func (r Redactor) redact(text string, words bool) string {
+	if known := r.known.find(text); len(known) > 0 {
+		// Hiding a known secret may also hide the name that marks another one, so look for those before and after.
+		text = hide(text, append(known, find(r.pattern, text, words)...))
+	}
+	return hide(text, find(r.pattern, text, words))
 }
 
 // Value is like RedactValue.
@@ -78,9 +83,7 @@ func (r Redactor) Words(words []string) []string {
 	if len(words) == 0 {
 		return []string{}
 	}
-	text := strings.Join(words, wordEnd)
-	text = hide(text, r.known.find(text))
-	return strings.Split(hide(text, find(r.pattern, text, true)), wordEnd)
+	return strings.Split(r.redact(strings.Join(words, wordEnd), true), wordEnd)
 }
 
 // Secrets returns what Redactor.Words hides. For user:password in a URL, it returns the password, both as

@@ -35,3 +35,13 @@ func TestOverlappingSecretsAreHiddenCompletely(t *testing.T) {
 		}
 	}
 }
+
+func TestHidingAKnownSecretDoesNotRevealAnother(t *testing.T) {
+	redactor := NewRedactor(DefaultRedaction, []string{"etl-service-admin", "admin-password"})
+	const text, want = "--etl-service-admin-password=x9k2z", "--" + RedactedText + "=" + RedactedText
+	for _, got := range []string{redactor.Text(text), redactor.Words([]string{text})[0]} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
