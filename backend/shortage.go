@@ -38,7 +38,7 @@ type Shortage struct {
 	// Agents with room count under the empty reason.
 	Agents  map[Reason]int
 	Largest Room // of the non-excluded agent with the most free cores, or GPUs if any are needed
-	// Partial reports that Agents and Largest leave out some agents, because the leader cannot remember all.
+	// Partial reports that Agents and Largest may leave out some agents, because the leader could not remember all.
 	Partial bool
 }
 

@@ -41,7 +41,7 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 		out.Reason = wording.NoOffer(strings.Join(set.Framework.Roles, ", "))
 	}
 	if s.Partial {
-		out.Reason += "; further agents have made offers, but are not counted"
+		out.Reason += "; some agents may not be counted"
 	}
 	if s.OverLimit != (fsm.Usage{}) { // it gets no offers, so what is known of the agents may be old
 		out = api.Placement{Reason: overLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil)}

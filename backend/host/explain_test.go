@@ -27,6 +27,6 @@ func TestAnExplanationSaysThatAgentsAreLeftOut(t *testing.T) {
 	wait.Until(t, "the explanation", func() bool {
 		p, err := f.Explain("a")
 		f.do(err)
-		return p.Agents == 5000 && strings.HasSuffix(p.Reason, "; further agents have made offers, but are not counted")
+		return p.Agents == 5000 && strings.HasSuffix(p.Reason, "; some agents may not be counted")
 	})
 }
