@@ -20,9 +20,11 @@ import (
 )
 
 const (
-	// launchesPerEntry limits the launches in one log entry. One agent's launches are never split, so they may
-	// exceed it.
-	launchesPerEntry = 256
+	// launchesPerEntry limits the launches in one log entry, and specBytesPerEntry the size of their submissions,
+	// because statuses and kills wait while their tasks are built. One agent's launches are never split, so they may
+	// exceed both.
+	launchesPerEntry  = 256
+	specBytesPerEntry = 128 << 10
 	// acceptFilter is how long Mesos withholds the resources that an ACCEPT left unused. This is Mesos' default.
 	// A new submission revives offers anyway.
 	acceptFilter = 5 * time.Second
@@ -94,9 +96,12 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 
 // oneEntry returns how many of the leading accepts fit in one log entry.
 func oneEntry(accepts []placement.Accept) int {
-	launches := 0
+	launches, size := 0, 0
 	for i, a := range accepts {
-		if launches += len(a.Launches); launches > launchesPerEntry && i > 0 {
+		for _, l := range a.Launches {
+			size += len(l.Driver.Spec)
+		}
+		if launches += len(a.Launches); i > 0 && (launches > launchesPerEntry || size > specBytesPerEntry) {
 			return i
 		}
 	}

@@ -3,6 +3,7 @@ package dispatcher_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,6 +74,25 @@ func TestPlanOfSeveralLogEntries(t *testing.T) {
 		}
 		if c := s.state.Counts(); c.Waiting != 0 || c.Active != 900 {
 			t.Errorf("%+v", c)
+		}
+	})
+}
+
+// Statuses and kills are handled between two entries, so an entry has few drivers if they are large.
+func TestLargeDriversAreLaunchedInSmallParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, m := withQueue(t, 0)
+		for range 10 {
+			s.submit(map[string]string{"spark.driver.cores": "0.1", "spark.job.query": strings.Repeat("x", 50<<10)})
+		}
+		during(s, func() {
+			if c := s.state.Counts(); c.Active != 2 {
+				t.Errorf("the first entry launched %d drivers, want 2", c.Active)
+			}
+		})
+		m.Stream <- rooms(10, 1)
+		for range 10 {
+			s.want(m, "ACCEPT")
 		}
 	})
 }
