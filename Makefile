@@ -123,7 +123,7 @@ TABLES := Requests Failover Scale LargeCluster Executors Tasks Shuffle
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
 	HA_DISPATCHER_REAL=1 go test -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \
-	  -args -turns 5 -time 2s -drivers 120000 -agents 10000 -node-flags '' -pgo '$(PGO)' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
+	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -node-flags '' -pgo '$(PGO)' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
 
 profile: ## record a new CPU profile for profile-guided builds
 	HA_DISPATCHER_REAL=1 go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'

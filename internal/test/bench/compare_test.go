@@ -1,10 +1,17 @@
 package bench_test
 
 import (
+	"flag"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
+)
+
+// Rates vary from one second to the next, so many short turns give a steadier median than a few long ones.
+var (
+	loadTurns = flag.Int("load-turns", 1, "measurements of each rate of requests; the median counts")
+	loadTime  = flag.Duration("load-time", 200*time.Millisecond, "duration of each of these")
 )
 
 // system is a running system that responds to requests.
@@ -27,14 +34,14 @@ func compare(t *testing.T, systems []system, loads []load) [][]any {
 	t.Helper()
 	type series struct{ rate, p99, cpu []float64 }
 	seen := make([]series, len(loads)*len(systems))
-	for turn := range *turns + 1 {
+	for turn := range *loadTurns + 1 {
 		for i, l := range loads {
 			all := seen[i*len(systems):][:len(systems)]
 			for k := range systems {
 				at := (k + turn) % len(systems)
-				s, duration := systems[at], *length
+				s, duration := systems[at], *loadTime
 				if turn == 0 { // to warm up; a JVM needs time for that
-					duration *= 3
+					duration = 3 * *length
 				}
 				before := processorTime(s.pids)
 				r := s.request(l.what, loadgen.Load{Clients: l.clients, Duration: duration})
