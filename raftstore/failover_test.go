@@ -45,7 +45,7 @@ var listModel = porcupine.NondeterministicModel{
 // history must be linearizable, and every acknowledged command must be in the log
 // exactly where it was acknowledged.
 func TestHistoryUnderCrashes(t *testing.T) {
-	c := newCluster(t, storetest.Options{TCP: true})
+	c := newCluster(t, storetest.Options{TCP: true, Tune: wan})
 	c.Leader()
 	h := &history{began: time.Now(), acked: map[string]int{}}
 	stop := make(chan struct{})
@@ -148,7 +148,7 @@ func (h *history) check(t *testing.T, all [][]byte) {
 // A leader that is cut off from the others acknowledges nothing and serves no
 // linearizable reads.
 func TestMinorityLeader(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
+	c := newCluster(t, storetest.Options{Tune: wan})
 	l := c.Leader()
 	l.Propose([]byte("before"))
 	c.Network.Isolate(l.Addr)
@@ -195,7 +195,7 @@ func TestPlannedStopHandsOver(t *testing.T) {
 
 // Hanging dials don't delay a shutdown.
 func TestStopWhileCutOff(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: impatient})
+	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { wan(cfg); impatient(cfg) }})
 	l := c.Leader()
 	c.Network.Isolate(l.Addr)
 	for _, n := range c.Others(l) {

@@ -17,7 +17,7 @@ func TestFlappingLinks(t *testing.T) {
 		"from the leader": func(n *storetest.Network, leader, a, b string) { n.CutOneWay(leader, a); n.CutOneWay(leader, b) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, storetest.Options{})
+			c := newCluster(t, storetest.Options{Tune: wan})
 			leader := c.Leader()
 			c.Applied()
 			a, b := c.Others(leader)[0], c.Others(leader)[1]

@@ -41,6 +41,7 @@ func (c narrowConn) Write(p []byte) (written int, err error) {
 // A message may take longer than any timeout, as long as it moves on.
 func TestALargeCommandOnANarrowNetwork(t *testing.T) {
 	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+		wan(cfg)
 		cfg.MaxCommandBytes, cfg.Transport = 8<<20, narrow{cfg.Transport}
 	}})
 	leader := c.Leader()

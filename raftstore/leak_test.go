@@ -23,7 +23,7 @@ func held(c *cluster) (h [3]int) {
 // Not parallel, because it counts resources of the whole process.
 func TestReconnectsLeaveNothingBehind(t *testing.T) {
 	const rounds, slack = 40, 30 // raft keeps up to three idle connections to each node
-	c := storetest.New(t, func() *list { return &list{} }, storetest.Options{TCP: true})
+	c := storetest.New(t, func() *list { return &list{} }, steady(storetest.Options{TCP: true}))
 	round := func() {
 		c.Nodes[2].Crash() // always the same node, because the others keep what they leak
 		c.Nodes[2].Start()

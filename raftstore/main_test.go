@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
@@ -123,8 +124,24 @@ type (
 func newCluster(t *testing.T, opts storetest.Options) *cluster {
 	t.Helper()
 	t.Parallel()
-	return storetest.New(t, func() *list { return &list{} }, opts)
+	return storetest.New(t, func() *list { return &list{} }, steady(opts))
 }
+
+// steady gives a cluster timers that outlast a pause of the test process, so that its leader stays in
+// office unless the test removes it. Tune can still choose other timers.
+func steady(opts storetest.Options) storetest.Options {
+	tune := opts.Tune
+	opts.Tune = func(cfg *raftstore.Config) {
+		cfg.Profile = raftstore.Profile{Name: "steady", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
+		if tune != nil {
+			tune(cfg)
+		}
+	}
+	return opts
+}
+
+// wan is for tests that wait for raft's timers, or that outlast them on purpose.
+func wan(cfg *raftstore.Config) { cfg.Profile = raftstore.WAN }
 
 // meters holds the metrics of each node by its id.
 type meters map[string]*prometheus.Registry

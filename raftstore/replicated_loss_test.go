@@ -52,10 +52,10 @@ func (m *monitor) check(fails bool) (int, error) {
 
 func TestASnapshotThatWouldLoseDataNeverReplacesTheLog(t *testing.T) {
 	var log logbuffer.Buffer
-	c := storetest.Replicate(t, (*monitor).check, storetest.Options{Tune: func(cfg *raftstore.Config) {
+	c := storetest.Replicate(t, (*monitor).check, steady(storetest.Options{Tune: func(cfg *raftstore.Config) {
 		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 1, 20*time.Millisecond, 1
 		cfg.Logger, cfg.Hooks.AfterApply = slog.New(slog.NewTextHandler(&log, nil)), nil
-	}})
+	}}))
 	leader := c.Leader()
 	complaining := func() (n int) {
 		for _, m := range c.Nodes[0].Store().Status().Members {
@@ -91,7 +91,7 @@ func (r *reporting) Error(args ...any) { fmt.Fprintln(&r.Buffer, args...) }
 
 func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
 	test := &reporting{T: t}
-	c := storetest.Replicate(test, (*monitor).check, storetest.Options{})
+	c := storetest.Replicate(test, (*monitor).check, steady(storetest.Options{}))
 	for _, fails := range []bool{false, true, false} {
 		do(t, c.Nodes[1].Inside(), fails)
 	}
@@ -115,7 +115,7 @@ func TestSharedPointersSurviveACrash(t *testing.T) {
 			s.ByID = map[string]*job{"a": s.Queue[0]}
 		}
 		return s.ByID["a"].Claimed, nil
-	}, storetest.Options{})
+	}, steady(storetest.Options{}))
 	n := c.Leader()
 	do(t, n.Inside(), false)
 	c.Same() // takes snapshots
@@ -145,7 +145,7 @@ func TestErrorsOfDo(t *testing.T) {
 			return "\xff", nil
 		}
 		return s.Executed, nil
-	}, storetest.Options{})
+	}, steady(storetest.Options{}))
 	leader := c.Leader()
 	n := c.Others(leader)[0].Inside()
 
@@ -180,7 +180,7 @@ func TestErrorsOfDo(t *testing.T) {
 func set(s *int, n int) (int, error) { *s = n; return n, nil }
 
 func TestWaitSeesTheNodesOwnCommands(t *testing.T) {
-	c := storetest.Replicate(t, set, storetest.Options{})
+	c := storetest.Replicate(t, set, steady(storetest.Options{}))
 	for i := 1; i <= 12; i++ {
 		n, seen := c.Nodes[i%3].Inside(), 0
 		do(t, n, i)

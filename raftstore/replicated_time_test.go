@@ -21,10 +21,10 @@ func record(ticks *[]tick, t *tick) (time.Time, error) {
 func TestLogTimeIgnoresTheClocksOfLaterLeaders(t *testing.T) {
 	var passed atomic.Int64
 	years := map[string]int{"n1": 2020, "n2": 2040, "n3": 2000}
-	c := storetest.Replicate(t, record, storetest.Options{Tune: func(cfg *raftstore.Config) {
+	c := storetest.Replicate(t, record, steady(storetest.Options{Tune: func(cfg *raftstore.Config) {
 		start := time.Date(years[cfg.NodeID], 1, 1, 0, 0, 0, 0, time.UTC)
 		cfg.Clock = func() time.Time { return start.Add(time.Duration(passed.Load())) }
-	}})
+	}}))
 	want := do(t, c.Nodes[1].Inside(), &tick{})
 	check := func(when string) {
 		t.Helper()

@@ -59,7 +59,7 @@ func upgrade[T, S, C, R any](t *testing.T, n *storetest.Node[T], apply func(*S, 
 }
 
 func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, storetest.Options{})
+	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
 	do(t, c.Leader().Inside(), pushV1{0}) // must be converted too, although nothing would be lost
 	do(t, c.Leader().Inside(), pushV1{1})
 	c.Applied()
@@ -114,7 +114,7 @@ func TestOldNodesNeverExecuteACommandWithoutItsNewField(t *testing.T) {
 		ID     int
 		DryRun bool
 	}
-	c := storetest.Replicate(t, (*listV1).push, storetest.Options{})
+	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
 	leader := c.Leader()
 	others := c.Others(leader)
 	apply := func(l *listV1, p push) (int, error) {
@@ -149,7 +149,7 @@ func TestANodeStopsAtASnapshotOfALaterRelease(t *testing.T) {
 		Count int
 	}
 	c := storetest.Replicate(t, func(l *list, _ pushV1) (int, error) { l.Count++; return 0, nil },
-		storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }})
+		steady(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }}))
 	behind := c.Others(c.Leader())[0]
 	behind.Crash()
 	for range 5 {
@@ -179,7 +179,7 @@ func TestANodeStopsAtASnapshotOfALaterRelease(t *testing.T) {
 }
 
 func TestAForeignArchiveIsRefused(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, storetest.Options{})
+	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
 	leader := c.Leader()
 	do(t, leader.Inside(), pushV1{1})
 	for name, state := range map[string]string{
@@ -202,7 +202,7 @@ func TestAForeignArchiveIsRefused(t *testing.T) {
 }
 
 func TestTheLastNodeOfAReplicatedIsRecovered(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, storetest.Options{})
+	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
 	last := c.Leader()
 	do(t, last.Inside(), pushV1{1})
 	for _, n := range c.Nodes {

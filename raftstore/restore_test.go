@@ -91,7 +91,7 @@ func (p *pausing) PrepareRestore(a raftstore.ArchiveMeta, cluster string, r io.R
 
 func TestNothingHappensUnlessARestoreSucceeds(t *testing.T) {
 	t.Parallel()
-	c := storetest.New(t, func() *pausing { return &pausing{} }, storetest.Options{})
+	c := storetest.New(t, func() *pausing { return &pausing{} }, steady(storetest.Options{}))
 	n := c.Nodes[0]
 	n.Lead()
 	n.Propose([]byte("saved"))

@@ -20,7 +20,7 @@ func (*wrapper) Stamp(data []byte, version uint32) []byte {
 
 func TestAStampMayBeANewSlice(t *testing.T) {
 	t.Parallel()
-	c := storetest.New(t, func() *wrapper { return &wrapper{} }, storetest.Options{})
+	c := storetest.New(t, func() *wrapper { return &wrapper{} }, steady(storetest.Options{}))
 	leader := c.Leader()
 	var all sync.WaitGroup
 	for i := range 50 {
