@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"sync"
 	"testing"
@@ -98,7 +99,7 @@ func checkAttempts(t fataler, d *Driver) {
 
 // history follows the changes of a state from entry to entry.
 type history struct {
-	t       *rapid.T
+	t       fataler
 	next    map[[2]string]string
 	number  uint64                 // of the next change
 	stands  map[uint64]DriverState // by Seq
@@ -106,7 +107,13 @@ type history struct {
 	drivers map[string]uint64      // driver id → Seq
 }
 
-func (h *history) follow(s *State) {
+func newHistory(t fataler) *history {
+	_, _, next := goldenTable(driverTable)
+	return &history{t: t, next: next, number: 1, stands: map[uint64]DriverState{}, tasks: map[string]uint64{}, drivers: map[string]uint64{}}
+}
+
+// follow checks and returns the changes of the latest entry.
+func (h *history) follow(s *State) []Change {
 	changes, lost, _ := s.Feed().Since(h.number, 0)
 	if lost {
 		h.t.Fatalf("feed lost change %d", h.number)
@@ -123,6 +130,7 @@ func (h *history) follow(s *State) {
 	if s.View().NextChange() != h.number || s.Feed().Next() != h.number {
 		h.t.Fatalf("next change is %d in the view, %d in the feed, %d by count", s.View().NextChange(), s.Feed().Next(), h.number)
 	}
+	return changes
 }
 
 func (h *history) driver(c Change) {
@@ -138,7 +146,7 @@ func (h *history) driver(c Change) {
 		h.drivers[d.ID] = d.Seq
 		return
 	}
-	if c.Event == EventExplained && c.From == c.To {
+	if (c.Event == EventExplained || c.Event == EventRelease) && c.From == c.To {
 		return
 	}
 	if h.next[[2]string{c.From, c.Event}] != c.To {
@@ -166,33 +174,43 @@ func (e *entries) set() uint32 {
 	return CommandVersion
 }
 
-func (e *entries) draw(t *rapid.T, s *State) []byte {
-	e.now += rapid.Int64Range(-2_000, 5_000).Draw(t, "pass")
+// stamp lets time pass, and returns the stamp of the next entry.
+func (e *entries) stamp(pick func(string, int) int) Stamp {
+	e.now += int64(pick("pass", 7_000) - 2_000)
 	e.count++
-	pick := func(label string, n int) int { return rapid.IntRange(0, n-1).Draw(t, label) }
 	st := Stamp{TimeMs: e.now, Fingerprint: uint64(pick("fingerprint", 3)), FormerID: RequestID{byte(pick("former", 12))}}
 	if pick("repeat", 5) == 0 {
 		st.RequestID[0] = byte(pick("request", 12)) // 0 is not a valid id
 	} else {
 		st.RequestID = RequestID{1: 1, 14: byte(e.count >> 8), 15: byte(e.count)}
 	}
-	number, body := e.body(t, s, pick)
+	return st
+}
+
+func (e *entries) encode(t fataler, number Number, st Stamp, body proto.Message) []byte {
+	data, err := Encode(number, st, body)
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+	return StampClock(data, e.now, e.set())
+}
+
+func (e *entries) draw(t *rapid.T, s *State) []byte {
+	pick := func(label string, n int) int { return rapid.IntRange(0, n-1).Draw(t, label) }
+	st := e.stamp(pick)
+	number, body := e.body(s, pick)
 	if number == 0 {
 		return rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "garbage")
 	}
-	data, err := Encode(number, st, body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data = StampClock(data, e.now, e.set())
+	data := e.encode(t, number, st, body)
 	if pick("damage", 20) == 0 && len(data) > 0 {
 		data[pick("at", len(data))] ^= byte(1 + pick("bits", 255))
 	}
 	return data
 }
 
-func (e *entries) body(t *rapid.T, s *State, pick func(string, int) int) (Number, proto.Message) {
-	d := e.driver(t, s, pick)
+func (e *entries) body(s *State, pick func(string, int) int) (Number, proto.Message) {
+	d := e.driver(s, pick)
 	switch pick("command", 20) {
 	case 0, 1, 2:
 		c := &fsmpb.SubmitDriver{
@@ -202,7 +220,7 @@ func (e *entries) body(t *rapid.T, s *State, pick func(string, int) int) (Number
 		}
 		if pick("migrated", 8) == 0 {
 			c.DriverId = []string{"m-1", "m-2", "m-retry-1", " ", "m/3"}[pick("id", 5)]
-			c.DriverId += rapid.StringMatching(`[a-z]{8}`).Draw(t, "unique")
+			c.DriverId += fmt.Sprintf("-%dx", e.count)
 		}
 		return NumberSubmitDriver, c
 	case 3:
@@ -266,7 +284,7 @@ func (e *entries) rare(s *State, d *Driver, pick func(string, int) int) (Number,
 	return NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: id, Version: "1"}}
 }
 
-func (e *entries) driver(t *rapid.T, s *State, pick func(string, int) int) *Driver {
+func (e *entries) driver(s *State, pick func(string, int) int) *Driver {
 	v := s.View()
 	skip := pick("driver", v.Len()+1)
 	chosen := &Driver{ID: "nobody"}
@@ -281,11 +299,10 @@ func (e *entries) driver(t *rapid.T, s *State, pick func(string, int) int) *Driv
 // The same log always leads to the same bytes: applied from the start, from a
 // snapshot, or while others read. Every step keeps the invariants.
 func TestEveryNodeComesToTheSameStateWhateverTheLogHolds(t *testing.T) {
-	_, _, next := goldenTable(driverTable)
 	rapid.Check(t, func(t *rapid.T) {
 		first, read := New(), New()
 		var late *State
-		h := &history{t: t, next: next, number: 1, stands: map[uint64]DriverState{}, tasks: map[string]uint64{}, drivers: map[string]uint64{}}
+		h := newHistory(t)
 		e := &entries{now: startMs, upgrade: rapid.Uint64Range(0, 100).Draw(t, "upgrade after")}
 		stop := watch(read)
 		defer stop()

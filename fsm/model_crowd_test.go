@@ -1,0 +1,173 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+// crowd draws commands for a few schedules and users that compete for a short queue, mixed with all other
+// commands.
+type crowd struct {
+	entries
+	pick  func(string, int) int
+	ticks []*fsmpb.AdvanceSchedule // all so far, for a former leader to repeat
+	slot  int64                    // the latest regular time of any schedule
+}
+
+func oneOf[T any](c *crowd, of ...T) T { return of[c.pick("one", len(of))] }
+
+func (c *crowd) oneIn(n int) bool { return c.pick("chance", n) == 0 }
+
+func (c *crowd) user() string { return oneOf(c, "ann", "bob", "eve") }
+
+func (c *crowd) command(s *State) (Number, proto.Message) {
+	v := s.View()
+	switch state := s.Framework().State; {
+	case c.count == 1 && c.oneIn(8):
+		return NumberImportDriver, importOf("i-1", DriverRunning, 1)
+	case c.count == 1 && c.oneIn(8):
+		return NumberImportDrivers, &fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{importOf("i-1", DriverQueued, 0), importOf("i-2", DriverRetrying, 2)}}
+	case state == FrameworkNew && !c.oneIn(4):
+		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: cmp.Or(s.Framework().ID, "fw-a")}
+	case (state == FrameworkRemoved || state == FrameworkTornDown) && c.oneIn(3):
+		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset}
+	case v.Policy().MaxDrivers > 5 && c.oneIn(4):
+		return NumberSetPolicy, c.policy()
+	}
+	switch n := c.pick("kind", 100); {
+	case n < 32:
+		return c.schedule(v)
+	case n < 78:
+		return c.work(v)
+	case n < 86:
+		return c.operate()
+	case n < 89:
+		return c.rare(s, c.driver(s, c.pick), c.pick)
+	case n < 95:
+		return c.app(s, c.pick)
+	}
+	if number, body := c.body(s, c.pick); number != 0 {
+		return number, body
+	}
+	return c.app(s, c.pick)
+}
+
+func (c *crowd) policy() *Policy {
+	return &Policy{
+		MaxDrivers: oneOf[int32](c, 1, 1, 2, 2, 3, 5), MaxDriversCountsLaunched: c.oneIn(10), RetainedDrivers: 5, MaxRetries: 2,
+		RetryWaitMaxS: 60, DedupWindow: 2, QueuePriorities: []*fsmpb.QueuePriority{{Queue: "batch", Priority: oneOf(c, -1.0, 1)}},
+	}
+}
+
+func (c *crowd) submission() *fsmpb.SubmitDriver {
+	d := &fsmpb.SubmitDriver{
+		IdPrefix: "d-", User: c.user(), Queue: oneOf(c, "", "", "batch"), Cores: oneOf(c, 1.0, 1, 2), MemMib: 1024,
+		Supervise: c.oneIn(5), Spec: []byte{oneOf[byte](c, 1, 2)},
+	}
+	if c.oneIn(4) {
+		d.TimeLimits = &TimeLimits{RunMs: oneOf[int64](c, 0, 9000), QueueMs: oneOf[int64](c, 0, 9000), KeepMs: oneOf[int64](c, 0, 9000)}
+	}
+	if c.oneIn(6) && c.set() == CommandVersion {
+		d.ExecutorCores = 1
+	}
+	return d
+}
+
+// operate draws a change of the limits or the tokens.
+func (c *crowd) operate() (Number, proto.Message) {
+	switch user := c.user(); c.pick("operate", 10) {
+	case 0:
+		return NumberSetPolicy, c.policy()
+	case 1:
+		return NumberCreateToken, &fsmpb.CreateToken{Token: newToken(user, RoleSubmit), ValidMs: oneOf[int64](c, 0, 9000)}
+	case 2:
+		return NumberRevokeToken, &fsmpb.RevokeToken{Name: user}
+	}
+	q := oneOf(c, &Quota{User: AnyUser}, &Quota{User: AnyUser}, &Quota{User: c.user()}, &Quota{Queue: oneOf(c, defaultQueue, "batch")})
+	q.Running, q.Cores, q.TotalCores, q.Paused = oneOf[uint32](c, 0, 1, 1, 2), oneOf(c, 0.0, 0, 2), oneOf(c, 0.0, 0, 3), c.oneIn(8)
+	return NumberSetQuota, &fsmpb.SetQuota{Quota: q}
+}
+
+// work draws a step in the life of a driver, which may be a run.
+func (c *crowd) work(v *View) (Number, proto.Message) {
+	from := func(indexes ...func(func(*Driver) bool)) *Driver {
+		var all []*Driver
+		for _, scan := range indexes {
+			all = slices.AppendSeq(all, scan)
+		}
+		if len(all) == 0 {
+			return &Driver{ID: "nobody", NextAttempt: 1}
+		}
+		return oneOf(c, all...)
+	}
+	switch c.pick("work", 15) {
+	case 0, 1, 2, 3:
+		d := from(v.Waiting, v.Retrying)
+		return NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+			DriverId: d.ID, Attempt: d.NextAttempt, TaskId: TaskID(d.ID, d.NextAttempt), AgentId: "a",
+		}}}
+	case 4, 5, 6, 7:
+		d := from(v.Active)
+		state := oneOf(c, TaskRunning, TaskFinished, TaskFinished, TaskFailed, TaskKilled, TaskDropped)
+		return NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: TaskID(d.ID, d.NextAttempt-1), State: int32(state)}}}
+	case 8, 11, 12:
+		return NumberKillDriver, &fsmpb.KillDriver{DriverId: from(v.Waiting, v.Retrying, v.Active).ID}
+	case 9:
+		return NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{from(v.Expiring).ID, from(v.Expiring).ID}}
+	case 10:
+		d := c.submission()
+		d.Repeats, d.Once = from(v.Finished).ID, c.oneIn(2)
+		return NumberSubmitDriver, d
+	}
+	return NumberSubmitDriver, c.submission()
+}
+
+// schedule draws a command for a schedule. No regular time is requested twice, except by a repeated tick.
+func (c *crowd) schedule(v *View) (Number, proto.Message) {
+	name := oneOf(c, "a", "a", "b", "b", "c")
+	s, found := v.records.schedules.Get(name)
+	if !found {
+		s = &Schedule{Name: name}
+	}
+	revision := s.Revision + uint64(c.pick("wrong revision", 10)/9)
+	switch n := c.pick("schedule command", 30); {
+	case n < 2 || !found && !c.oneIn(8):
+		set := newSchedule(name, oneOf(c, Overlaps...))
+		set.Cron, set.Keep, set.Driver = oneOf(c, set.Cron, "@every 1m"), oneOf[uint32](c, 1, 3), c.submission()
+		return NumberSetSchedule, &fsmpb.SetSchedule{Schedule: set, Revision: revision, AtMs: c.now}
+	case n < 4 || s.Paused && c.oneIn(4):
+		return NumberPauseSchedule, &fsmpb.PauseSchedule{Name: name, Paused: !s.Paused && c.oneIn(2), AtMs: c.now}
+	case n < 5 && c.oneIn(2):
+		return NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: name, Revision: oneOf(c, 0, revision)}
+	case n < 6:
+		return NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: c.user()}
+	case n < 7:
+		return NumberCancelBackfill, &fsmpb.CancelBackfill{Name: name}
+	case n < 9 && len(s.uncertain()) > 0 && c.set() == CommandVersion:
+		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunAgain), TimesMs: []int64{oneOf(c, s.uncertain()...)}}
+	case n < 15 && c.set() == CommandVersion:
+		first := int64(1+c.pick("first", 4)) * minuteMs
+		times := []int64{first, first + minuteMs, first + 2*minuteMs}
+		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunBackfill), TimesMs: times[:1+c.pick("times", 3)]}
+	case n < 16:
+		first := int64(c.count) * 2
+		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{first, first + 1}[:1+c.pick("times", 2)]}
+	case n < 18 && len(c.ticks) > 0:
+		return NumberAdvanceSchedule, oneOf(c, c.ticks[max(len(c.ticks)-3, 0):]...)
+	}
+	c.slot = max(c.slot, startMs) + 3*minuteMs
+	tick := &fsmpb.AdvanceSchedule{Name: name, Revision: revision, DueMs: s.NextMs, RunMs: s.NextMs, NextMs: c.slot}
+	switch {
+	case s.NextMs == 0:
+	case c.oneIn(10):
+		tick.Missed, tick.MissedMs, tick.RunMs = 1, s.NextMs, oneOf(c, 0, s.NextMs+minuteMs)
+	case c.oneIn(10):
+		tick.UncertainMs, tick.RunMs = []int64{s.NextMs}, s.NextMs+minuteMs
+	}
+	c.ticks = append(c.ticks, tick)
+	return NumberAdvanceSchedule, tick
+}
