@@ -18,7 +18,7 @@ func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
 
 // submit queues a driver. run is zero unless a schedule submitted it.
 func (t *txn) submit(c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
-	if r := t.admission()(groupOf(c)); r != nil {
+	if r := t.admit(groupOf(c)); r != nil {
 		return r
 	}
 	if why := invalidSubmission(c); why != "" {

@@ -37,7 +37,8 @@ func (v *View) Backlog() Backlog {
 type backlog struct {
 	accounts                map[Account]*standing // those with a quota and queued drivers
 	staleUsers, staleQueues []*standing
-	held                    int // by all accounts
+	held                    int            // by all accounts
+	blocked                 *blockedGroups // nil until a schedule is blocked
 }
 
 // standing is an account with a quota.
@@ -151,6 +152,7 @@ func (t *trees) groupChanged(g group) {
 func (t *trees) usageChanged(a Account) {
 	if b := t.backlog; b != nil {
 		b.markStale(b.accounts[a])
+		b.blocked.accountChanged(a)
 	}
 }
 
@@ -189,27 +191,55 @@ func (b *backlog) recountAccount(t *trees, a *standing) {
 		}
 	}
 	b.held += a.held
+	b.blocked.accountChanged(a.Account)
 	if len(a.claims) == 0 {
 		delete(b.accounts, a.Account)
 	}
 }
 
+// verdict says which allowance one more driver would count against.
+type verdict uint8
+
+const (
+	usesShared verdict = iota // no quota holds it back
+	usesOwn                   // that of an account, which has room
+	ownIsFull                 // that of an account, which is used up
+	verdicts
+)
+
+// judge returns the account's verdict on one more driver, and the limit that would hold it back. a may be nil.
+func (a *standing) judge(need Usage, allowance int) (verdict, Limit) {
+	if a == nil {
+		return usesShared, ""
+	}
+	switch limit := a.usage.Exceeds(a.quota, need); {
+	case limit == "":
+		return usesShared, ""
+	case a.held < allowance:
+		return usesOwn, limit
+	default:
+		return ownIsFull, limit
+	}
+}
+
+func (b *backlog) sharedHasRoom(t *trees, allowance int) bool {
+	return t.grouped.Len()-b.held < allowance
+}
+
 // admits returns nil, or the refusal of one more driver in a group because its allowance is used up.
 func (b *backlog) admits(t *trees, k groupKey, allowance int) *fsmpb.Result {
+	need := k.head().room()
 	for _, a := range b.limiting(t, k) {
-		if a == nil {
-			continue
-		}
-		switch limit := a.usage.Exceeds(a.quota, k.head().room()); {
-		case limit == "":
-		case a.held < allowance:
+		v, limit := a.judge(need, allowance)
+		if v == usesOwn {
 			return nil
-		default:
+		}
+		if v == ownIsFull {
 			return refuse(CodeQueueFull, "%s: %s holds back %d drivers, which is all that spark.mesos.maxDrivers allows; "+
 				"submit again later, kill some of them, or ask an operator to lift it", queueFull, limit.of(a.Account), a.held)
 		}
 	}
-	if t.grouped.Len()-b.held >= allowance {
+	if !b.sharedHasRoom(t, allowance) {
 		return refuse(CodeQueueFull, queueFull)
 	}
 	return nil
@@ -218,25 +248,28 @@ func (b *backlog) admits(t *trees, k groupKey, allowance int) *fsmpb.Result {
 // queueFull is Spark's wording.
 const queueFull = "Already reached maximum submission size"
 
-// admission returns a function that returns nil, or why one more driver of a group is not accepted. It is
-// valid until the state changes.
-func (t *txn) admission() func(groupKey) *fsmpb.Result {
-	var all *fsmpb.Result
-	switch fw, p := t.scalars.framework, t.scalars.policy; {
-	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
-		all = refuse(CodeNotReady, "Scheduler is not ready to take requests: the framework is %s; "+
-			"an operator can go on with 'ha-dispatcher cluster reset-framework'", fw.State)
-	case fw.State == FrameworkNew:
-		all = refuse(CodeNotReady, "Scheduler is not ready to take requests")
-	case t.records.counts().Limited(p) < int(p.MaxDrivers):
-		return admitAll
-	case t.set >= commandset.SharingSince && !p.MaxDriversCountsLaunched:
-		b := t.records.currentBacklog()
-		return func(k groupKey) *fsmpb.Result { return b.admits(&t.records, k, int(p.MaxDrivers)) }
-	default:
-		all = refuse(CodeQueueFull, queueFull)
+// admit returns nil, or why one more driver of a group is not accepted.
+func (t *txn) admit(k groupKey) *fsmpb.Result {
+	refusal, byGroup := t.admission()
+	if byGroup {
+		return t.records.currentBacklog().admits(&t.records, k, int(t.scalars.policy.MaxDrivers))
 	}
-	return func(groupKey) *fsmpb.Result { return all }
+	return refusal
 }
 
-func admitAll(groupKey) *fsmpb.Result { return nil }
+// admission returns nil, or why no driver is accepted. If byGroup is set, the backlog decides instead.
+func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
+	switch fw, p := t.scalars.framework, t.scalars.policy; {
+	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
+		return refuse(CodeNotReady, "Scheduler is not ready to take requests: the framework is %s; "+
+			"an operator can go on with 'ha-dispatcher cluster reset-framework'", fw.State), false
+	case fw.State == FrameworkNew:
+		return refuse(CodeNotReady, "Scheduler is not ready to take requests"), false
+	case t.records.counts().Limited(p) < int(p.MaxDrivers):
+		return nil, false
+	case t.set >= commandset.SharingSince && !p.MaxDriversCountsLaunched:
+		return nil, true
+	default:
+		return refuse(CodeQueueFull, queueFull), false
+	}
+}

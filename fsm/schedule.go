@@ -195,23 +195,15 @@ func startsBeforeByGroup(a, b *Schedule) bool {
 	return startsBefore(a, b)
 }
 
-// firstBlocked visits, for each group of drivers, the blocked schedule that is the first to start a run.
-func (t *trees) firstBlocked(visit func(*Schedule)) {
-	it := t.blocked.Iter()
-	defer it.Release()
-	for more := it.Last(); more; more = it.Prev() {
-		it.Seek(&Schedule{Driver: it.Item().Driver})
-		visit(it.Item())
-	}
-}
-
 // setSchedule replaces a schedule in every index that contains it.
 func (t *txn) setSchedule(s *Schedule) {
 	if old, found := t.records.schedules.Get(s.Name); found && old.Blocked {
 		t.records.blocked.Delete(old)
+		t.records.blockedChanged(old)
 	}
 	if s.Blocked {
 		t.records.blocked.Set(s)
+		t.records.blockedChanged(s)
 	}
 	t.records.schedules.Set(s.Name, s)
 }

@@ -97,7 +97,7 @@ func (t *txn) startRuns(name string) (first string) {
 		next, live := *s, t.liveRuns(s)
 		free := s.Overlap == OverlapAllow || live.regular+live.extra == 0
 		ms, kind := s.firstWaiting()
-		if !free && !gaveWay && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued) && t.admission()(s.group()) == nil {
+		if !free && !gaveWay && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued) && t.admit(s.group()) == nil {
 			for _, d := range live.queued { // they give way, because they may never be launched
 				t.setHeld(d, true)
 			}
@@ -105,7 +105,7 @@ func (t *txn) startRuns(name string) (first string) {
 			continue
 		}
 		ready := free && ms != 0 && (kind == RunRegular || !live.backfillQueued)
-		next.Blocked = ready && t.admission()(s.group()) != nil
+		next.Blocked = ready && t.admit(s.group()) != nil
 		held := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.Paused })
 		switch {
 		case free && held >= 0 && (!ready || next.Blocked || kind != RunRegular):
@@ -146,13 +146,7 @@ const EventRelease = "release"
 // per entry. A schedule whose allowance is still used up doesn't hold up the others.
 func (t *txn) startBlocked() {
 	for n := 0; n < forgetAtOnce && t.records.blocked.Len() > 0; n++ {
-		var first *Schedule
-		refuses := t.admission()
-		t.records.firstBlocked(func(s *Schedule) {
-			if (first == nil || startsBefore(s, first)) && refuses(s.group()) == nil {
-				first = s
-			}
-		})
+		first := t.firstUnblocked()
 		if first == nil {
 			return
 		}

@@ -1,0 +1,162 @@
+package fsm
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+// blockedCases has the ways in which the queue can be full for many users at once.
+var blockedCases = map[string][]*Quota{
+	"no quotas":      nil,
+	"limited users":  {{User: AnyUser, Running: 1000}},
+	"a queue's room": {{User: AnyUser, Running: 1000}, {Queue: "default", TotalCores: 1e6}},
+	"a paused queue": {{Queue: "default", Paused: true}},
+}
+
+// withBlockedUsers returns a node whose queue is full, with a blocked schedule for each user.
+func withBlockedUsers(t testing.TB, users int, quotas []*Quota) *node {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 3 })
+	for _, q := range quotas {
+		n.quota(q)
+	}
+	n.fill("", "ann")
+	for i := range users {
+		s := newSchedule(fmt.Sprint("user", i), OverlapAllow)
+		s.Driver.User = s.Name
+		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
+		n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{startMs}})
+	}
+	return n
+}
+
+// makeRoom kills a queued driver, so that a run starts, and blocks another run of the same schedule.
+func (n *node) makeRoom() {
+	first, _ := n.s.records.waiting.Min()
+	n.kill(first.ID)
+	started, _ := n.s.records.waiting.Max()
+	n.now++
+	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: started.Run.Schedule, TimesMs: []int64{n.now}})
+}
+
+func BenchmarkBlockedSchedules(b *testing.B) {
+	for name, quotas := range blockedCases {
+		n := withBlockedUsers(b, 2000, quotas)
+		for entry, apply := range map[string]func(){"refused": func() { n.fill("", "ann") }, "room": n.makeRoom} {
+			b.Run(name+"/"+entry, func(b *testing.B) {
+				n.t = b
+				b.ReportAllocs()
+				for b.Loop() {
+					apply()
+				}
+			})
+		}
+	}
+}
+
+func TestBlockedSchedulesAreNotCheckedAgainForEachEntry(t *testing.T) {
+	for name, quotas := range blockedCases {
+		allocations := func(users int) float64 {
+			n := withBlockedUsers(t, users, quotas)
+			return testing.AllocsPerRun(20, func() {
+				n.fill("", "ann")
+				n.makeRoom()
+			})
+		}
+		if few, many := allocations(30), allocations(300); many > few+100 {
+			t.Errorf("%s: three entries make %v allocations with 30 blocked schedules, and %v with 300", name, few, many)
+		}
+	}
+}
+
+// naiveFirstUnblocked is the definition of firstUnblocked.
+func naiveFirstUnblocked(t *txn) (first *Schedule) {
+	t.records.schedules.Scan(func(_ string, s *Schedule) bool {
+		if s.Blocked && t.admit(s.group()) == nil && (first == nil || startsBefore(s, first)) {
+			first = s
+		}
+		return true
+	})
+	return first
+}
+
+// checkedEntry does what Apply does with a command, and compares each choice of a blocked schedule with the
+// definition. It returns the number of choices.
+func checkedEntry[C any](n *node, apply func(*txn, C) *fsmpb.Result, c C) (chosen int) {
+	n.index++
+	t := &txn{State: n.s, index: n.index, timeMs: n.now, clockMs: n.logMs(), set: n.set}
+	apply(t, c)
+	for ; t.records.blocked.Len() > 0; chosen++ {
+		got, want := t.firstUnblocked(), naiveFirstUnblocked(t)
+		if got != want {
+			n.t.Fatalf("entry %d starts %+v, want %+v", n.index, got, want)
+		}
+		if got == nil {
+			break
+		}
+		t.startRuns(got.Name)
+	}
+	return chosen
+}
+
+func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
+	random, n := rand.New(rand.NewPCG(3, 4)), subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 3 })
+	oneOf := func(names ...string) string { return names[random.IntN(len(names))] }
+	submission := func() *fsmpb.SubmitDriver {
+		return &fsmpb.SubmitDriver{
+			IdPrefix: "d-", Queue: oneOf("", "etl", "night"), User: oneOf("", "ann", "bob", "eve"),
+			Cores: float64(1 + random.IntN(2)), MemMib: 1024, ExecutorCores: float64(2 * random.IntN(2)),
+		}
+	}
+	chosen := 0
+	for range 10_000 {
+		name, v := fmt.Sprint("s", random.IntN(30)), n.s.View()
+		var queued []*Driver
+		v.Waiting(func(d *Driver) bool { queued = append(queued, d); return true })
+		switch step := random.IntN(100); {
+		case step < 2:
+			q := &Quota{Running: random.Uint32N(3), TotalCores: float64(random.IntN(8)), Paused: random.IntN(8) == 0}
+			if q.User = oneOf("", "", "", "ann", "bob", AnyUser); q.User == "" {
+				q.Queue = oneOf("default", "etl")
+			}
+			chosen += checkedEntry(n, applySetQuota, &fsmpb.SetQuota{Quota: q})
+		case step < 3:
+			p := DefaultPolicy()
+			p.MaxDrivers, p.MaxDriversCountsLaunched = random.Int32N(6), random.IntN(10) == 0
+			chosen += checkedEntry(n, applySetPolicy, p)
+		case step < 10:
+			c := &fsmpb.SetSchedule{Schedule: newSchedule(name, oneOf(OverlapAllow, OverlapQueue))}
+			c.Schedule.Driver = submission()
+			if old, found := v.Schedule(name); found {
+				c.Revision = old.Revision
+			}
+			chosen += checkedEntry(n, applySetSchedule, c)
+		case step < 13:
+			chosen += checkedEntry(n, applyGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: oneOf("ann", "bob")})
+		case step < 15:
+			chosen += checkedEntry(n, applyDeleteSchedule, &fsmpb.DeleteSchedule{Name: name})
+		case step < 50:
+			chosen += checkedEntry(n, applyRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{startMs + random.Int64N(20)}})
+		case step < 55 || len(queued) == 0:
+			chosen += checkedEntry(n, applySubmitDriver, submission())
+		case step < 65:
+			chosen += checkedEntry(n, applyKillDriver, &fsmpb.KillDriver{DriverId: queued[random.IntN(len(queued))].ID})
+		case step < 85:
+			n.tryLaunch(queued[random.IntN(len(queued))].ID)
+		default:
+			if id, _, found := v.records.active.GetAt(random.IntN(3)); found {
+				n.status(id, TaskFinished)
+			}
+		}
+		if s := naiveFirstUnblocked(&txn{State: n.s, set: n.set}); s != nil {
+			t.Fatalf("after entry %d, there is room for a run of %+v", n.index, s)
+		}
+	}
+	if chosen < 200 {
+		t.Errorf("only %d choices were compared", chosen)
+	}
+}
