@@ -22,7 +22,7 @@ type Cache struct {
 	epoch   int // see decision.epoch
 
 	activeMu sync.Mutex
-	active   mirror[*Need] // with their executors, or nil
+	active   mirror[active]
 	onAgent  map[string][]*fsm.Driver
 	served   map[string]bool // see servedAttempts
 	servedAt version
@@ -84,6 +84,14 @@ type queued struct {
 	shape   *shape // nil for a run that is held
 	group   *group
 	sinceMs int64 // see fsm.Driver.WaitingSince
+}
+
+// active is what the debts need to know about a launched driver, without reading its record. It is zero unless the
+// driver gets its executors from the nodes.
+type active struct {
+	debt
+	taskID  string
+	killing bool
 }
 
 type shapeKey struct {
@@ -189,16 +197,17 @@ func (c *Cache) updateActive(s *Situation) {
 	if c.onAgent == nil {
 		c.onAgent = make(map[string][]*fsm.Driver)
 	}
-	add := func(w *fsm.Driver) *Need {
-		if a := w.Current(); a != nil {
+	add := func(w *fsm.Driver) active {
+		a := w.Current()
+		if a != nil {
 			c.onAgent[a.AgentID] = append(c.onAgent[a.AgentID], w)
 		}
-		if need, err := s.Need(w); err == nil {
-			return need.Executor
+		if need, err := s.Need(w); err == nil && need.Executor != nil && a != nil {
+			return active{debt{need.Executor, a.LaunchedClockMs}, a.TaskID, w.State == fsm.DriverKilling}
 		}
-		return nil
+		return active{}
 	}
-	remove := func(r row[*Need]) {
+	remove := func(r row[active]) {
 		if a := r.driver.Current(); a != nil {
 			c.onAgent[a.AgentID] = slices.DeleteFunc(c.onAgent[a.AgentID], func(w *fsm.Driver) bool { return w == r.driver })
 			if len(c.onAgent[a.AgentID]) == 0 {

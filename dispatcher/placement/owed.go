@@ -17,10 +17,18 @@ type debt struct {
 // debts is what is owed to the launched drivers that get their executors from the nodes.
 type debts struct {
 	all      []debt
-	blind    bool                      // a driver is launched whose executor fits no known agent
-	launched map[fsm.Account]int       // such drivers, owed an executor or not; the zero Account has all
-	owed     map[fsm.Account]fsm.Usage // under the limits
-	overdue  map[fsm.Account]fsm.Usage // the part of that whose turn it is, so that all drivers leave room for it
+	blind    bool // a driver is launched whose executor fits no known agent
+	launched int  // such drivers, owed an executor or not
+
+	accounts map[fsm.Account]*accountDebts // empty if there are no quotas
+}
+
+// accountDebts is the part of the debts that counts under the limits of one account.
+type accountDebts struct {
+	account
+	launched int
+	owed     fsm.Usage
+	overdue  fsm.Usage // the part of owed whose turn it is, so that all drivers leave room for it
 }
 
 // debts reads the debts from the state when they are first needed.
@@ -28,17 +36,30 @@ func (d *decision) debts() *debts {
 	if d.owing != nil {
 		return d.owing
 	}
-	d.owing = &debts{launched: make(map[fsm.Account]int), owed: make(map[fsm.Account]fsm.Usage), overdue: make(map[fsm.Account]fsm.Usage)}
 	d.Cache.activeMu.Lock()
 	defer d.Cache.activeMu.Unlock()
 	d.Cache.updateActive(&d.Situation)
-	for _, r := range d.Cache.active.rows {
-		if w, executor := r.driver, r.value; executor != nil {
-			a := w.Current()
-			d.addDebt(w, executor, a.LaunchedClockMs, w.State != fsm.DriverKilling && !d.Cache.servedAttempts(d.View)[a.TaskID])
+	d.owing = &debts{accounts: make(map[fsm.Account]*accountDebts)}
+	var served map[string]bool
+	for i, r := range d.Cache.active.rows {
+		if a := r.value; a.executor != nil {
+			if served == nil {
+				served, d.owing.all = d.Cache.servedAttempts(d.View), make([]debt, 0, len(d.Cache.active.rows)-i)
+			}
+			d.addDebt(r.driver, a.executor, a.sinceMs, !a.killing && !served[a.taskID])
 		}
 	}
 	return d.owing
+}
+
+// debtsOf returns the debts of an account. There must be quotas.
+func (d *decision) debtsOf(a fsm.Account) *accountDebts {
+	of := d.debts().accounts[a]
+	if of == nil {
+		of = &accountDebts{account: d.quotas.of(a)}
+		d.owing.accounts[a] = of
+	}
+	return of
 }
 
 // addDebt counts a launched driver. An executor that fits no agent, or is too large for a limit, is owed
@@ -48,21 +69,31 @@ func (d *decision) addDebt(w *fsm.Driver, executor *Need, sinceMs int64, owed bo
 		d.owing.blind = d.owing.blind || owed
 		return
 	}
-	if d.quotas != nil && query.TooLarge(d.View, w.Accounts(), w.Usage().Plus(executor.usage()), "") != "" {
-		return
+	accounts, counted := make([]*accountDebts, 0, 2), false
+	if d.quotas != nil {
+		both := w.Usage().Plus(executor.usage())
+		both.Running = 0 // only the size matters
+		for _, a := range w.Accounts() {
+			of := d.debtsOf(a)
+			if (fsm.Usage{}).Exceeds(of.quota, both) != "" {
+				return
+			}
+			accounts, counted = append(accounts, of), counted || of.countsExecutors()
+		}
 	}
-	d.owing.launched[fsm.Account{}]++
+	d.owing.launched++
 	onAgents := owed
-	for _, a := range w.Accounts() {
-		if d.owing.launched[a]++; !owed {
+	for _, of := range accounts {
+		if of.launched++; !owed {
 			continue
 		}
-		d.owing.owed[a] = d.owing.owed[a].Plus(executor.usage())
-		if d.quotas.countExecutors(w) {
+		size := executor.usage()
+		of.owed = of.owed.Plus(size)
+		if counted {
 			// Agents are not set aside for an executor that its limit forbids at the moment.
-			onAgents = onAgents && d.View.Usage(a).Exceeds(d.View.QuotaOf(a), executor.usage()) == ""
+			onAgents = onAgents && of.usage.Exceeds(of.quota, size) == ""
 			if d.HoldAfter > 0 && d.inTurn(time.UnixMilli(sinceMs).Add(d.HoldAfter), longestUnderLimit) {
-				d.owing.overdue[a] = d.owing.overdue[a].Plus(executor.usage())
+				of.overdue = of.overdue.Plus(size)
 			}
 		}
 	}
@@ -73,7 +104,8 @@ func (d *decision) addDebt(w *fsm.Driver, executor *Need, sinceMs int64, owed bo
 
 // servedAttempts reports, by task id, which attempts have had an executor and don't lack one now.
 func servedAttempts(v *fsm.View) map[string]bool {
-	served, lacking := make(map[string]bool), make(map[string]bool)
+	served := make(map[string]bool)
+	var lacking []string
 	v.Apps(func(a *fsm.App) bool {
 		task := a.Owner.GetTaskId()
 		if a.Owner == nil && a.Hosted() { // some member still runs an earlier release
@@ -84,13 +116,15 @@ func servedAttempts(v *fsm.View) map[string]bool {
 		switch {
 		case task == "":
 		case !a.Stopped && lacksExecutor(v, a):
-			lacking[task] = true
-			delete(served, task)
-		case !lacking[task] && (a.Stopped || a.NextNumber > 0):
+			lacking = append(lacking, task)
+		case a.Stopped || a.NextNumber > 0:
 			served[task] = true
 		}
 		return true
 	})
+	for _, task := range lacking { // an attempt may have several applications
+		delete(served, task)
+	}
 	return served
 }
 
@@ -100,10 +134,12 @@ func lacksExecutor(v *fsm.View, a *fsm.App) bool {
 		return len(a.AgentExecutors) == 0
 	}
 	lacks := slices.ContainsFunc(a.Totals, func(p *fsm.ProfileTotal) bool { return p.Total > 0 })
-	v.Live(a.ID, func(*fsm.Executor) bool {
-		lacks = false
-		return false
-	})
+	if lacks && a.NextNumber > 0 {
+		v.Live(a.ID, func(*fsm.Executor) bool {
+			lacks = false
+			return false
+		})
+	}
 	return lacks
 }
 
@@ -114,13 +150,14 @@ func (d *decision) limitWithoutRoom(w *fsm.Driver, need *Need) (a fsm.Account, u
 	if !d.quotas.countExecutors(w) {
 		return a, used, false
 	}
-	owed := d.debts().owed
-	if need.Executor == nil {
-		owed = d.debts().overdue
-	}
 	for _, a := range slices.Backward(w.Accounts()) {
-		used := d.quotas.used(a).Plus(owed[a])
-		if d.debts().launched[a] > 0 && used.Exceeds(d.quotas.of(a).quota, need.Room(w)) != "" {
+		of := d.debtsOf(a)
+		owed := of.owed
+		if need.Executor == nil {
+			owed = of.overdue
+		}
+		used := d.quotas.used(a).Plus(owed)
+		if of.launched > 0 && used.Exceeds(of.quota, need.Room(w)) != "" {
 			return a, used, true
 		}
 	}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"math"
 	"slices"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -59,8 +60,27 @@ func (a *agent) visible() launch.Amounts {
 
 // fitsBoth reports whether an agent that suits each of two needs has room for them together.
 func (a *agent) fitsBoth(first, second *Need) bool {
-	rest, _, ok := first.Carve(a.Resources, mesosutil.ReservedFirst)
-	return ok && second.Fit(rest)
+	rest := *a
+	rest.deduct(first)
+	return rest.hasRoom(second)
+}
+
+// hasRoom reports whether an agent has enough free for a need. It ignores the constraints.
+func (a *agent) hasRoom(n *Need) bool {
+	return a.Free.Hold(n.Amounts()) && a.Meets(n.Others())
+}
+
+// deduct removes a need for which an agent of the reserve has room. Nothing is launched from the reserve, so the roles
+// of the resources don't matter: the scalars are only deducted from Free, and Resources is only valid for ports.
+func (a *agent) deduct(n *Need) {
+	minus := func(free, wanted float64) float64 { // in thousandths, like Mesos
+		if wanted > 0 {
+			return max(math.Round(free*1000)-math.Round(wanted*1000), 0) / 1000
+		}
+		return free
+	}
+	a.Free = launch.Amounts{CPUs: minus(a.Free.CPUs, n.CPUs), MemMiB: minus(a.Free.MemMiB, n.MemMiB), GPUs: minus(a.Free.GPUs, n.GPUs)}
+	a.Resources, _, _ = mesosutil.PartitionPortResources(n.Ports, a.Resources)
 }
 
 // newPool returns the agents in the order of their first offer.
@@ -187,6 +207,12 @@ func (p *pool) first(s *search, n *Need, from int) *agent {
 		}
 	}
 	return nil
+}
+
+// setAside is take for the pools of the reserve; see deduct.
+func (p *pool) setAside(a *agent, n *Need) {
+	a.deduct(n)
+	p.update(a)
 }
 
 // take removes the need from an agent's remaining resources.

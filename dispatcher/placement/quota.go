@@ -19,6 +19,10 @@ type account struct {
 	usage fsm.Usage
 }
 
+func (a account) countsExecutors() bool {
+	return a.quota.GetTotalCores() > 0 || a.quota.GetTotalMemMib() > 0
+}
+
 // NewQuotas returns the quotas of a state. It returns nil if there are none, which limits nothing.
 func NewQuotas(v *fsm.View) *Quotas {
 	if !v.HasQuotas() {
@@ -88,7 +92,7 @@ func (q *Quotas) neverAllow(d *fsm.Driver) bool {
 func (q *Quotas) countExecutors(d *fsm.Driver) bool {
 	if q != nil {
 		for _, a := range d.Accounts() {
-			if of := q.of(a).quota; of.GetTotalCores() > 0 || of.GetTotalMemMib() > 0 {
+			if q.of(a).countsExecutors() {
 				return true
 			}
 		}

@@ -140,12 +140,16 @@ func (d *decision) allows(w *fsm.Driver, q *queued) bool {
 func (d *decision) allowLargest(w *fsm.Driver, o *owner) bool {
 	largest := fsm.Driver{Cores: o.driver.CPUs, MemMiB: int64(o.driver.MemMiB)}
 	room := largest.UsageWith(o.executor.CPUs, int64(o.executor.MemMiB))
-	fits := func(owed map[fsm.Account]fsm.Usage) bool {
+	fits := func(besideOwed bool) bool {
 		return !slices.ContainsFunc(w.Accounts(), func(a fsm.Account) bool {
-			return d.out.Turns[a] != nil || d.quotas.used(a).Plus(owed[a]).Exceeds(d.quotas.of(a).quota, room) != ""
+			used := d.quotas.used(a)
+			if besideOwed {
+				used = used.Plus(d.debtsOf(a).owed)
+			}
+			return d.out.Turns[a] != nil || used.Exceeds(d.quotas.of(a).quota, room) != ""
 		})
 	}
-	return fits(nil) && (!d.quotas.countExecutors(w) || fits(d.debts().owed))
+	return fits(false) && (!d.quotas.countExecutors(w) || fits(true))
 }
 
 // holdsForWaitingSince returns the latest WaitingSince of a driver for which an agent may be held now.

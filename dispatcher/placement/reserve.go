@@ -57,7 +57,7 @@ func (r *reserve) poolOf(a *agent) *pool {
 
 // takeForExecutor sets aside room on an agent.
 func (r *reserve) takeForExecutor(a *agent, n *Need) {
-	r.poolOf(a).take(a, n)
+	r.poolOf(a).setAside(a, n)
 	a.needed = true
 }
 
@@ -128,7 +128,7 @@ func (d *decision) agentBesideReserve(w *fsm.Driver, n *Need) *agent {
 		}
 		return nil
 	}
-	r.pool.take(driver, n)
+	r.pool.setAside(driver, n)
 	if executor != nil {
 		r.takeForExecutor(executor, n.Executor)
 	}
@@ -161,7 +161,7 @@ func (d *decision) roomForBoth(n *Need) (driver, executor *agent) {
 			return other, executor
 		}
 	}
-	if d.debts().launched[fsm.Account{}] > 0 {
+	if d.debts().launched > 0 {
 		return nil, nil
 	}
 	// On its own, the driver can't cause a deadlock, unless it takes the place of its own executor.
@@ -176,8 +176,8 @@ func (r *reserve) launchedOther(id string, n *Need) {
 	if r == nil {
 		return
 	}
-	if a := r.pool.byID[id]; n.Fit(a.Resources) {
-		r.pool.take(a, n)
+	if a := r.pool.byID[id]; a.hasRoom(n) {
+		r.pool.setAside(a, n)
 	} else {
 		a.SetFree(nil)
 		r.pool.update(a)

@@ -44,8 +44,17 @@ func (x *Amounts) Of(i int) launch.Amounts { return x.of[i] }
 
 // Put changes the amounts of an agent.
 func (x *Amounts) Put(i int, a launch.Amounts) {
-	x.of[i] = a
-	x.measure(i / Block)
+	b, old := i/Block, x.of[i]
+	if x.of[i] = a; !atLeast(old, a) {
+		x.measure(b)
+		return
+	}
+	// The maximum cannot have grown, so the search ends once it is reached. Agents are used up from the front.
+	most := a
+	for j := min((b+1)*Block, len(x.of)) - 1; j >= b*Block && most != x.most[b]; j-- {
+		most = most.Max(x.of[j])
+	}
+	x.least[b], x.most[b] = x.least[b].Min(a), most
 }
 
 // Most returns the maximum of each resource.

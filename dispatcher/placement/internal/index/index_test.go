@@ -3,6 +3,7 @@ package index_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -98,6 +99,26 @@ func TestAmountsAgreeWithHold(t *testing.T) {
 		}
 		if got := x.Next(among, from, wanted); got != next {
 			t.Fatalf("Next: got %d, want %d", got, next)
+		}
+	}
+}
+
+func TestPutAgreesWithANewIndex(t *testing.T) {
+	r := rand.New(rand.NewPCG(5, 6))
+	some := func() launch.Amounts {
+		return launch.Amounts{CPUs: float64(r.IntN(50) - 1), MemMiB: float64(r.IntN(9)), GPUs: float64(r.IntN(30) / 29)}
+	}
+	for range 30 {
+		n := 1 + r.IntN(150)
+		x := index.NewAmounts(n, func(int) launch.Amounts { return some() })
+		for range 200 {
+			i, a := r.IntN(n), some()
+			if r.IntN(10) > 0 {
+				a = a.Min(x.Of(i))
+			}
+			if x.Put(i, a); x.Of(i) != a || !reflect.DeepEqual(x, index.NewAmounts(n, x.Of)) {
+				t.Fatalf("after agent %d got %v: %v", i, a, x)
+			}
 		}
 	}
 }
