@@ -113,7 +113,14 @@ func (d *Description) tryTask(conf DispatcherConf, submitted sparkconf.Conf) err
 	if _, err := d.Requirements(); err != nil {
 		return err
 	}
-	_, err := build(conf, d, submitted, longPlacement, mesossize.Text.Fits)
+	// A task that has no room for the plug-in fetches it. If that form works, a launch cannot fail, and there
+	// is no need to encode the plug-in.
+	fetching := conf
+	fetching.Plugin = nil
+	_, err := build(fetching, d, submitted, longPlacement, mesossize.Text.Fits)
+	if err != nil && conf.UsesPlugin(d) { // perhaps only its URI is one too many
+		_, err = build(conf, d, submitted, longPlacement, mesossize.Text.Fits)
+	}
 	return err
 }
 

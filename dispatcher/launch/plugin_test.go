@@ -3,16 +3,20 @@ package launch
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/mesossize"
 )
 
 // A Spark that copies the plug-in to where the test looks, and says which process it is.
@@ -125,5 +129,46 @@ func TestTasksCarryOnlyTheBootstrap(t *testing.T) {
 		if line := got.Command.GetValue(); !strings.Contains(line, " aa,bb "+first+nodes) || got.Size() > 2500 || len(got.Command.URIs) != 1 {
 			t.Errorf("master %q: %d bytes, URIs %v: %s", master, got.Size(), got.Command.URIs, line)
 		}
+	}
+}
+
+// A submission is accepted exactly if its real task can be built, and otherwise gets that task's error. The texts
+// grow up to the limit, where the plug-in or its URI makes the difference.
+func TestTrialsAgreeWithTasksThatContainThePlugin(t *testing.T) {
+	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", KeyDriverMaster: PluginScheme})
+	c.Plugin = make([]byte, 4000)
+	for name, grow := range map[string]func(*Description, string){
+		"URI":      func(d *Description, text string) { d.AppResource = "http://h/" + text + "/app.jar" },
+		"variable": func(d *Description, text string) { d.Environment = []KV{{"X", text}} },
+		"argument": func(d *Description, text string) { d.Args = []string{text} },
+	} {
+		for _, containerizer := range []string{"mesos", "docker"} {
+			d := describe(t, c, submission(props{"spark.mesos.executor.docker.image": "i", "spark.mesos.containerizer": containerizer}))
+			full := func(size int) error {
+				grow(d, strings.Repeat("x", size))
+				_, err := build(c, d, d.Conf(), longPlacement, mesossize.Text.Fits)
+				return err
+			}
+			const step = 64 // less than the plug-in's URI takes
+			limit := step * sort.Search(mesossize.MaxArgument/step, func(i int) bool { return full(i*step) != nil })
+			for _, size := range []int{0, limit - step, limit} {
+				want := full(size)
+				if got := d.tryTask(c, d.Conf()); fmt.Sprint(got) != fmt.Sprint(want) || (got != nil) != (size == limit) {
+					t.Errorf("%s, %s of %d bytes: got %v, want %v", containerizer, name, size, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestSubmissionsDoNotEncodeThePlugin(t *testing.T) {
+	c := conf(t, props{"spark.master": "m:1", KeyDriverMaster: PluginScheme})
+	c.Plugin = make([]byte, 10<<20)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	describe(t, c, submission(props{"spark.mesos.executor.home": "/s"}))
+	runtime.ReadMemStats(&after)
+	if n := after.TotalAlloc - before.TotalAlloc; n > uint64(len(c.Plugin)) {
+		t.Errorf("%d bytes were allocated", n)
 	}
 }
