@@ -1,17 +1,15 @@
 package dispatcher
 
 import (
-	"bytes"
 	"maps"
 	"sync"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 )
 
 // sharedBytes limits the keys by which needs are shared.
@@ -91,29 +89,10 @@ func (n *needs) shared(d *fsm.Driver) (*placement.Need, error) {
 	return n.byShape[shape], nil
 }
 
-// appNameField is how the property spark.app.name begins in a specpb.Spec.
-var appNameField = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), sparkconf.AppName.Name)
-
 // appendNeedKey appends an encoded specpb.Spec without what differs between runs of a job and has no bearing on
 // its need: the name, program, arguments and environment. It returns nil if the spec is malformed.
 func appendNeedKey(key, spec []byte) []byte {
-	const properties = 6 // the fields before it are left out
-	for len(spec) > 0 {
-		number, _, size := protowire.ConsumeField(spec)
-		if size < 0 {
-			return nil
-		}
-		keep := number > properties
-		if number == properties {
-			pair, _ := protowire.ConsumeBytes(spec[protowire.SizeTag(properties):])
-			keep = !bytes.HasPrefix(pair, appNameField)
-		}
-		if keep {
-			key = append(key, spec[:size]...)
-		}
-		spec = spec[size:]
-	}
-	return key
+	return specwire.AppendSettings(key, spec, sparkconf.AppName.Name)
 }
 
 func (n *needs) forget(id string) {

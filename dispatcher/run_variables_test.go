@@ -16,7 +16,7 @@ func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
 		"--in=s3a://{{HA_DISPATCHER_SCHEDULE}}/{{HA_DISPATCHER_SCHEDULED_DATE}}/{{HOME}}",
 		"{{HA_DISPATCHER_PREVIOUS_SCHEDULED_TIME}}..{{HA_DISPATCHER_SCHEDULED_TIME}}",
 	}
-	spec, err := EncodeSpec(&launch.Description{Args: args})
+	spec, err := EncodeSpec(&launch.Description{Args: args, Properties: []launch.KV{{Key: "p", Value: args[0]}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,6 +28,9 @@ func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
 	} {
 		if d, err := s.Description(&fsm.Driver{Spec: spec, Run: run}); err != nil || !slices.Equal(d.Args, want) {
 			t.Errorf("%+v: %+v, %v", run, d, err)
+		}
+		if value, err := s.Property(&fsm.Driver{Spec: spec, Run: run}, "p"); err != nil || value != want[0] {
+			t.Errorf("%+v: property %q, %v", run, value, err)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -276,6 +277,18 @@ func (s *Service) Description(d *fsm.Driver) (*launch.Description, error) {
 		s.variablesOf(d.Run).expandIn(desc)
 	}
 	return desc, nil
+}
+
+// Property returns one property of a driver's Description, or "". It is much cheaper than Description.
+func (s *Service) Property(d *fsm.Driver, key string) (string, error) {
+	if value, ok := specwire.Property(d.Spec, key); ok && !hasRunPlaceholders(value) {
+		return string(value), nil
+	}
+	desc, err := s.Description(d)
+	if err != nil {
+		return "", err
+	}
+	return desc.Property(key), nil
 }
 
 // Cluster returns the members as this node sees them, combined with what each has announced about

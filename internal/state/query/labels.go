@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -16,7 +15,7 @@ const LabelsKey = "spark.mesos.driver.labels"
 
 // Labels returns the labels of a driver's task, each as key:value.
 func Labels(d *fsm.Driver) []string {
-	if value := property(d, LabelsKey); len(value) > 0 {
+	if value := labelsProperty(d); len(value) > 0 {
 		return LabelsIn(string(value))
 	}
 	return nil
@@ -66,7 +65,7 @@ func labelled(d *fsm.Driver, wanted []string) bool {
 	if len(wanted) == 0 {
 		return true
 	}
-	value := property(d, LabelsKey)
+	value := labelsProperty(d)
 	for _, w := range wanted {
 		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) {
 			return false
@@ -75,33 +74,11 @@ func labelled(d *fsm.Driver, wanted []string) bool {
 	return HasLabels(LabelsIn(string(value)), wanted)
 }
 
-// property returns a property of a driver, or nil, without decoding the rest of its specpb.Spec.
-func property(d *fsm.Driver, key string) []byte {
-	const properties, keyField, valueField = 6, 1, 2
-	if !bytes.Contains(d.Spec, []byte(key)) {
+// labelsProperty returns a driver's value of LabelsKey, or nil.
+func labelsProperty(d *fsm.Driver) []byte {
+	if !bytes.Contains(d.Spec, []byte(LabelsKey)) {
 		return nil
 	}
-	for pair, rest := nextField(d.Spec, properties); pair != nil; pair, rest = nextField(rest, properties) {
-		if name, _ := nextField(pair, keyField); string(name) == key {
-			value, _ := nextField(pair, valueField)
-			return value
-		}
-	}
-	return nil
-}
-
-// nextField returns the first string or message with this number in an encoded message, or nil, and what follows it.
-func nextField(message []byte, number protowire.Number) (value, rest []byte) {
-	for len(message) > 0 {
-		found, kind, size := protowire.ConsumeField(message)
-		if size < 0 {
-			break
-		}
-		if found == number && kind == protowire.BytesType {
-			value, _ = protowire.ConsumeBytes(message[protowire.SizeTag(number):])
-			return value, message[size:]
-		}
-		message = message[size:]
-	}
-	return nil, nil
+	value, _ := specwire.Property(d.Spec, LabelsKey)
+	return value
 }

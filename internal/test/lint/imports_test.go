@@ -53,6 +53,7 @@ var layers = map[string][]string{
 	"internal/util/textfile":      {}, // likewise
 	"internal/state/commandset":   {}, // likewise
 	"internal/state/frameworkid":  {}, // likewise
+	"internal/state/specwire":     {}, // likewise
 	"internal/util/retry":         {}, // likewise
 	"internal/util/period":        {}, // likewise
 	"internal/mesos/mesossize":    {}, // likewise
@@ -139,7 +140,7 @@ func TestImportsPointDown(t *testing.T) {
 			if Within(p.Short(), "cmd") && Within(short, "internal/test", "internal/testcluster") {
 				t.Errorf("%s depends on %s, which does not ship", p.Short(), short)
 			}
-			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, append(allowed, tree, "internal/state/commandset", "internal/state/frameworkid", "internal/util/filewatch", "internal/util/textfile", "internal/util/period", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls")...) {
+			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, append(allowed, tree, "internal/state/commandset", "internal/state/frameworkid", "internal/state/specwire", "internal/util/filewatch", "internal/util/textfile", "internal/util/period", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls")...) {
 				t.Errorf("%s depends on %s: %s may use only %q from this module", p.Short(), short, tree, allowed)
 			}
 		}
