@@ -18,18 +18,51 @@ type Backlog struct {
 // Backlog returns how the allowances are used. The result must not be changed. With quotas, the first call
 // visits each group; see Groups.
 func (v *View) Backlog() Backlog {
-	v.countBacklog.Do(func() {
-		b := v.records.newBacklog()
-		all := slices.Concat(b.staleUsers, b.staleQueues)
-		b.recount(&v.records)
-		v.backlog = Backlog{Shared: v.records.grouped.Len() - b.held, Held: make(map[Account]int, len(all))}
-		for _, a := range all {
-			if a.held > 0 {
-				v.backlog.Held[a.Account] = a.held
-			}
-		}
-	})
+	v.countBacklog.Do(func() { v.backlog = v.records.countBacklog() })
 	return v.backlog
+}
+
+// countBacklog counts in one pass, without the claims that Apply needs to follow changes.
+func (t *trees) countBacklog() Backlog {
+	b := Backlog{Shared: t.grouped.Len(), Held: map[Account]int{}}
+	if t.quotas.Len() == 0 {
+		return b
+	}
+	var all []*standing
+	open := func(a Account) *standing {
+		s := t.newStanding(a)
+		if s != nil {
+			all = append(all, s)
+		}
+		return s
+	}
+	var queueName string
+	var queue *standing
+	users := map[string]*standing{"": nil}
+	t.groups.Scan(func(g group) bool {
+		if g.queue != queueName { // the groups of a queue are adjacent
+			queueName, queue = g.queue, open(Account{Queue: g.queue})
+		}
+		user, known := users[g.user]
+		if !known {
+			user = open(Account{User: g.user})
+			users[g.user] = user
+		}
+		if queue.paused() {
+			user = nil
+		}
+		if user != nil || queue != nil {
+			each := g.head().room()
+			queue.take(each, user.take(each, g.size))
+		}
+		return true
+	})
+	for _, a := range all {
+		if a.held > 0 {
+			b.Shared, b.Held[a.Account] = b.Shared-a.held, a.held
+		}
+	}
+	return b
 }
 
 // backlog counts the queued drivers that quotas hold back. It follows from the records. Apply keeps it from one
@@ -49,6 +82,20 @@ type standing struct {
 	usage  Usage    // if all were launched that the quota allows
 	held   int
 	stale  bool // usage and held must be recounted
+}
+
+func (a *standing) paused() bool { return a != nil && a.quota.Paused }
+
+// take counts n drivers of the same size, and returns how many of them the quota allows. a may be nil.
+func (a *standing) take(each Usage, n int) int {
+	if a == nil || n == 0 {
+		return n
+	}
+	fit, _ := a.usage.room(a.quota, each, n)
+	if a.held += n - fit; fit > 0 {
+		a.usage = a.usage.plus(each, fit)
+	}
+	return fit
 }
 
 // claim is what a group of queued drivers asks of its accounts. The user's quota comes first, so that a limited
@@ -82,7 +129,7 @@ func (t *trees) newBacklog() *backlog {
 // limiting returns the user and the queue of a group. Each is nil if it can't hold the group back.
 func (b *backlog) limiting(t *trees, k groupKey) [2]*standing {
 	queue := b.standingOf(t, Account{Queue: k.queue})
-	if k.user == "" || queue != nil && queue.quota.Paused {
+	if k.user == "" || queue.paused() {
 		return [2]*standing{nil, queue}
 	}
 	return [2]*standing{b.standingOf(t, Account{User: k.user}), queue}
@@ -93,6 +140,11 @@ func (b *backlog) standingOf(t *trees, a Account) *standing {
 	if known := b.accounts[a]; known != nil {
 		return known
 	}
+	return t.newStanding(a)
+}
+
+// newStanding returns nil for an account without a quota.
+func (t *trees) newStanding(a Account) *standing {
 	if q := t.quotaOf(a); q != nil {
 		return &standing{Account: a, quota: q, usage: t.usageOf(a)}
 	}
@@ -183,9 +235,7 @@ func (b *backlog) recountAccount(t *trees, a *standing) {
 		if a == c.queue {
 			n = c.passed
 		}
-		fit, _ := a.usage.room(a.quota, c.each, n)
-		a.usage, a.held = a.usage.plus(c.each, fit), a.held+n-fit
-		if a != c.queue && fit != c.passed {
+		if fit := a.take(c.each, n); a != c.queue && fit != c.passed {
 			c.passed = fit
 			b.markStale(c.queue)
 		}

@@ -43,10 +43,14 @@ func (u Usage) room(q *Quota, each Usage, n int) (fit int, by Limit) {
 		}
 	}
 	milli := func(cores float64) float64 { return math.Round(cores * 1000) }
-	milliLimit := func(cores float64) float64 { return max(milli(cores), min(cores, 0.5)) } // 0 would be no limit
+	boundCores := func(name Limit, limit, used, size float64) {
+		if limit > 0 {
+			bound(name, max(milli(limit), min(limit, 0.5)), milli(used), milli(size)) // 0 would be no limit
+		}
+	}
 	bound(LimitRunning, float64(q.Running), float64(u.Running), float64(each.Running))
-	bound(LimitCores, milliLimit(q.Cores), milli(u.Cores), milli(each.Cores))
-	bound(LimitTotalCores, milliLimit(q.TotalCores), milli(u.TotalCores), milli(each.TotalCores))
+	boundCores(LimitCores, q.Cores, u.Cores, each.Cores)
+	boundCores(LimitTotalCores, q.TotalCores, u.TotalCores, each.TotalCores)
 	bound(LimitTotalMemory, float64(q.TotalMemMib), float64(u.TotalMemMiB), float64(each.TotalMemMiB))
 	return n, by
 }

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,42 +33,78 @@ func quota(q *fsm.Quota) api.Quota {
 // quota: queues and then users, each sorted by name. Its cost doesn't depend on the size of a group of queued
 // drivers; see fsm.View.Groups.
 func Usage(v *fsm.View) []api.Usage {
-	var all []api.Usage
-	index := map[fsm.Account]int{}
-	of := func(a fsm.Account) *api.Usage {
-		if _, found := index[a]; !found {
-			index[a], all = len(all), append(all, api.Usage{Queue: a.Queue, User: a.User})
+	queues, users := tallies{}, tallies{}
+	of := func(a fsm.Account) *tally {
+		if a.User != "" {
+			return users.of(a.User)
 		}
-		return &all[index[a]]
+		return queues.of(a.Queue)
 	}
-	of(fsm.Account{Queue: defaultQueue})
+	queues.of(defaultQueue)
 	v.Quotas(func(q *fsm.Quota) bool {
 		of(fsm.Account{Queue: q.Queue, User: q.User})
 		return true
 	})
-	v.Usages(func(a fsm.Account, held fsm.Usage) bool {
-		u := of(a)
-		u.Running, u.Cores, u.TotalCores, u.TotalMemoryMiB = held.Running, held.Cores, held.TotalCores, held.TotalMemMiB
+	v.Usages(func(a fsm.Account, used fsm.Usage) bool {
+		of(a).used = used
 		return true
 	})
 	v.Groups(func(first *fsm.Driver, size int) bool {
-		since := Time(first.WaitingSince())
-		for _, a := range first.Accounts() {
-			u := of(a)
-			if u.Waiting += size; u.WaitingSince == nil || since.Before(*u.WaitingSince) {
-				u.WaitingSince = new(since)
-			}
+		sinceMs := first.WaitingSince()
+		queues.of(Queue(first)).addWaiting(size, sinceMs)
+		if first.User != "" {
+			users.of(first.User).addWaiting(size, sinceMs)
 		}
 		return true
 	})
-	held := v.Backlog().Held
-	for a, i := range index {
-		if q := v.QuotaOf(a); q != nil {
-			all[i].Held, all[i].Quota = held[a], new(quota(q))
-		}
+	all := make([]api.Usage, 0, len(queues)+len(users))
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		all = append(all, queues[name].usage(v, fsm.Account{Queue: name}))
 	}
-	slices.SortFunc(all, func(a, b api.Usage) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Queue, b.Queue)) })
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		all = append(all, users[name].usage(v, fsm.Account{User: name}))
+	}
 	return all
+}
+
+// tally is what a queue or a user holds and has queued.
+type tally struct {
+	used    fsm.Usage
+	waiting int
+	sinceMs int64
+}
+
+// tallies has those of queues, or those of users, by name.
+type tallies map[string]*tally
+
+func (all tallies) of(name string) *tally {
+	t := all[name]
+	if t == nil {
+		t = new(tally)
+		all[name] = t
+	}
+	return t
+}
+
+func (t *tally) addWaiting(n int, sinceMs int64) {
+	if t.waiting == 0 || sinceMs < t.sinceMs {
+		t.sinceMs = sinceMs
+	}
+	t.waiting += n
+}
+
+func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
+	u := api.Usage{
+		Queue: a.Queue, User: a.User, Waiting: t.waiting,
+		Running: t.used.Running, Cores: t.used.Cores, TotalCores: t.used.TotalCores, TotalMemoryMiB: t.used.TotalMemMiB,
+	}
+	if t.waiting > 0 {
+		u.WaitingSince = new(Time(t.sinceMs))
+	}
+	if q := v.QuotaOf(a); q != nil {
+		u.Held, u.Quota = v.Backlog().Held[a], new(quota(q))
+	}
+	return u
 }
 
 // Busiest orders queues and users for lists that cannot show them all: by held drivers, pauses, cores and

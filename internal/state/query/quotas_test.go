@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -114,9 +115,55 @@ func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 	}
 }
 
+// naiveUsage is the definition of an account's Usage.
+func naiveUsage(v *fsm.View, a fsm.Account) api.Usage {
+	used := v.Usage(a)
+	u := api.Usage{Queue: a.Queue, User: a.User, Running: used.Running, Cores: used.Cores, TotalCores: used.TotalCores, TotalMemoryMiB: used.TotalMemMiB}
+	v.Waiting(func(d *fsm.Driver) bool {
+		if slices.Contains(d.Accounts(), a) {
+			if u.Waiting++; u.WaitingSince == nil { // all have the same priority
+				u.WaitingSince = new(Time(d.WaitingSince()))
+			}
+		}
+		return true
+	})
+	if q := v.QuotaOf(a); q != nil {
+		u.Held, u.Quota = v.Backlog().Held[a], new(quota(q))
+	}
+	return u
+}
+
+func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
+	random, n := rand.New(rand.NewPCG(1, 2)), newNode()
+	oneOf := func(names ...string) string { return names[random.IntN(len(names))] }
+	n.limit(&fsm.Quota{User: "bob", Running: 40})
+	n.limit(&fsm.Quota{Queue: "etl", Cores: 60})
+	accounts := []fsm.Account{{Queue: "bob"}, {Queue: "default"}, {Queue: "etl"}, {User: "ann"}, {User: "bob"}}
+	for range 200 {
+		id := n.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{
+			IdPrefix: "d-", Queue: oneOf("", "bob", "etl"), User: oneOf("", "ann", "bob"), Cores: float64(1 + random.IntN(3)), MemMib: 1024,
+		}).DriverId
+		if random.IntN(6) == 0 {
+			n.launch(id, fsm.TaskRunning)
+		}
+		v := n.state.View()
+		var want []api.Usage
+		for _, a := range accounts {
+			if u := naiveUsage(v, a); u.Running+u.Waiting > 0 || u.Quota != nil || a.Queue == defaultQueue {
+				want = append(want, u)
+			}
+		}
+		if diff := cmp.Diff(want, Usage(v)); diff != "" {
+			t.Fatal(diff)
+		}
+	}
+}
+
 func TestUsageAllocatesNothingForEachSizeOfDriver(t *testing.T) {
 	allocations := func(sizes int) float64 {
 		n := newNode()
+		n.limit(&fsm.Quota{User: fsm.AnyUser, Running: 2})
+		n.limit(&fsm.Quota{Queue: "default", Cores: 1})
 		for i := range sizes {
 			n.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-", User: "ann", Cores: 1, MemMib: int64(1024 + i)})
 		}
