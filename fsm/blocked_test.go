@@ -160,3 +160,14 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 		t.Errorf("only %d choices were compared", chosen)
 	}
 }
+
+func TestAScheduleIsUnblockedWhenExecutorsUseUpItsLimit(t *testing.T) {
+	n := withBlockedUsers(t, 2, []*Quota{{User: "user1", TotalCores: 4}})
+	checkedEntry(n, func(tx *txn, executor Usage) *fsmpb.Result {
+		tx.records.charge([]Account{{User: "user1"}}, executor, 1)
+		return ok()
+	}, UsageOf(4, 1024))
+	if s := n.schedule("user1"); s.Blocked || len(s.Runs) != 1 || !n.schedule("user0").Blocked {
+		t.Errorf("only user1 has room, in an allowance of their own: %+v", s)
+	}
+}
