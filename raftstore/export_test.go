@@ -1,5 +1,7 @@
 package raftstore
 
+import "github.com/hashicorp/raft"
+
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {
 	s.gate.mu.Lock()
@@ -27,4 +29,33 @@ func (s *Store) UnderWay() int {
 	s.commands.mu.Lock()
 	defer s.commands.mu.Unlock()
 	return s.commands.underWay
+}
+
+// AppendBarriers appends entries without waiting for them to be committed.
+func (s *Store) AppendBarriers(n int) {
+	for range n {
+		s.raft.Barrier(0)
+	}
+}
+
+// SendSnapshot sends the latest snapshot to a node, as the leader does if it has missed acknowledgements.
+func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
+	list, err := s.snaps.List()
+	if err != nil {
+		return false, err
+	}
+	meta, data, err := s.snaps.Open(list[0].ID)
+	if err != nil {
+		return false, err
+	}
+	defer data.Close()
+	q := raft.InstallSnapshotRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.cfg.NodeID), Addr: []byte(s.cfg.AdvertiseAddr)},
+		Term:      s.raft.CurrentTerm(), Leader: []byte(s.cfg.AdvertiseAddr), SnapshotVersion: meta.Version,
+		LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+	}
+	var r raft.InstallSnapshotResponse
+	err = s.trans.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
+	return r.Success, err
 }

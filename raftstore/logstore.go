@@ -74,11 +74,6 @@ func newWatchedLog(inner raft.LogStore, cfg Config, m *metrics, failed func(erro
 	return w
 }
 
-// IsMonotonic tells raft to empty the log when it restores a snapshot. raft-wal refuses
-// gaps. In bolt, an entry could remain that the other nodes have replaced, and this node
-// would then refuse all later ones (https://github.com/hashicorp/raft/issues/697).
-func (w *watchedLog) IsMonotonic() bool { return true }
-
 func (w *watchedLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
 func (w *watchedLog) StoreLogs(logs []*raft.Log) error {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -237,14 +238,15 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 	s.disk = newWatchedLog(&logCache{LogStore: s.files.log}, s.cfg, s.metrics, s.diskFailed)
 	s.fsm.log = s.disk
 	*undo = append(*undo, func() { s.disk.close(time.Second) })
-	if err := s.dropOldLog(); err != nil {
+	log := &raftLog{LogStore: s.disk, snapshots: s.snaps, applied: func() uint64 { return s.raft.AppliedIndex() }}
+	if err := log.dropReplaced(math.MaxUint64); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
 	follows := func(term uint64) bool {
 		now := s.raft.CurrentTerm()
 		return term < now || term == now && s.raft.State() == raft.Follower
 	}
-	s.trans = transport{memory: &s.memory, follows: follows, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	s.trans = transport{memory: &s.memory, follows: follows, inbox: make(chan raft.RPC), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: raftStream{s.mux}, MaxPool: 3, Timeout: max(10*s.cfg.Profile.Heartbeat, 2*time.Second),
 		Logger: newHclog(s.log), MsgpackUseNewTimeFormat: true,
 	})}
@@ -261,7 +263,7 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 			err = u.error
 		}
 	}()
-	s.raft, err = raft.NewRaft(conf, s.fsm, s.disk, stable, s.snaps, s.trans)
+	s.raft, err = raft.NewRaft(conf, s.fsm, log, stable, s.snaps, s.trans)
 	if err != nil {
 		return cmp.Or(s.fsm.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread)))
 	}
@@ -270,22 +272,6 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 
 // unreadable is the panic value that carries a log read error out of NewRaft.
 type unreadable struct{ error }
-
-// dropOldLog empties a log that ends before the newest snapshot. raft does this
-// when it receives a snapshot, unless the node dies first. The next entry would
-// then leave a gap, which raft-wal refuses.
-func (s *Store) dropOldLog() error {
-	snaps, err := s.snaps.List()
-	if err != nil || len(snaps) == 0 {
-		return err
-	}
-	first, err := s.disk.FirstIndex()
-	last, lastErr := s.disk.LastIndex()
-	if err := errors.Join(err, lastErr); err != nil || last == 0 || last >= snaps[0].Index {
-		return err
-	}
-	return s.disk.DeleteRange(first, last)
-}
 
 func configuration(peers []Peer) (c raft.Configuration) {
 	for _, p := range peers {
@@ -321,6 +307,7 @@ func (s *Store) start() {
 		}
 		return false
 	}))
+	s.bg.Go(s.deliver)
 	s.bg.Go(s.awaitFutures)
 	s.bg.Go(s.compact)
 	s.bg.Go(s.watchCommits)

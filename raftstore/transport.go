@@ -21,7 +21,10 @@ type transport struct {
 	memory *memory
 	// follows reports whether this node is a follower in the term.
 	follows func(term uint64) bool
+	inbox   chan raft.RPC // see inbox.go
 }
+
+func (t transport) Consumer() <-chan raft.RPC { return t.inbox }
 
 var errNewLeader = errors.New("this node does not follow the leader yet; the next log message makes it")
 
