@@ -15,6 +15,8 @@ func TestWhyADriverWaitsAndWhyItFailed(t *testing.T) {
 	out := c.shell(t, `
 constrained="--conf spark.mesos.driver.constraints=rack:z --command true"
 until ha-dispatcher submit --dry-run $constrained 2>&1 | grep 'agents have rack:z'; do sleep 0.1; done
+# A leader that has just been elected knows no agents, and then gives no warning.
+until ha-dispatcher submit $constrained 2>&1 | grep 'could ever run'; do sleep 1; done
 id=$(ha-dispatcher submit $constrained)
 for server in ${HA_DISPATCHER_SERVERS//,/ }; do
   until ha-dispatcher status --server $server $id | grep '^waiting .*rack:z'; do sleep 0.1; done
