@@ -34,6 +34,8 @@ type Options struct {
 	// Alone keeps a test that needs the processors from running in parallel with others, where they would
 	// starve each other until their waits time out.
 	Alone bool
+	// Steady chooses timers that outlast a pause of the test process, for tests that expect no election.
+	Steady bool
 	// Backends enables hosting of applications in client mode. TuneHost changes
 	// its configuration, after the timeouts for tests are set.
 	Backends bool

@@ -58,7 +58,7 @@ func TestANodeThatIsCutOffIsNotReady(t *testing.T) {
 
 // While a node catches up after its start, it does not report what it knew long ago.
 func TestARestartedNodeReportsAHealthyCluster(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
+	c := testcluster.New(t, testcluster.Options{Steady: true})
 	leader := c.Ready()
 	follower := c.Others(leader)[0]
 	for range 3 {

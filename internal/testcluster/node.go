@@ -56,6 +56,9 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 			d.KillAgain, d.ReconcileAgain = 100*time.Millisecond, 50*time.Millisecond
 			d.Resubscribe, d.SubmitWait = 500*time.Millisecond, 5*time.Second
 			d.LaunchQuiet = time.Second
+			if n.c.opts.Steady {
+				r.Profile = raftstore.Profile{Name: "steady", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
+			}
 			if n.c.opts.Tune != nil {
 				n.c.opts.Tune(d, r)
 			}

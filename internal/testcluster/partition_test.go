@@ -142,7 +142,7 @@ func TestMesosCutOffFromTheLeader(t *testing.T) {
 
 // If no node can reach Mesos, the leader remains the leader.
 func TestMesosCutOffFromAll(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
+	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
 	leader := c.Ready()
 	_, term, _ := leader.Store().Leader()
 	for _, n := range c.Nodes() {

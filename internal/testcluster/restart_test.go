@@ -45,7 +45,7 @@ func TestFullRestart(t *testing.T) {
 				}
 				c.Ready()
 				c.End("running", 0)
-				c.End(fsm.TaskID(retrying, 1), 0)
+				c.End("retrying", 0) // any later attempt: the crash may have cut off the launch of one
 				c.In(running, fsm.DriverFinished)
 				c.In(retrying, fsm.DriverFinished)
 				c.In(queued, fsm.DriverQueued)

@@ -9,17 +9,14 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // crowd starts a cluster with a prepared state, and a Mesos whose agents are lost and whose
@@ -48,9 +45,7 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 		// unused offer.
 		Conf: map[string]string{"spark.mesos.dispatcher.holdAfter": "0"},
 		// Three nodes restore a large state on one machine.
-		Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
-			r.Profile = raftstore.Profile{Name: "slow", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 1500 * time.Millisecond}
-		},
+		Steady: true,
 	})
 	c.Until("the state to be restored", func() bool {
 		return c.Ready().Inside().Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())) == nil
