@@ -202,7 +202,8 @@ func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
 	case !next.scheduled():
 	case ended:
 		t.runEnded(next)
-	case next.Run.Kind == RunBackfill && d.State == DriverQueued: // the next one may follow
+	case next.Run.Kind != RunRegular && (d.State == DriverQueued || next.State == DriverQueued):
+		// The next run of a backfill may follow, and only a queued run gives way to a regular one.
 		t.startRuns(next.Run.Schedule)
 	}
 	return nil

@@ -81,3 +81,64 @@ func TestSchedulesInAFullQueueWithLimits(t *testing.T) {
 		}
 	}
 }
+
+// waitingBehindQueuedRun returns a node with a full queue, in which a regular run is due and the queued run that
+// start has submitted is ahead of it. Killing other makes room.
+func waitingBehindQueuedRun(t *testing.T, start func(*node) string) (n *node, ahead, other string) {
+	n = subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 2 })
+	n.scheduled("nightly", OverlapQueue)
+	ahead, other = start(n), n.submit(submittedBy("ann"))
+	if run := n.advance("nightly"); run != "" {
+		t.Fatalf("%s was submitted to a full queue", run)
+	}
+	return n, ahead, other
+}
+
+// extraRuns submits a run of each kind that gives way.
+var extraRuns = map[RunKind]func(*node) string{
+	RunBackfill: func(n *node) string { return n.backfill("nightly", 1).DriverId },
+	RunAgain: func(n *node) string {
+		run := n.advance("nightly")
+		n.status(n.launch(run), TaskFailed)
+		return n.resubmit(run)
+	},
+}
+
+func (n *node) wantGivenWay(ahead string) {
+	n.t.Helper()
+	if runs := n.launchable(); len(runs) != 1 || runs[0].Run.Kind != RunRegular || !n.driver(ahead).Run.Held {
+		n.t.Errorf("%s has not given way: %+v", ahead, n.schedule("nightly"))
+	}
+}
+
+func TestAQueuedRunGivesWayAsSoonAsTheQueueHasRoom(t *testing.T) {
+	for kind, start := range extraRuns {
+		t.Run(string(kind), func(t *testing.T) {
+			n, ahead, other := waitingBehindQueuedRun(t, start)
+			if !n.schedule("nightly").Blocked {
+				t.Error("the run waits for room, but the schedule is not blocked")
+			}
+			n.s = restored(t, snapshot(t, n.s))
+			n.kill(other)
+			n.wantGivenWay(ahead)
+		})
+	}
+}
+
+func TestARunThatIsQueuedAgainGivesWay(t *testing.T) {
+	for kind, start := range extraRuns {
+		t.Run(string(kind), func(t *testing.T) {
+			n, ahead, other := waitingBehindQueuedRun(t, start)
+			n.policy(func(p *Policy) { p.MaxDrivers = 1 })
+			task := n.launch(ahead)
+			if n.schedule("nightly").Blocked {
+				t.Error("the run waits for one that was launched, but the schedule is blocked")
+			}
+			n.policy(func(p *Policy) { p.MaxDrivers = 2 })
+			n.kill(other)
+			n.status(task, TaskDropped)
+			n.wantGivenWay(ahead)
+		})
+	}
+}

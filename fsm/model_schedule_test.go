@@ -87,6 +87,8 @@ type trial struct {
 	body    proto.Message
 	slots   map[Run]bool   // the regular runs so far
 	reached map[string]int // commands and notable situations, of all trials
+
+	hadQuotas bool
 }
 
 func newTrial(t *testing.T, seed uint64, reached map[string]int) *trial {
@@ -188,6 +190,7 @@ func indexesOf(v *View) map[string][]string {
 }
 
 func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
+	m.hadQuotas = m.hadQuotas || after.HasQuotas()
 	accepted := !Code(r.Code).Refused() && !r.RepeatedRequest
 	if row, known := commands[m.number]; known {
 		body, _ := row.body(nil)
@@ -341,6 +344,9 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 	if s.Blocked && hasRoom(v, v.scalars.set, s.Driver) {
 		m.Fatalf("the queue has room for a blocked schedule: %+v", s)
 	}
+	if m.crowd.upgrade == 0 {
+		m.checkGivingWay(v, s)
+	}
 	// Before command set 7, a change to OverlapAllow takes effect only with the next run.
 	if len(unheldRuns(v, s)) > 0 && (s.Overlap != OverlapAllow || m.crowd.upgrade > 0) {
 		return
@@ -356,6 +362,19 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 	}
 	if ms != 0 && !s.Blocked {
 		m.Fatalf("a run waits for nothing: %+v", s)
+	}
+}
+
+// checkGivingWay checks that only a full queue keeps a regular run behind runs of other kinds that are still queued.
+func (m *trial) checkGivingWay(v *View, s *Schedule) {
+	ahead := unheldRuns(v, s)
+	if ms, kind := s.firstWaiting(); ms == 0 || kind != RunRegular || len(ahead) == 0 || s.Overlap == OverlapAllow {
+		return
+	}
+	stays := slices.ContainsFunc(ahead, func(d *Driver) bool { return d.Run.Kind == RunRegular || d.State != DriverQueued })
+	// With quotas, the room that a run has may vanish when the others give way; see startRuns.
+	if stays && s.Blocked || !stays && !s.Blocked && !m.hadQuotas {
+		m.Fatalf("a regular run waits behind %+v: %+v", ahead[0], s)
 	}
 }
 

@@ -97,7 +97,8 @@ func (t *txn) startRuns(name string) (first string) {
 		next, live := *s, t.liveRuns(s)
 		free := s.Overlap == OverlapAllow || live.regular+live.extra == 0
 		ms, kind := s.firstWaiting()
-		if !free && !gaveWay && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued) && t.admit(s.group()) == nil {
+		passes := !free && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued)
+		if passes && !gaveWay && t.admit(s.group()) == nil {
 			for _, d := range live.queued { // they give way, because they may never be launched
 				t.setHeld(d, true)
 			}
@@ -105,7 +106,7 @@ func (t *txn) startRuns(name string) (first string) {
 			continue
 		}
 		ready := free && ms != 0 && (kind == RunRegular || !live.backfillQueued)
-		next.Blocked = ready && t.admit(s.group()) != nil
+		next.Blocked = (ready || passes) && t.admit(s.group()) != nil
 		held := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.Paused })
 		switch {
 		case free && held >= 0 && (!ready || next.Blocked || kind != RunRegular):
