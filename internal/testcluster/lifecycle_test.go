@@ -83,7 +83,10 @@ func TestRetryOutlivesTheLeader(t *testing.T) {
 // TestFrameworkRemoved: Mesos has removed the framework. Nothing is launched or
 // accepted until an operator intervenes; then it continues with a new id.
 func TestFrameworkRemoved(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Conf: map[string]string{"spark.mesos.dispatcher.failoverTimeout": "300ms"}})
+	c := testcluster.New(t, testcluster.Options{
+		Memory: true, Conf: map[string]string{"spark.mesos.dispatcher.failoverTimeout": "300ms"},
+		Steady: true, // an election would outlast the timeout again
+	})
 	leader := c.Ready()
 	plain := c.Submit(leader, testcluster.Submission{Key: "plain"})
 	supervised := c.Submit(leader, testcluster.Submission{Key: "supervised", Supervise: true})
