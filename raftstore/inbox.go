@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"errors"
 	"io"
 
 	"github.com/hashicorp/raft"
@@ -17,8 +18,10 @@ func (s *Store) deliver() {
 		select {
 		case rpc := <-s.trans.NetworkTransport.Consumer():
 			if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
-				r := s.install(q, rpc.Reader)
-				rpc.Respond(r.Response, r.Error)
+				// After ErrClosed, raft may still be reading the connection, which a response would release.
+				if r := s.install(q, rpc.Reader); !errors.Is(r.Error, ErrClosed) {
+					rpc.Respond(r.Response, r.Error)
+				}
 			} else {
 				s.pass(rpc)
 			}
@@ -39,12 +42,13 @@ func (s *Store) pass(rpc raft.RPC) {
 }
 
 // skipApplied removes from a message what this node has applied. That is committed, so every leader has the
-// same, and raft need not look for the preceding entry.
+// same, and raft need not look for the preceding entry. It also caps the commit index, for leaders of releases
+// that lack bound.
 func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
+	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if q.PrevLogEntry > applied {
 		return
 	}
-	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	for len(q.Entries) > 0 && q.Entries[0].Index <= applied {
 		q.Entries = q.Entries[1:]
 	}

@@ -61,6 +61,13 @@ func (o *offline) close() {
 	o.dir.close()
 }
 
+// logIsReplaced reports whether the node would empty its log when it starts. Errors are left to the readers, which
+// may not need the damaged entry.
+func (o *offline) logIsReplaced() bool {
+	replaced, _ := isReplaced(o.files.log, o.snaps)
+	return replaced
+}
+
 // Inspect reads the data directory of a stopped node. keyFile is its
 // Config.EncryptionKeyFile, or empty. It returns ErrLocked if the node is running.
 func Inspect(dataDir, keyFile string) (Info, error) {
@@ -75,6 +82,9 @@ func Inspect(dataDir, keyFile string) (Info, error) {
 	}
 	if info.LastIndex, err = o.files.log.LastIndex(); err != nil {
 		return info, err
+	}
+	if o.logIsReplaced() {
+		info.FirstIndex, info.LastIndex = 0, 0
 	}
 	if err := o.fillSnapshot(&info); err != nil {
 		return info, err
@@ -195,7 +205,7 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 		meta.Index, meta.Term = m.Index, m.Term
 	}
 	last, err := o.files.log.LastIndex()
-	if err != nil {
+	if err != nil || o.logIsReplaced() {
 		return meta, err
 	}
 	for i := meta.Index + 1; i <= last; i++ {
@@ -233,6 +243,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	}
 	if err := o.files.check(); err != nil {
 		return err
+	}
+	if err := dropReplaced(o.files.log, o.snaps); err != nil {
+		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	f := newFSM(m, Hooks{}, func() {})
 	f.log = o.files.log

@@ -2,19 +2,24 @@ package raftstore
 
 import (
 	"errors"
-	"slices"
+	"runtime"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
-// raftLog is the log as raft sees it. When a snapshot is installed, it drops the entries that the snapshot
-// replaces, and only those.
+// raftLog is the log as raft sees it. When raft v1.7.3 deletes the end of its log, it still believes in the old end
+// until its next append succeeds. Meanwhile it may refuse every entry, acknowledge entries after a gap, or panic.
+// So neither that deletion nor that append may fail, and until the append, the deleted entries seem to conflict
+// with the leader's.
 type raftLog struct {
 	raft.LogStore
-	snapshots raft.SnapshotStore
-	applied   func() uint64 // raft's AppliedIndex
-	unclean   atomic.Bool   // replaced entries may be left
+	patience
+	applied func() uint64 // raft's AppliedIndex
+	stop    func(error)   // stops the node and doesn't return
+
+	truncated atomic.Bool   // raft has deleted conflicting entries and is about to append
+	replaced  atomic.Uint64 // the old end of a log that reached beyond the snapshot that replaced it
 }
 
 var _ raft.MonotonicLogStore = (*raftLog)(nil)
@@ -23,16 +28,30 @@ var _ raft.MonotonicLogStore = (*raftLog)(nil)
 // could remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
 func (l *raftLog) IsMonotonic() bool { return true }
 
-// DeleteRange keeps the entries after a snapshot that was just installed, because raft v1.7.3 still counts on them.
-// It would refuse their replacements, or panic. The next append truncates them like any conflicting entries.
-func (l *raftLog) DeleteRange(first, last uint64) error {
-	applied := l.applied()
-	if first > applied {
-		return l.LogStore.DeleteRange(first, last)
+// GetLog returns replaced entries with term 0, which no leader has. None of them can be valid, because a snapshot
+// is only installed if the log disagrees with it; see Store.install.
+func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
+	if index <= l.replaced.Load() && index > l.applied() {
+		*entry = raft.Log{Index: index}
+		return nil
 	}
-	err := l.LogStore.DeleteRange(first, min(last, applied))
-	if err != nil { // raft only logs it
-		l.unclean.Store(true)
+	return l.LogStore.GetLog(index, entry)
+}
+
+func (l *raftLog) DeleteRange(first, last uint64) error {
+	write := func() error { return l.LogStore.DeleteRange(first, last) }
+	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
+		return write() // a compaction, which the next one can make up for
+	}
+	err := l.insist("delete the end of the log", write)
+	switch applied := l.applied(); {
+	case last <= applied: // a caller may be waiting for a snapshot, so this goroutine must go on
+	case err != nil:
+		runtime.Goexit()
+	case first > applied:
+		l.truncated.Store(true)
+	default:
+		l.replaced.Store(last)
 	}
 	return err
 }
@@ -40,30 +59,49 @@ func (l *raftLog) DeleteRange(first, last uint64) error {
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
-	if l.unclean.Swap(false) {
-		if err := l.dropReplaced(l.applied()); err != nil {
-			l.unclean.Store(true)
-			return err
-		}
+	l.replaced.Store(0)
+	if !l.truncated.Swap(false) {
+		return l.LogStore.StoreLogs(entries)
 	}
-	return l.LogStore.StoreLogs(entries)
+	err := l.insist("replace the end of the log", func() error {
+		err := l.LogStore.StoreLogs(entries)
+		if errors.Is(err, errBroken) { // it would never succeed
+			l.stop(err)
+		}
+		return err
+	})
+	if err != nil {
+		runtime.Goexit()
+	}
+	return nil
 }
 
-// dropReplaced deletes the entries up to the latest snapshot at or before index, if the log ends before that
-// snapshot or disagrees with it. They are left if the node dies or its disk fails right after installing it.
-func (l *raftLog) dropReplaced(index uint64) error {
-	list, listErr := l.snapshots.List()
-	first, firstErr := l.FirstIndex()
-	last, lastErr := l.LastIndex()
-	i := slices.IndexFunc(list, func(m *raft.SnapshotMeta) bool { return m.Index <= index })
-	if err := errors.Join(listErr, firstErr, lastErr); err != nil || i < 0 || last == 0 || first > list[i].Index {
+// isReplaced reports whether a log ends before the latest snapshot or disagrees with it. Such a log is left if the
+// node dies right after installing the snapshot.
+func isReplaced(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
+	list, listErr := snapshots.List()
+	first, firstErr := log.FirstIndex()
+	last, lastErr := log.LastIndex()
+	if err := errors.Join(listErr, firstErr, lastErr); err != nil || len(list) == 0 || last == 0 || first > list[0].Index {
+		return false, err
+	}
+	if last < list[0].Index {
+		return true, nil
+	}
+	var entry raft.Log
+	err := log.GetLog(list[0].Index, &entry)
+	return err == nil && entry.Term != list[0].Term, err
+}
+
+// dropReplaced empties a log if it isReplaced.
+func dropReplaced(log raft.LogStore, snapshots raft.SnapshotStore) error {
+	if replaced, err := isReplaced(log, snapshots); !replaced {
 		return err
 	}
-	if last >= list[i].Index {
-		var entry raft.Log
-		if err := l.GetLog(list[i].Index, &entry); err != nil || entry.Term == list[i].Term {
-			return err
-		}
+	first, firstErr := log.FirstIndex()
+	last, lastErr := log.LastIndex()
+	if err := errors.Join(firstErr, lastErr); err != nil {
+		return err
 	}
-	return l.LogStore.DeleteRange(first, min(last, list[i].Index))
+	return log.DeleteRange(first, last)
 }

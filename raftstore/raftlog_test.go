@@ -2,72 +2,109 @@ package raftstore
 
 import (
 	"errors"
-	"math"
+	"io"
 	"testing"
-
-	"github.com/hashicorp/raft"
+	"time"
 )
 
-// stubbornLog cannot delete while broken.
-type stubbornLog struct {
-	*raft.InmemStore
-	broken bool
-}
-
-func (l *stubbornLog) DeleteRange(first, last uint64) error {
-	if l.broken {
-		return errors.New("I/O error")
+// diverged returns a node with 8 entries, and a later leader that shares only the first two.
+func diverged(t *testing.T, seed uint64) (*world, *simLeader) {
+	w := newWorld(t, seed)
+	for range 7 {
+		w.newest().write(false)
 	}
-	return l.InmemStore.DeleteRange(first, last)
+	w.commit(2)
+	w.sendEntries(w.newest(), 0, 8, 2)
+	return w, w.elect(w.committed)
 }
 
-// withSnapshot returns a log with the entries 1 to last of term 1, and a snapshot up to entry 5.
-func withSnapshot(t *testing.T, last, snapshotTerm uint64) (*raftLog, *stubbornLog) {
-	t.Helper()
-	disk, snapshots := &stubbornLog{InmemStore: raft.NewInmemStore()}, raft.NewInmemSnapshotStore()
-	for i := range last {
-		if err := disk.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
-			t.Fatal(err)
+func TestTheDiskFailsWhileConflictingEntriesAreReplaced(t *testing.T) {
+	for seed := range uint64(2) { // one for each log store
+		w, leader := diverged(t, seed)
+		w.plan(works, failsBefore)
+		w.sendEntries(leader, 2, 1, 2)
+		w.catchUp()
+	}
+}
+
+// diedAfterSnapshot returns a stopped node that has stored a snapshot up to entry 4, but still has its old log.
+func diedAfterSnapshot(t *testing.T, seed uint64) *world {
+	w, leader := diverged(t, seed)
+	leader.write(false)
+	w.commit(4)
+	faults := make([]diskFault, 1000)
+	for i := range faults {
+		faults[i] = failsBefore
+	}
+	w.plan(faults...)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.node.install(leader.snapshot(4))
+	}()
+	for w.node.raft.AppliedIndex() < 4 {
+		time.Sleep(time.Millisecond)
+	}
+	w.node.Crash()
+	<-done
+	return w
+}
+
+func TestALogThatASnapshotReplacedDoesNotCount(t *testing.T) {
+	const want = "1.2 2.3 2.4 "
+	for seed := range uint64(2) {
+		w := diedAfterSnapshot(t, seed)
+		w.restart()
+		w.check()
+		w.catchUp()
+
+		dir := diedAfterSnapshot(t, seed).cfg.DataDir
+		if info, err := Inspect(dir, ""); err != nil || info.LastIndex != 0 || info.LastTerm != 2 {
+			t.Errorf("%+v, %v", info, err)
+		}
+		exported, recovered := &transcript{}, &transcript{}
+		if err := ExportSnapshot(dir, "", "", exported, io.Discard); err != nil || string(exported.text) != want {
+			t.Errorf("exported %q, want %q: %v", exported.text, want, err)
+		}
+		if err := RecoverPeers(dir, "", recovered, []Peer{{"f", "f:1"}}); err != nil || string(recovered.text) != want {
+			t.Errorf("recovered %q, want %q: %v", recovered.text, want, err)
+		}
+		if info, err := Inspect(dir, ""); err != nil || len(info.Members) != 1 {
+			t.Errorf("members after the recovery: %+v, %v", info.Members, err)
 		}
 	}
-	if _, err := snapshots.Create(1, 5, snapshotTerm, raft.Configuration{}, 0, nil); err != nil {
-		t.Fatal(err)
-	}
-	return &raftLog{LogStore: disk, snapshots: snapshots, applied: func() uint64 { return 5 }}, disk
 }
 
-func extent(l raft.LogStore) logRange {
-	first, _ := l.FirstIndex()
-	last, _ := l.LastIndex()
-	return logRange{first, last}
+// refusesOnce fails to restore its first snapshot.
+type refusesOnce struct {
+	transcript
+	err error
 }
 
-func TestEntriesThatASnapshotReplacedAreDroppedAtTheStart(t *testing.T) {
-	for name, c := range map[string]struct {
-		last, snapshotTerm uint64
-		want               logRange
-	}{
-		"the log ends before it":  {3, 1, logRange{}},
-		"it disagrees at its end": {5, 2, logRange{}},
-		"it disagrees before":     {8, 2, logRange{6, 8}},
-		"it agrees":               {8, 1, logRange{1, 8}},
-	} {
-		log, _ := withSnapshot(t, c.last, c.snapshotTerm)
-		if err := log.dropReplaced(math.MaxUint64); err != nil || extent(log) != c.want {
-			t.Errorf("%s: %v are left, want %v: %v", name, extent(log), c.want, err)
-		}
+func (m *refusesOnce) Restore(r io.Reader) error {
+	if err := m.err; err != nil {
+		m.err = nil
+		return err
 	}
+	return m.transcript.Restore(r)
 }
 
-func TestNothingIsAppendedUntilReplacedEntriesAreDropped(t *testing.T) {
-	log, disk := withSnapshot(t, 5, 2)
-	next := &raft.Log{Index: 6, Term: 2}
-	disk.broken = true
-	if log.DeleteRange(1, 5) == nil || log.StoreLog(next) == nil || log.StoreLog(next) == nil {
-		t.Error("no error from a broken disk")
+// raft falls back on an older snapshot, but the log does not reach back that far.
+func TestOpenSaysWhyTheLatestSnapshotWasNotRestored(t *testing.T) {
+	w := newWorld(t, 0)
+	leader := w.newest()
+	for range 9 {
+		leader.write(false)
 	}
-	disk.broken = false
-	if err := log.StoreLog(next); err != nil || extent(log) != (logRange{6, 6}) {
-		t.Errorf("the log has %v, want only entry 6: %v", extent(log), err)
+	w.commit(10)
+	w.sendSnapshot(leader, 3)
+	w.sendSnapshot(leader, 6)
+	w.sendEntries(leader, 6, 4, 10)
+	w.node.Crash()
+	why := errors.New("out of memory")
+	if _, err := Open(t.Context(), w.cfg, &refusesOnce{err: why}); !errors.Is(err, why) {
+		t.Fatalf("open: %v", err)
 	}
+	w.restart()
+	w.catchUp()
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -238,8 +237,7 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 	s.disk = newWatchedLog(&logCache{LogStore: s.files.log}, s.cfg, s.metrics, s.diskFailed)
 	s.fsm.log = s.disk
 	*undo = append(*undo, func() { s.disk.close(time.Second) })
-	log := &raftLog{LogStore: s.disk, snapshots: s.snaps, applied: func() uint64 { return s.raft.AppliedIndex() }}
-	if err := log.dropReplaced(math.MaxUint64); err != nil {
+	if err := dropReplaced(s.disk, s.snaps); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
 	follows := func(term uint64) bool {
@@ -251,16 +249,21 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 		Logger: newHclog(s.log), MsgpackUseNewTimeFormat: true,
 	})}
 	*undo = append(*undo, func() { s.trans.Close() })
-	stable := &patientStable{s.files.votes, s.cfg.Hooks, s.log, s.stopped}
+	patient := patience{s.log, s.stopped}
+	stable := &patientStable{s.files.votes, patient, s.cfg.Hooks}
+	log := &raftLog{LogStore: s.disk, patience: patient, stop: s.stop, applied: func() uint64 { return s.raft.AppliedIndex() }}
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = neverTimeout, neverTimeout // until begin
 	defer func() {
-		if why := recover(); why != nil {
-			u, ok := why.(unreadable)
-			if !ok {
-				panic(why)
-			}
+		why := recover()
+		cause, _ := why.(error)
+		switch u, ok := why.(unreadable); {
+		case ok:
 			err = u.error
+		case errors.Is(cause, raft.ErrLogNotFound) && s.fsm.unread != nil: // raft has fallen back on an older snapshot
+			err = fmt.Errorf("raftstore: restore the latest snapshot: %w", s.fsm.unread)
+		case why != nil:
+			panic(why)
 		}
 	}()
 	s.raft, err = raft.NewRaft(conf, s.fsm, log, stable, s.snaps, s.trans)

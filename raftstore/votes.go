@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"log/slog"
 	"runtime"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -159,9 +157,8 @@ func decodeVote(b []byte) (voteRecord, error) {
 // there is no error that raft could handle.
 type patientStable struct {
 	raft.StableStore
-	hooks  Hooks
-	log    *slog.Logger
-	closed <-chan struct{}
+	patience
+	hooks Hooks
 }
 
 func (s *patientStable) Set(key, val []byte) error {
@@ -173,16 +170,8 @@ func (s *patientStable) SetUint64(key []byte, val uint64) error {
 }
 
 func (s *patientStable) persist(write func() error) error {
-	for {
-		err := s.hooks.disk(DiskOp{Kind: "stable"}, write)
-		if err == nil {
-			return nil
-		}
-		s.log.Error("raftstore: cannot save term or vote; waiting for the disk", "error", err)
-		select {
-		case <-s.closed:
-			runtime.Goexit()
-		case <-time.After(100 * time.Millisecond):
-		}
+	if s.insist("save term or vote", func() error { return s.hooks.disk(DiskOp{Kind: "stable"}, write) }) != nil {
+		runtime.Goexit()
 	}
+	return nil
 }
