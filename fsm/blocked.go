@@ -4,7 +4,7 @@ import "cmp"
 
 // blockedGroups keeps the verdicts on the groups of blocked schedules from one entry to the next, so that an entry
 // only judges the groups whose accounts it has changed. It is part of the backlog, and is dropped with that
-// when a quota changes. The order of its maps affects no result.
+// when a quota changes.
 type blockedGroups struct {
 	allowance int
 	groups    map[groupKey]*blockedGroup
@@ -35,7 +35,7 @@ func (t *txn) firstUnblocked() (first *Schedule) {
 	if byGroup && blocked.count[usesOwn] == 0 && (blocked.count[usesShared] == 0 || !accepted[usesShared]) {
 		return nil
 	}
-	for _, g := range blocked.groups {
+	for _, g := range blocked.groups { //lint:ordered startsBefore is a total order
 		if accepted[g.verdict()] && (first == nil || startsBefore(g.first, first)) {
 			first = g.first
 		}
@@ -58,7 +58,7 @@ func (b *backlog) currentBlocked(t *trees, allowance int) *blockedGroups {
 		})
 	}
 	if len(b.blocked.changed) > 0 {
-		for a := range b.blocked.changed {
+		for a := range b.blocked.changed { //lint:ordered each account sets only its own verdicts
 			b.blocked.judge(b.standingOf(t, a))
 		}
 		b.blocked.changed = map[Account]bool{} // clear would keep the size of the largest change
@@ -68,7 +68,7 @@ func (b *backlog) currentBlocked(t *trees, allowance int) *blockedGroups {
 
 // judge updates an account's verdicts.
 func (b *blockedGroups) judge(a *standing) {
-	for g := range b.limited[a.Account] {
+	for g := range b.limited[a.Account] { //lint:ordered each group is judged on its own
 		b.count[g.verdict()]--
 		if a.User != "" {
 			g.user, _ = a.judge(g.need, b.allowance)

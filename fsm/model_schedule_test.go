@@ -101,7 +101,7 @@ func newTrial(t *testing.T, seed uint64, reached map[string]int) *trial {
 }
 
 func (m *trial) Fatalf(format string, args ...any) {
-	m.T.Helper()
+	m.Helper()
 	m.T.Fatalf("-model.seed=%d, entry %d of command set %d, %s {%v}: %s",
 		m.seed, m.index.Load(), m.crowd.set(), m.number.Name(), m.body, fmt.Sprintf(format, args...))
 }

@@ -59,7 +59,7 @@ func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 // an empty append that follows the entry.
 func (s *Store) install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
 	probe := s.callRaft(&raft.AppendEntriesRequest{
-		RPCHeader: q.RPCHeader, Term: q.Term, Leader: q.Leader, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
+		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
 	}, nil)
 	r, ok := probe.Response.(*raft.AppendEntriesResponse)
 	if !ok || !r.Success {

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -23,7 +24,7 @@ func poller(t *testing.T, spec []byte) func() string {
 	n := newNode()
 	id := n.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1408, Spec: spec}).DriverId
 	s := newServer(t, testConfig(), withoutLog{dispatcher.NewService(dispatcher.Config{}, nil, n.state)})
-	r := httptest.NewRequest("GET", "/v1/submissions/status/"+id+"?consistency=stale", nil)
+	r := httptest.NewRequest(http.MethodGet, "/v1/submissions/status/"+id+"?consistency=stale", nil)
 	return func() string {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
