@@ -233,7 +233,7 @@ func (l *large) round(during func(over <-chan struct{})) (cpu float64, launch ti
 // measureCosts measures CPU times. No page is open, because its work could not be told apart, and might fill
 // caches. Each scrape follows a round, which changes what the leader knows about the agents.
 func (l *large) measureCosts() {
-	for range (*turns + 1) / 2 {
+	for range *turns*2 - 1 { // a few of them cost twice as much as the others, which must not decide the median
 		l.pause(restCPU)
 		cpu, _ := l.round(func(<-chan struct{}) {})
 		l.note(roundCPU, cpu)
