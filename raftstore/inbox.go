@@ -42,8 +42,8 @@ func (s *Store) pass(rpc raft.RPC) {
 }
 
 // skipApplied removes from a message what this node has applied. That is committed, so every leader has the
-// same, and raft need not look for the preceding entry. It also caps the commit index, for leaders of releases
-// that lack bound.
+// same, and raft need not look for the preceding entry. It also caps the commit index as bound does, because leaders
+// before release 0.3.0 don't.
 func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if q.PrevLogEntry > applied {
