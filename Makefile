@@ -25,7 +25,7 @@ TIME        ?=
 BENCHFLAGS  ?=
 DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
-RELEASE     := 87dd0c1
+RELEASE     := ef7ea87
 ARCHS       ?= amd64 arm64
 # A module of its own, which cannot import internal packages.
 EXAMPLES    := examples/library

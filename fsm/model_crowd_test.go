@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 // crowd draws commands for a few schedules and users that compete for a short queue, mixed with all other
@@ -71,7 +72,7 @@ func (c *crowd) submission() *fsmpb.SubmitDriver {
 	if c.oneIn(4) {
 		d.TimeLimits = &TimeLimits{RunMs: oneOf[int64](c, 0, 9000), QueueMs: oneOf[int64](c, 0, 9000), KeepMs: oneOf[int64](c, 0, 9000)}
 	}
-	if c.oneIn(6) && c.set() == CommandVersion {
+	if c.oneIn(6) && c.set() >= commandset.SharingSince {
 		d.ExecutorCores = 1
 	}
 	return d
@@ -147,9 +148,9 @@ func (c *crowd) schedule(v *View) (Number, proto.Message) {
 		return NumberGiveSchedule, &fsmpb.GiveSchedule{Name: name, Owner: c.user()}
 	case n < 7:
 		return NumberCancelBackfill, &fsmpb.CancelBackfill{Name: name}
-	case n < 9 && len(s.uncertain()) > 0 && c.set() == CommandVersion:
+	case n < 9 && len(s.uncertain()) > 0 && c.set() >= commandset.ScheduleRunsSince:
 		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunAgain), TimesMs: []int64{oneOf(c, s.uncertain()...)}}
-	case n < 15 && c.set() == CommandVersion:
+	case n < 15 && c.set() >= commandset.ScheduleRunsSince:
 		first := int64(1+c.pick("first", 4)) * minuteMs
 		times := []int64{first, first + minuteMs, first + 2*minuteMs}
 		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunBackfill), TimesMs: times[:1+c.pick("times", 3)]}

@@ -97,6 +97,9 @@ func newTrial(t *testing.T, seed uint64, reached map[string]int) *trial {
 	if c.oneIn(3) {
 		c.upgrade = dice.Uint64N(150)
 	}
+	if c.oneIn(2) {
+		c.linger = dice.Uint64N(150)
+	}
 	return &trial{T: t, seed: seed, crowd: c, slots: map[Run]bool{}, reached: reached}
 }
 
@@ -133,7 +136,7 @@ func (m *trial) run(applying *atomic.Pointer[trial]) {
 		if c.oneIn(40) {
 			late = m.restart(first, late)
 		}
-		if c.set() == CommandVersion && c.oneIn(400) {
+		if c.set() >= commandset.ScheduleRunsSince && c.oneIn(400) {
 			m.restoreArchive(first, late)
 		}
 	}

@@ -164,14 +164,18 @@ func (h *history) driver(c Change) {
 type entries struct {
 	now     int64
 	count   uint64
-	upgrade uint64 // the number of entries before the cluster uses the latest command set
+	upgrade uint64 // the number of entries of command set 6
+	linger  uint64 // the number of entries of each later set before the latest
 }
 
 func (e *entries) set() uint32 {
 	if e.count <= e.upgrade {
-		return CommandVersion - 1
+		return 6
 	}
-	return CommandVersion
+	if e.linger == 0 {
+		return CommandVersion
+	}
+	return uint32(min(7+(e.count-e.upgrade-1)/e.linger, CommandVersion))
 }
 
 // stamp lets time pass, and returns the stamp of the next entry.
@@ -304,6 +308,7 @@ func TestEveryNodeComesToTheSameStateWhateverTheLogHolds(t *testing.T) {
 		var late *State
 		h := newHistory(t)
 		e := &entries{now: startMs, upgrade: rapid.Uint64Range(0, 100).Draw(t, "upgrade after")}
+		e.linger = rapid.Uint64Range(0, 100).Draw(t, "upgrade again after")
 		stop := watch(read)
 		defer stop()
 		steps := rapid.IntRange(1, 250).Draw(t, "steps")

@@ -47,3 +47,10 @@ const (
 	// UnusableFilesSince: nodes announce the files that they cannot reload.
 	UnusableFilesSince = 7
 )
+
+// Release 0.5.0.
+const (
+	// PortableArchivesSince: snapshots use only the record kinds, states and limits of 0.3.0, whose command line
+	// checks an archive before it restores it.
+	PortableArchivesSince = 8
+)
