@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 // How many ended executors or tasks are kept per application. The limit for tasks is higher, because a new
@@ -53,6 +54,8 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 		return refuse(CodeConflict, "application %s is at executor %d, not %d", a.ID, a.NextNumber, l.Number)
 	case live[l.Profile] >= a.Total(l.Profile):
 		return refuse(CodeConflict, "application %s has %d executors of profile %d already, and wants no more", a.ID, live[l.Profile], l.Profile)
+	case a.FineGrained && t.set >= commandset.PortableArchivesSince: // no release could restore the result
+		return refuse(CodeIllegal, "application %s is fine-grained, so its tasks start its executors", a.ID)
 	case len(l.AgentId)+len(l.Host) > maxText:
 		return refuse(CodeMalformed, "names in the launch of %d are longer than %d bytes", l.Number, maxText)
 	case l.Cores < 0 || l.MemMib < 0 || l.Gpus < 0:

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 const (
@@ -81,7 +80,7 @@ func (v *View) write(w io.Writer) error {
 	})
 	specs := make(runSpecs)
 	v.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
-		return out.put(specs.record(d, v.scalars.set >= commandset.ScheduleRunsSince))
+		return out.put(specs.record(d, v.scalars.set))
 	})
 	for _, window := range v.records.windows() {
 		window.Scan(func(_ uint64, q *request) bool {
@@ -93,10 +92,9 @@ func (v *View) write(w io.Writer) error {
 	for _, e := range v.scalars.journal {
 		out.put(&fsmpb.Record{Kind: &fsmpb.Record_Event{Event: e}})
 	}
-	v.Schedules(func(s *Schedule) bool {
-		return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: scheduleToPB(s)}})
-	})
-	v.Quotas(func(q *Quota) bool { return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Quota{Quota: q}}) })
+	portable := portableRecords{v: v}
+	v.Schedules(func(s *Schedule) bool { return out.put(portable.schedule(s)) })
+	v.Quotas(func(q *Quota) bool { return out.put(portable.quota(q)) })
 	v.Apps(func(a *App) bool { return out.put(&fsmpb.Record{Kind: &fsmpb.Record_App{App: appToPB(a)}}) })
 	v.records.executors.Scan(func(_ string, e *Executor) bool {
 		return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Executor{Executor: executorToPB(e)}})
@@ -195,13 +193,16 @@ func readSnapshot(r *summingReader) (*State, error) {
 	tx.scalars = scalarsFromPB(&h)
 	specs := make(runSpecs)
 	for n := uint64(0); n < h.Drivers+h.Requests+h.Nodes+h.Tokens+h.Events+h.Schedules+h.Quotas+h.Apps+h.Executors; n++ {
-		var rec fsmpb.Record
-		if err := limits.UnmarshalFrom(r, &rec); err != nil {
+		rec := new(fsmpb.Record)
+		if err := limits.UnmarshalFrom(r, rec); err != nil {
 			return fail("record %d: %v", n, err)
+		}
+		if rec.Actual != nil {
+			rec = rec.Actual
 		}
 		switch k := rec.Kind.(type) {
 		case *fsmpb.Record_Driver, *fsmpb.Record_FurtherRun:
-			d := specs.driver(&rec)
+			d := specs.driver(rec)
 			if d == nil {
 				return fail("record %d: the first run of its schedule is missing", n)
 			}

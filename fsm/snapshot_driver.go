@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 // runSpecs has the Spec of each schedule's latest run so far, while a snapshot is written or read. Runs with
@@ -21,26 +22,31 @@ func (r runSpecs) share(schedule string, spec []byte) (shared []byte, same bool)
 	return spec, false
 }
 
-// record returns the record of a driver. Releases before command set 7 can't read one that omits the spec.
-func (r runSpecs) record(d *Driver, omit bool) *fsmpb.Record {
+// record returns the record of a driver in the format of a command set.
+func (r runSpecs) record(d *Driver, set uint32) *fsmpb.Record {
 	p := driverToPB(d)
-	if _, same := r.share(d.Run.Schedule, d.Spec); same && omit {
-		p.Spec = nil
-		return &fsmpb.Record{Kind: &fsmpb.Record_FurtherRun{FurtherRun: p}}
+	rec := &fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: p}}
+	switch _, same := r.share(d.Run.Schedule, d.Spec); {
+	case same && set >= commandset.PortableArchivesSince:
+		p.Spec, rec.SameSpec = nil, true
+	case same && set >= commandset.ScheduleRunsSince:
+		p.Spec, rec.Kind = nil, &fsmpb.Record_FurtherRun{FurtherRun: p}
 	}
-	return &fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: p}}
+	return rec
 }
 
 // driver is the inverse of record. It returns nil if the spec is missing.
 func (r runSpecs) driver(rec *fsmpb.Record) *Driver {
-	if p := rec.GetFurtherRun(); p != nil {
+	p, same := rec.GetDriver(), rec.SameSpec
+	if p == nil {
+		p, same = rec.GetFurtherRun(), true
+	}
+	if same {
 		spec, found := r[p.Schedule]
 		if p.Spec = spec; !found {
 			return nil
 		}
-		return driverFromPB(p)
 	}
-	p := rec.GetDriver()
 	p.Spec, _ = r.share(p.Schedule, p.Spec)
 	return driverFromPB(p)
 }

@@ -359,6 +359,14 @@ func (s *State) Index() uint64 {
 	return s.scalars.index
 }
 
+// CommandSet returns the highest command set of any entry so far, which determines the format of snapshots. It is
+// 0 while that is below 7.
+func (s *State) CommandSet() uint32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.scalars.set
+}
+
 // Counts is the number of drivers by state.
 type Counts struct{ Waiting, Active, Retrying, Finished int }
 

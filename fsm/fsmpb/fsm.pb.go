@@ -4439,6 +4439,7 @@ func (x *Framework) GetFormer() string {
 	return ""
 }
 
+// From command set 8 on, a Record passes the checks of release 0.3.0. Add no kinds: see fsm/snapshot_portable.go.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -4454,6 +4455,8 @@ type Record struct {
 	//	*Record_App
 	//	*Record_Executor
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
+	SameSpec      bool          `protobuf:"varint,30,opt,name=same_spec,json=sameSpec,proto3" json:"same_spec,omitempty"` // the driver has the spec of the previous run of its schedule
+	Actual        *Record       `protobuf:"bytes,31,opt,name=actual,proto3" json:"actual,omitempty"`                      // if set, the rest is only a stand-in for earlier releases
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4585,6 +4588,20 @@ func (x *Record) GetExecutor() *Executor {
 	return nil
 }
 
+func (x *Record) GetSameSpec() bool {
+	if x != nil {
+		return x.SameSpec
+	}
+	return false
+}
+
+func (x *Record) GetActual() *Record {
+	if x != nil {
+		return x.Actual
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -4618,7 +4635,7 @@ type Record_Quota struct {
 }
 
 type Record_FurtherRun struct {
-	FurtherRun *Driver `protobuf:"bytes,8,opt,name=further_run,json=furtherRun,proto3,oneof"` // without its spec, which is that of the previous run of its schedule; since command set 7
+	FurtherRun *Driver `protobuf:"bytes,8,opt,name=further_run,json=furtherRun,proto3,oneof"` // a driver with same_spec; only in command set 7
 }
 
 type Record_App struct {
@@ -7338,7 +7355,7 @@ const file_fsm_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x1a\n" +
 	"\brestored\x18\x06 \x01(\bR\brestored\x12\x16\n" +
-	"\x06former\x18\a \x01(\tR\x06former\"\xbd\x04\n" +
+	"\x06former\x18\a \x01(\tR\x06former\"\x8f\x05\n" +
 	"\x06Record\x125\n" +
 	"\x06driver\x18\x01 \x01(\v2\x1b.hadispatcher.fsm.v1.DriverH\x00R\x06driver\x128\n" +
 	"\arequest\x18\x02 \x01(\v2\x1c.hadispatcher.fsm.v1.RequestH\x00R\arequest\x12/\n" +
@@ -7350,7 +7367,9 @@ const file_fsm_proto_rawDesc = "" +
 	"\vfurther_run\x18\b \x01(\v2\x1b.hadispatcher.fsm.v1.DriverH\x00R\n" +
 	"furtherRun\x12,\n" +
 	"\x03app\x18\x14 \x01(\v2\x18.hadispatcher.fsm.v1.AppH\x00R\x03app\x12;\n" +
-	"\bexecutor\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.ExecutorH\x00R\bexecutorB\x06\n" +
+	"\bexecutor\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.ExecutorH\x00R\bexecutor\x12\x1b\n" +
+	"\tsame_spec\x18\x1e \x01(\bR\bsameSpec\x123\n" +
+	"\x06actual\x18\x1f \x01(\v2\x1b.hadispatcher.fsm.v1.RecordR\x06actualB\x06\n" +
 	"\x04kind\"\xf7\x01\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12 \n" +
@@ -7688,30 +7707,31 @@ var file_fsm_proto_depIdxs = []int32{
 	45, // 35: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
 	72, // 36: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
 	75, // 37: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
-	52, // 38: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	53, // 39: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
-	20, // 40: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
-	52, // 41: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	56, // 42: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
-	58, // 43: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	58, // 44: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	74, // 45: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	15, // 46: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	65, // 47: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
-	51, // 48: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
-	48, // 49: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
-	52, // 50: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	70, // 51: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
-	74, // 52: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	71, // 53: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
-	46, // 54: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
-	73, // 55: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
-	15, // 56: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	49, // 38: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
+	52, // 39: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	53, // 40: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
+	20, // 41: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
+	52, // 42: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	56, // 43: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
+	58, // 44: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	58, // 45: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	74, // 46: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	15, // 47: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	65, // 48: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
+	51, // 49: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
+	48, // 50: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
+	52, // 51: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	70, // 52: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
+	74, // 53: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	71, // 54: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
+	46, // 55: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
+	73, // 56: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
+	15, // 57: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_fsm_proto_init() }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -149,6 +150,7 @@ func (c *Config) framework(id, webURL string) (scheduler.Framework, error) {
 type restDispatcher struct {
 	reportingService
 	store *raftstore.Store
+	node  *Node
 }
 
 // The server finds these by type assertion, and turns a feature off if one is missing.
@@ -181,6 +183,13 @@ func (r restDispatcher) Transfer(ctx context.Context, to string) error {
 }
 
 func (r restDispatcher) SaveSnapshot(ctx context.Context, w io.Writer) error {
+	// The state learns the command set from entries, and an idle cluster has had none since its upgrade or restore.
+	const portable = commandset.PortableArchivesSince
+	if n := r.node; n.commandSet() >= portable && n.state.CommandSet() < portable {
+		if err := n.service.Announce(ctx, n.describe()); err != nil {
+			return err
+		}
+	}
 	return r.store.SaveSnapshot(ctx, w)
 }
 

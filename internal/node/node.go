@@ -156,7 +156,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg.REST.Queues = dc.Launch.Queues
 	cfg.REST.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
 	close(n.assembled)
-	if n.rest, err = rest.New(cfg.REST, restDispatcher{n.reporting(), n.store}, cfg.Logger, cfg.Registry); err != nil {
+	if n.rest, err = rest.New(cfg.REST, restDispatcher{n.reporting(), n.store, n}, cfg.Logger, cfg.Registry); err != nil {
 		return nil, err
 	}
 	pages, err := n.pages(dc.Launch.Queues)
