@@ -58,9 +58,12 @@ type Client struct {
 // New checks the configuration; nothing is sent before Run. Errors wrap
 // ErrConfig.
 func New(cfg Config) (*Client, error) {
-	cfg = cfg.withDefaults()
+	cfg = cfg.withDefaults().withProgramsTrust()
 	if err := cfg.check(); err != nil {
 		return nil, err
+	}
+	if cfg.unverified && cfg.Token != "" {
+		cfg.Logger.Warn("the token is sent without verifying the agent's certificate; set " + sslPrefix + "VERIFY_SERVER_CERT")
 	}
 	http, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Codec: cfg.Codec})
 	if err != nil {

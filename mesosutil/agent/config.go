@@ -67,6 +67,8 @@ type Config struct {
 	TLS *tls.Config
 	// downgrade lets the client use http if the agent does not speak TLS.
 	downgrade bool
+	// unverified means that the environment asks for TLS, but not for verification.
+	unverified bool
 	// Codec defaults to mesosutil.CodecProtobuf.
 	Codec mesosutil.Codec
 	// Logger defaults to slog.Default().
@@ -91,6 +93,8 @@ type Config struct {
 // With LIBPROCESS_SSL_ENABLED, the client uses TLS as Mesos' own executors do. It
 // presents the certificate in LIBPROCESS_SSL_CERT_FILE, and verifies the agent's
 // certificate only if a variable such as LIBPROCESS_SSL_VERIFY_SERVER_CERT says so.
+// If you set RootCAs in the result's TLS, the agent is always verified against them,
+// and the client never falls back to plain HTTP.
 func ConfigFromEnv(get func(string) string) (Config, error) {
 	var wrong []string
 	required := func(name string) string {

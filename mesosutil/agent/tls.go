@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -55,18 +56,46 @@ func (c *Config) readTLS(get func(string) string) error {
 	}
 	c.downgrade = v.flag("SUPPORT_DOWNGRADE")
 	// Go's own verification supports neither common names nor reverse DNS lookups.
-	c.TLS = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.identity(required)}
-	if v.flag("VERIFY_CERT", "VERIFY_SERVER_CERT") || required {
-		host, _, _ := net.SplitHostPort(c.AgentEndpoint)
-		roots := v.authorities()
-		c.TLS.VerifyConnection = func(s tls.ConnectionState) error {
+	own := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, Certificates: v.identity(required), ClientCAs: fromEnvironment}
+	host, _, _ := net.SplitHostPort(c.AgentEndpoint)
+	var roots *x509.CertPool
+	verified := v.flag("VERIFY_CERT", "VERIFY_SERVER_CERT") || required
+	if verified {
+		roots = v.authorities()
+	}
+	own.VerifyConnection = func(s tls.ConnectionState) error {
+		switch {
+		case own.RootCAs != nil: // set by the program, which may also make connections of its own
+			return verify(s.PeerCertificates, own.RootCAs, cmp.Or(own.ServerName, host), false)
+		case verified:
 			if err := verify(s.PeerCertificates, roots, host, scheme != "openssl"); err != nil {
 				return fmt.Errorf("%w: %w; check it, and %sCA_FILE", errCertificate, err, sslPrefix)
 			}
-			return nil
 		}
+		return nil
 	}
+	c.TLS, c.unverified = own, !verified
 	return errors.Join(v.wrong...)
+}
+
+// fromEnvironment marks a tls.Config in which readTLS has set InsecureSkipVerify, rather than the program. It is
+// stored in ClientCAs, which clients don't use and Clone keeps.
+var fromEnvironment = x509.NewCertPool()
+
+// withProgramsTrust turns on Go's verification if the program has added RootCAs to the settings from the environment.
+// A client that verifies in this way never falls back to plain HTTP.
+func (c Config) withProgramsTrust() Config {
+	if c.TLS == nil {
+		return c
+	}
+	if c.TLS.ClientCAs == fromEnvironment && c.TLS.RootCAs != nil {
+		c.TLS = c.TLS.Clone()
+		c.TLS.InsecureSkipVerify = false
+	}
+	if !c.TLS.InsecureSkipVerify {
+		c.downgrade, c.unverified = false, false
+	}
+	return c
 }
 
 // identity returns the executor's own certificate, if it has one.

@@ -83,7 +83,7 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 	p.write("pkcs1.key", "RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(p.key))
 	p.write("pkcs8.key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(p.key)))
 	ca := p.issue("cas/ca.pem", nil, "ca")
-	p.issue("other.pem", nil, "other")
+	other := p.issue("other.pem", nil, "other")
 	own := strings.TrimSuffix(must(net.LookupAddr("127.0.0.1"))[0], ".")
 	var (
 		address = p.issue("address.pem", ca, "agent", "127.0.0.1")
@@ -96,11 +96,18 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		openssl  = verified + "HOSTNAME_VALIDATION_SCHEME=openssl VERIFY_IPADD=1"
 		refused  = "the certificate of the agent is refused"
 	)
+	trusts := func(ca *x509.Certificate, serverName string) func(*Config) {
+		return func(c *Config) {
+			c.TLS.RootCAs, c.TLS.ServerName = x509.NewCertPool(), serverName
+			c.TLS.RootCAs.AddCert(ca)
+		}
+	}
 	for _, c := range []struct {
 		agent     *x509.Certificate // nil: it does not speak TLS
 		requires  bool              // a certificate of the executor
 		variables string
 		failure   string
+		program   func(*Config)
 	}{
 		{agent: foreign},
 		{agent: foreign, variables: "CA_FILE=other.pem"},
@@ -122,6 +129,16 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		{failure: "HTTP response to HTTPS client"},
 		{variables: "SUPPORT_DOWNGRADE=1"},
 		{agent: foreign, variables: verified + "SUPPORT_DOWNGRADE=1", failure: refused},
+		{agent: address, program: trusts(ca, "")},
+		{agent: address, program: trusts(ca, ""), variables: "VERIFY_CERT=1"},
+		{agent: foreign, program: trusts(ca, "elsewhere")},
+		{agent: foreign, program: trusts(ca, ""), failure: "x509"},
+		{agent: address, program: trusts(other, ""), failure: "x509"},
+		{agent: address, program: trusts(other, ""), variables: verified + "SUPPORT_DOWNGRADE=1", failure: "x509"},
+		{agent: address, program: func(c *Config) { c.TLS = c.TLS.Clone(); trusts(other, "")(c) }, failure: "x509"},
+		{agent: address, program: func(c *Config) { c.TLS = &tls.Config{InsecureSkipVerify: true}; trusts(other, "")(c) }},
+		{program: trusts(ca, ""), variables: "SUPPORT_DOWNGRADE=1", failure: "HTTP response to HTTPS client"},
+		{program: func(c *Config) { c.TLS = &tls.Config{} }, variables: "SUPPORT_DOWNGRADE=1", failure: "HTTP response to HTTPS client"},
 	} {
 		a := &fakeAgent{streams: make(chan *agentStream, 1)}
 		a.Server = httptest.NewUnstartedServer(a)
@@ -141,6 +158,9 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		t.Cleanup(a.Close)
 		cfg := must(ConfigFromEnv(p.env(a.Listener.Addr().String(), c.variables)))
 		cfg.Logger = slog.New(slog.DiscardHandler)
+		if c.program != nil {
+			c.program(&cfg)
+		}
 		d, done := startExecutor(t, a, func(c *Config) { *c = cfg })
 		select {
 		case err := <-done:
