@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
 
@@ -14,25 +15,34 @@ import (
 // allows. It returns the first driver's id, or "" if that has to wait.
 func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
 	if len(times) == 0 {
-		return s.requestRuns(ctx, name, fsm.RunRegular, req, s.scheduleTime())
+		return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, s.scheduleTime())
 	}
-	return s.requestRuns(ctx, name, fsm.RunBackfill, req, times...)
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill)}, req, times...)
+}
+
+// BackfillIgnoringPause is RunSchedule for a backfill that no pause holds. If one is in progress, that also applies
+// to the times that it has already.
+func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
+	if err := s.allKnow(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
+		return "", err
+	}
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), IgnorePause: true}, req, times...)
 }
 
 // RunUncertain is RunSchedule for one of the times that may have run before a backup was restored.
 func (s *Service) RunUncertain(ctx context.Context, name string, at time.Time, req Request) (id string, err error) {
-	return s.requestRuns(ctx, name, fsm.RunAgain, req, at)
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunAgain)}, req, at)
 }
 
 // requestRuns proposes runs. Before command set 7, every member ignores their kind.
-func (s *Service) requestRuns(ctx context.Context, name string, kind fsm.RunKind, req Request, times ...time.Time) (id string, err error) {
-	body := &fsmpb.RunSchedule{Name: name, User: req.User, Kind: string(kind)}
+func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req Request, times ...time.Time) (id string, err error) {
+	body.User = req.User
 	for _, t := range times {
 		body.TimesMs = append(body.TimesMs, t.UnixMilli())
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	r, err := s.write(ctx, fsm.NumberRunSchedule, s.stamp("run schedule "+name, req.Key), body)
+	r, err := s.write(ctx, fsm.NumberRunSchedule, s.stamp("run schedule "+body.Name, req.Key), body)
 	if err == nil {
 		err = fsm.ResultError(r)
 	}
@@ -47,7 +57,7 @@ func (s *Service) CancelBackfill(ctx context.Context, name string, req Request) 
 // whyHeld says what a run that is fsm.Run.Held waits for.
 func whyHeld(v *fsm.View, d *fsm.Driver) string {
 	if s, found := v.Schedule(d.Run.Schedule); found {
-		if s.Paused && d.Run.Kind == fsm.RunBackfill {
+		if s.HoldsBackfill() && d.Run.Kind == fsm.RunBackfill {
 			return fmt.Sprintf("its backfill is on hold until schedule %s is resumed", s.Name)
 		}
 		for _, other := range query.Runs(v, s) {

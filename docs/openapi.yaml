@@ -22,7 +22,8 @@ info:
     such as `/v1/drivers`, and otherwise 468, Spark's status for an unknown protocol version.
 
     **Queries.** Outside `/v1/submissions`, a node responds with 400 to a query that it cannot parse, to different values
-    for a parameter other than `state` and `label`, and to a write with a parameter that is not listed here.
+    for a parameter other than `state` and `label`, and to a write with a parameter that is not listed here. Writes ignore
+    `consistency`, and the `_` that some HTTP libraries add.
 
     **Access.** `x-role` is the role that a request requires: `read`, `submit` or `operate`. Each role includes the ones
     before it. If the cluster allows anonymous reads, `read` requires no credentials.
@@ -2160,6 +2161,7 @@ components:
             failed: {type: integer, description: Includes runs that were killed.}
             cancelled: {type: integer}
             waiting: {type: integer, description: The number of times that have no run yet.}
+            ignorePause: {type: boolean, description: No pause holds this backfill.}
             failedTimes: {type: array, items: {type: string, format: date-time}, description: "The times whose run failed, also in earlier backfills, until they are run again."}
         uncertain: {type: array, items: {type: string, format: date-time}, description: "After a restore, the times that may have run since the backup was taken. The last is `doubtfulAt`."}
         lastSuccessAt: {type: string, format: date-time}
@@ -2211,6 +2213,7 @@ components:
         to: {type: string}
         failed: {type: boolean, description: Select only the times whose run failed in a backfill or among the latest runs.}
         dryRun: {type: boolean, description: "Return the times, and start nothing."}
+        ignorePause: {type: boolean, description: Let the whole backfill run even while the schedule is paused.}
     ScheduledRuns:
       type: object
       additionalProperties: false

@@ -100,7 +100,7 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	t.revise(&next, what, c.User)
 	if t.set >= commandset.ScheduleRunsSince {
 		for _, d := range t.backfillIn(s, DriverQueued) {
-			if c.Paused && !d.Run.Held {
+			if next.HoldsBackfill() && !d.Run.Held {
 				t.setHeld(d, true)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 // Backfill is the progress of the runs that were requested for a range of times. It is immutable. A
@@ -18,6 +19,13 @@ type Backfill struct {
 	// FailedMs has the times whose run failed, also in earlier backfills, until they are requested again or a
 	// rerun succeeds. It is sorted, and limited to the latest MaxRuns.
 	FailedMs []int64
+	// IgnorePause means that one of its requests has asked for it to run while the schedule is paused.
+	IgnorePause bool `json:",omitempty"`
+}
+
+// HoldsBackfill reports whether a pause keeps the runs of the schedule's backfill from starting.
+func (s *Schedule) HoldsBackfill() bool {
+	return s.Paused && (s.Backfill == nil || !s.Backfill.IgnorePause)
 }
 
 // InProgress reports whether runs are still to start or to end. b may be nil.
@@ -85,6 +93,7 @@ func (t *txn) backfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	}
 	b.User, b.Total = Clip(c.User, maxName), b.Total+uint32(len(times))
 	b.WaitingMs, b.FailedMs = slices.Concat(b.WaitingMs, times), without(b.FailedMs, times...)
+	b.IgnorePause = b.IgnorePause || c.IgnorePause && t.set >= commandset.IgnorePauseSince
 	next := *s
 	next.Backfill = &b
 	next.setUncertain(without(s.uncertain(), times...))
@@ -140,6 +149,7 @@ func backfillToPB(b *Backfill) *fsmpb.Backfill {
 	}
 	return &fsmpb.Backfill{
 		User: b.User, Total: b.Total, Succeeded: b.Succeeded, Failed: b.Failed, Cancelled: b.Cancelled, WaitingMs: b.WaitingMs, FailedMs: b.FailedMs,
+		IgnorePause: b.IgnorePause,
 	}
 }
 
@@ -149,5 +159,6 @@ func backfillFromPB(p *fsmpb.Backfill) *Backfill {
 	}
 	return &Backfill{
 		User: p.User, Total: p.Total, Succeeded: p.Succeeded, Failed: p.Failed, Cancelled: p.Cancelled, WaitingMs: p.WaitingMs, FailedMs: p.FailedMs,
+		IgnorePause: p.IgnorePause,
 	}
 }

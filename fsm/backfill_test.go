@@ -355,3 +355,22 @@ func TestAScheduleWithTheLongestNoteIsRestored(t *testing.T) {
 		t.Error("the note is lost")
 	}
 }
+
+func TestABackfillCanIgnoreAPauseUntilItEnds(t *testing.T) {
+	for set, want := range map[uint32][]int64{commandset.IgnorePauseSince - 1: nil, commandset.IgnorePauseSince: {1, 2, 3}} {
+		n := newNode(t)
+		n.set = set
+		n.framework(FrameworkSubscribe, "fw")
+		n.scheduled("s", OverlapForbid)
+		n.backfill("s", 1, 2)
+		n.pause("s", true)
+		n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{2, 3}, Kind: string(RunBackfill), IgnorePause: true})
+		if got := n.runAll(); !slices.Equal(got, want) {
+			t.Errorf("command set %d: ran %v, want %v", set, got, want)
+		}
+		n.backfill("s", 4)
+		if got := n.runAll(); len(got) > 0 {
+			t.Errorf("command set %d: the next backfill ran %v during the pause", set, got)
+		}
+	}
+}

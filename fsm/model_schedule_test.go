@@ -295,7 +295,7 @@ func (m *trial) checkNewRun(v *View, d *Driver) {
 		}
 		m.slots[slot] = true
 	case RunBackfill:
-		if s.Paused {
+		if s.HoldsBackfill() {
 			m.Fatalf("%s was submitted during a pause", d.ID)
 		}
 		m.reach("a backfill's run", true)
@@ -356,7 +356,7 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 	}
 	ms, kind := s.firstWaiting()
 	for _, d := range unendedRuns(v, s) {
-		if d.Run.Held && (d.Run.Kind != RunBackfill || !s.Paused) {
+		if d.Run.Held && (d.Run.Kind != RunBackfill || !s.HoldsBackfill()) {
 			m.Fatalf("%s is held for no reason: %+v", d.ID, s)
 		}
 		if kind == RunBackfill && d.Run.Kind == RunBackfill && d.State == DriverQueued {

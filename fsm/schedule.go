@@ -160,7 +160,7 @@ func (s *Schedule) firstWaiting() (ms int64, kind RunKind) {
 		return s.QueuedMs, RunRegular
 	case len(s.WaitingMs) > 0:
 		return s.WaitingMs[0], RunRegular
-	case s.Backfill != nil && len(s.Backfill.WaitingMs) > 0 && !s.Paused:
+	case s.Backfill != nil && len(s.Backfill.WaitingMs) > 0 && !s.HoldsBackfill():
 		return s.Backfill.WaitingMs[0], RunBackfill
 	}
 	return 0, RunRegular

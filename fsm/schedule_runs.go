@@ -107,7 +107,7 @@ func (t *txn) startRuns(name string) (first string) {
 		}
 		ready := free && ms != 0 && (kind == RunRegular || !live.backfillQueued)
 		next.Blocked = (ready || passes) && t.admit(s.group()) != nil
-		held := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.Paused })
+		held := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.HoldsBackfill() })
 		switch {
 		case free && held >= 0 && (!ready || next.Blocked || kind != RunRegular):
 			t.setHeld(live.held[held], false)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,8 +68,8 @@ If the restore of a backup has left it uncertain whether some times ran, the run
 }
 
 type backfillFlags struct {
-	from, to               string
-	failed, dryRun, cancel bool
+	from, to                            string
+	failed, dryRun, cancel, ignorePause bool
 }
 
 func newScheduleBackfill() *cobra.Command {
@@ -79,7 +80,7 @@ func newScheduleBackfill() *cobra.Command {
 				return f.start(ctx, cl, args[0], asJSON)
 			}
 			if f != (backfillFlags{cancel: true}) {
-				return usageError("--cancel cannot be combined with --from, --to, --failed or --dry-run")
+				return usageError("--cancel cannot be combined with --from, --to, --failed, --ignore-pause or --dry-run")
 			}
 			before, err := cl.Schedule(ctx, args[0])
 			if err != nil {
@@ -92,7 +93,8 @@ func newScheduleBackfill() *cobra.Command {
 			return show(asJSON, out, func(w io.Writer) { fmt.Fprintln(w, out.Name, cancelOutcome(before, &out.Schedule)) })
 		})
 	c.Long = `Starts a run for each scheduled time in a period, one after another; with --overlap allow, they run side by side.
-Regular runs go first, and 'schedule pause' holds the backfill. 'schedule status' shows its progress.
+Regular runs go first, and 'schedule pause' holds the backfill unless you add --ignore-pause. 'schedule status' shows
+its progress.
 
 A date means that whole day in the schedule's time zone. If --to is a date and the period has begun, times that have
 not come yet are left to their regular runs. A time without an offset is in your local time zone.`
@@ -104,14 +106,19 @@ not come yet are left to their regular runs. A time without an offset is in your
 	fl.StringVar(&f.to, "to", "", "end of the period, which is included")
 	fl.BoolVar(&f.failed, "failed", false, "rerun only the times that failed, in backfills or in recent regular runs; --from and --to are optional")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print the times, and start nothing")
+	fl.BoolVar(&f.ignorePause, "ignore-pause", false, "run the backfill, including times requested earlier, even while the schedule is paused")
 	fl.BoolVar(&f.cancel, "cancel", false, "drop the runs of the backfill that have not been launched, or, if it has ended, dismiss its failed times")
 	return c
+}
+
+func inProgress(b *api.BackfillProgress) bool {
+	return b != nil && b.Succeeded+b.Failed+b.Cancelled < b.Total
 }
 
 // cancelOutcome says what 'backfill --cancel' has done to the schedule s.
 func cancelOutcome(s, after *api.Schedule) string {
 	switch b := s.Backfill; {
-	case b != nil && b.Succeeded+b.Failed+b.Cancelled < b.Total:
+	case inProgress(b):
 		return "starts no more backfill runs; any that were launched continue"
 	case len(s.Waiting) > len(after.Waiting): // an earlier release keeps its backfill there
 		return "has dropped " + wording.Count(float64(len(s.Waiting)-len(after.Waiting)), "waiting run")
@@ -140,11 +147,18 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 		return fmt.Errorf("%w; give times with an offset instead of dates", err)
 	}
 	first, last, cut := period.Resolve(from, to, zone, time.Now()) // here, because older nodes take no dates
-	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{From: first, To: last, Failed: f.failed, DryRun: f.dryRun})
+	earlier, err := cl.ScheduleRuns(ctx, name)
+	if err != nil {
+		return err
+	}
+	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{From: first, To: last, Failed: f.failed, DryRun: f.dryRun, IgnorePause: f.ignorePause})
 	if err != nil {
 		return err
 	}
 	f.report(out, s, cut)
+	if !f.failed {
+		warnOfRepeats(out.Times, earlier.Drivers)
+	}
 	if !f.dryRun && len(out.Times) > 0 {
 		return showRuns(out, nil, name, asJSON)
 	}
@@ -178,8 +192,21 @@ func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool
 	if last.After(time.Now()) {
 		fmt.Fprintln(os.Stderr, "warning: times in the future run now, and again when they come")
 	}
-	if s.Paused {
-		fmt.Fprintf(os.Stderr, "%s is paused, which holds the backfill until 'ha-dispatcher schedule resume %[1]s'\n", s.Name)
+	if s.Paused && !f.ignorePause && (!inProgress(s.Backfill) || !s.Backfill.IgnorePause) {
+		fmt.Fprintf(os.Stderr, "%s is paused, which holds the backfill until 'ha-dispatcher schedule resume %[1]s'; --ignore-pause runs it now\n", s.Name)
+	}
+}
+
+// warnOfRepeats says on stderr which times of a backfill have a successful run already.
+func warnOfRepeats(times []time.Time, runs []api.Summary) {
+	repeated := slices.DeleteFunc(slices.Clone(times), func(t time.Time) bool {
+		return !slices.ContainsFunc(runs, func(d api.Summary) bool {
+			return d.State == "FINISHED" && d.ScheduledFor != nil && d.ScheduledFor.Equal(t)
+		})
+	})
+	if n := len(repeated); n > 0 {
+		fmt.Fprintf(os.Stderr, "warning: this period repeats %s that already succeeded, up to %s. --to includes its whole day if it is a date, "+
+			"and --failed selects only failed times\n", wording.Count(float64(n), "time"), repeated[n-1].Format(time.RFC3339))
 	}
 }
 

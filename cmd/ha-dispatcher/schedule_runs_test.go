@@ -21,7 +21,8 @@ func TestWhatRunAndBackfillSendAndSay(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			sent <- strings.TrimPrefix(r.URL.String(), "/v1/schedules/n/") + string(body)
 		}
-		fmt.Fprint(w, `{"name":"n","timezone":"Europe/Berlin","paused":true,"times":["2025-10-25T02:00:00+02:00","2025-10-26T02:00:00+02:00"],"alreadyRequested":1}`)
+		fmt.Fprint(w, `{"name":"n","timezone":"Europe/Berlin","paused":true,"times":["2025-10-25T02:00:00+02:00","2025-10-26T02:00:00+02:00"],"alreadyRequested":1,
+			"drivers":[{"state":"FAILED","scheduledFor":"2025-10-26T00:00:00Z"},{"state":"FINISHED","scheduledFor":"2025-10-25T00:00:00Z"}]}`)
 	}))
 	defer s.Close()
 	t.Setenv("HA_DISPATCHER_SERVERS", s.URL)
@@ -33,6 +34,9 @@ func TestWhatRunAndBackfillSendAndSay(t *testing.T) {
 		{"backfill n --from 2025-10-25 --to 2025-10-26", `backfill{"from":"2025-10-25T00:00:00+02:00","to":"2025-10-26T23:59:59.999+01:00"}`, "starting 1 run, in addition to 1 already", exitOK},
 		{"backfill n --failed --dry-run", `backfill{"failed":true,"dryRun":true}`, "would start 1 run,", exitOK},
 		{"backfill n --failed", `backfill{"failed":true}`, "n is paused", exitOK},
+		{"backfill n --from 2025-10-25T00:00:00Z --to 2025-10-27T00:00:00Z --ignore-pause",
+			`backfill{"from":"2025-10-25T00:00:00Z","to":"2025-10-27T00:00:00Z","ignorePause":true}`, "repeats 1 time that already succeeded, up to 2025-10-25T02", exitOK},
+		{"backfill n --cancel --ignore-pause", "", "cannot be combined", exitUsage},
 		{"backfill n --cancel", "cancel-backfill", "nothing was cancelled", exitOK},
 		{"run n", "run", "this run is for 2025-10-25T02:00:00+02:00", exitOK},
 		{"run n --now", "run?now=true", "waiting", exitOK},

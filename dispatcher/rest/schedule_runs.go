@@ -21,7 +21,15 @@ type runRequests interface {
 	CancelBackfill(ctx context.Context, name string, r dispatcher.Request) error
 }
 
-var _ runRequests = (*dispatcher.Service)(nil)
+// pauseIgnorer is another optional addition to Schedules.
+type pauseIgnorer interface {
+	BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (id string, err error)
+}
+
+var (
+	_ runRequests  = (*dispatcher.Service)(nil)
+	_ pauseIgnorer = (*dispatcher.Service)(nil)
+)
 
 // scheduleTimes handles GET /v1/schedules/{id}/times.
 func (x *exchange) scheduleTimes() {
@@ -133,7 +141,16 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 		x.replyJSON(out)
 		return
 	}
-	if out.DriverID, err = schedules.RunSchedule(x.r.Context(), s.Name, times, r); err != nil {
+	start := schedules.RunSchedule
+	if c.IgnorePause {
+		ignorer, can := schedules.(pauseIgnorer)
+		if !can {
+			x.fail(&failure{status: http.StatusNotImplemented, outcome: notExecuted, message: "This node cannot ignore a pause; resume the schedule instead."})
+			return
+		}
+		start = ignorer.BackfillIgnoringPause
+	}
+	if out.DriverID, err = start(x.r.Context(), s.Name, times, r); err != nil {
 		x.failChange(err)
 		return
 	}

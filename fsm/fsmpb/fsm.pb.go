@@ -2466,7 +2466,8 @@ type RunSchedule struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	TimesMs       []int64                `protobuf:"varint,2,rep,packed,name=times_ms,json=timesMs,proto3" json:"times_ms,omitempty"`
 	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Kind          string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"` // see fsm.RunKind; "again" takes one uncertain time; since command set 7
+	Kind          string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`                                   // see fsm.RunKind; "again" takes one uncertain time; since command set 7
+	IgnorePause   bool                   `protobuf:"varint,5,opt,name=ignore_pause,json=ignorePause,proto3" json:"ignore_pause,omitempty"` // only for a backfill; since command set 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2527,6 +2528,13 @@ func (x *RunSchedule) GetKind() string {
 		return x.Kind
 	}
 	return ""
+}
+
+func (x *RunSchedule) GetIgnorePause() bool {
+	if x != nil {
+		return x.IgnorePause
+	}
+	return false
 }
 
 // Schedule submits the same driver at set times. All times are Unix milliseconds.
@@ -2919,6 +2927,7 @@ type Backfill struct {
 	Cancelled     uint32                 `protobuf:"varint,5,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	WaitingMs     []int64                `protobuf:"varint,6,rep,packed,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`
 	FailedMs      []int64                `protobuf:"varint,7,rep,packed,name=failed_ms,json=failedMs,proto3" json:"failed_ms,omitempty"`
+	IgnorePause   bool                   `protobuf:"varint,8,opt,name=ignore_pause,json=ignorePause,proto3" json:"ignore_pause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3000,6 +3009,13 @@ func (x *Backfill) GetFailedMs() []int64 {
 		return x.FailedMs
 	}
 	return nil
+}
+
+func (x *Backfill) GetIgnorePause() bool {
+	if x != nil {
+		return x.IgnorePause
+	}
+	return false
 }
 
 // CancelBackfill drops the requested runs of a schedule that have not been launched.
@@ -7142,12 +7158,13 @@ const file_fsm_proto_rawDesc = "" +
 	"\x06run_ms\x18\x05 \x01(\x03R\x05runMs\x12\x16\n" +
 	"\x06missed\x18\x06 \x01(\x04R\x06missed\x12\x1b\n" +
 	"\tmissed_ms\x18\a \x01(\x03R\bmissedMs\x12!\n" +
-	"\funcertain_ms\x18\b \x03(\x03R\vuncertainMs\"d\n" +
+	"\funcertain_ms\x18\b \x03(\x03R\vuncertainMs\"\x87\x01\n" +
 	"\vRunSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btimes_ms\x18\x02 \x03(\x03R\atimesMs\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\"\xad\b\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x12!\n" +
+	"\fignore_pause\x18\x05 \x01(\bR\vignorePause\"\xad\b\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1a\n" +
@@ -7194,7 +7211,7 @@ const file_fsm_proto_rawDesc = "" +
 	"\vFormerTimes\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x02 \x01(\tR\btimezone\x12\x17\n" +
-	"\anext_ms\x18\x03 \x01(\x03R\x06nextMs\"\xc4\x01\n" +
+	"\anext_ms\x18\x03 \x01(\x03R\x06nextMs\"\xe7\x01\n" +
 	"\bBackfill\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\rR\x05total\x12\x1c\n" +
@@ -7203,7 +7220,8 @@ const file_fsm_proto_rawDesc = "" +
 	"\tcancelled\x18\x05 \x01(\rR\tcancelled\x12\x1d\n" +
 	"\n" +
 	"waiting_ms\x18\x06 \x03(\x03R\twaitingMs\x12\x1b\n" +
-	"\tfailed_ms\x18\a \x03(\x03R\bfailedMs\"8\n" +
+	"\tfailed_ms\x18\a \x03(\x03R\bfailedMs\x12!\n" +
+	"\fignore_pause\x18\b \x01(\bR\vignorePause\"8\n" +
 	"\x0eCancelBackfill\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\"L\n" +

@@ -46,11 +46,17 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		})
 	}
 
+	_, err = cl.PauseSchedule(c.Ctx(), "years", "")
+	c.Do(err)
+	duringPause := years(2020, 2022)
+	duringPause.IgnorePause = true
 	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
-	first := backfill(years(2020, 2022), 3)
+	first := backfill(duringPause, 3)
 	c.Snap(trap).Start()
 	ended()
 	cl = clientOf(t, c) // nodes have new ports after a restart
+	_, err = cl.ResumeSchedule(c.Ctx(), "years")
+	c.Do(err)
 	backfill(api.ScheduleBackfill{Failed: true, DryRun: true}, 1)
 	backfill(api.ScheduleBackfill{Failed: true}, 1)
 	ended()

@@ -92,6 +92,7 @@ type BackfillProgress struct {
 	Waiting   int    `json:"waiting"` // times that have no run yet
 	// FailedTimes lists the times whose run failed, also in earlier backfills, until they are run again.
 	FailedTimes []time.Time `json:"failedTimes,omitempty"`
+	IgnorePause bool        `json:"ignorePause,omitempty"` // no pause holds it
 }
 
 // ScheduleList is the response to GET /v1/schedules.
@@ -119,6 +120,8 @@ type ScheduleBackfill struct {
 	// Failed selects only the times whose run failed, in a backfill or lately. From and To are optional with it.
 	Failed bool `json:"failed,omitempty"`
 	DryRun bool `json:"dryRun,omitempty"` // only report the times
+	// IgnorePause lets the whole backfill run even while the schedule is paused.
+	IgnorePause bool `json:"ignorePause,omitempty"`
 }
 
 // ScheduledRuns is the response to a request for runs, or for the next times.

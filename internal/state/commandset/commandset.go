@@ -53,4 +53,6 @@ const (
 	// PortableArchivesSince: snapshots use only the record kinds, states and limits of 0.3.0, whose command line
 	// checks an archive before it restores it.
 	PortableArchivesSince = 8
+	// IgnorePauseSince: a backfill can run while its schedule is paused.
+	IgnorePauseSince = 8
 )

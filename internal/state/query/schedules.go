@@ -29,7 +29,7 @@ func Schedule(v *fsm.View, s *fsm.Schedule) api.Schedule {
 		out.Waiting = append(out.Waiting, times(b.WaitingMs)...)
 		out.Backfill = &api.BackfillProgress{
 			User: b.User, Total: int(b.Total), Succeeded: int(b.Succeeded), Failed: int(b.Failed), Cancelled: int(b.Cancelled),
-			Waiting: len(b.WaitingMs), FailedTimes: times(b.FailedMs),
+			Waiting: len(b.WaitingMs), FailedTimes: times(b.FailedMs), IgnorePause: b.IgnorePause,
 		}
 	}
 	for _, d := range LatestRuns(v, s, 1) {

@@ -19,7 +19,7 @@ func Backfill(b *api.BackfillProgress, paused bool) string {
 	add(b.Cancelled, "cancelled")
 	add(open-b.Waiting, "in progress")
 	add(b.Waiting, "waiting")
-	if paused && open > 0 {
+	if paused && !b.IgnorePause && open > 0 {
 		text += "; held until the schedule is resumed"
 	}
 	if b.User != "" {
