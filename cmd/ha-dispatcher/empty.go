@@ -92,6 +92,9 @@ func flagOf(c *cobra.Command, word string) *pflag.Flag {
 
 // mayBeEmpty reports whether a flag is optional, or describes a driver to submit.
 func mayBeEmpty(c *cobra.Command, f *pflag.Flag) bool {
+	if f.Name == "user" && c.Parent().Name() == "token" { // not a filter: the default is the token's name
+		return true
+	}
 	ofDriver := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(driverFlags).register(ofDriver)
 	return slices.Contains(optionalFlags, f.Name) || c.Flags().Lookup("command") != nil && ofDriver.Lookup(f.Name) != nil

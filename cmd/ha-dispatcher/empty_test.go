@@ -67,7 +67,7 @@ func TestASlipSelectsNothing(t *testing.T) {
 	}
 	for _, slip := range [][]string{
 		{"kill", "driver-1", "--context", ""}, {"schedule", "backfill", "x", "--failed", "--from", "", "--to", ""},
-		{"submit", "--name", "--dry-run", "--command", "true"}, {"token", "create", "x", "--user", ""}, {"migrate", "--mesos", ""},
+		{"submit", "--name", "--dry-run", "--command", "true"}, {"token", "create", "x", "--user", "--role"}, {"migrate", "--mesos", ""},
 		{"queue", "pause", "x", "--note", "--server=h"}, {"kill", "--user", "--"},
 	} {
 		if checkFlagValues(slip) == nil {
@@ -79,7 +79,7 @@ func TestASlipSelectsNothing(t *testing.T) {
 func TestEmptyValuesThatHaveAMeaning(t *testing.T) {
 	for _, args := range [][]string{
 		{"submit", "--name", "-f", "--command", "true"}, {"queue", "pause", "default", "--note", "--"},
-		{"cluster", "snapshot", "save", "--offline", "", "f"},
+		{"cluster", "snapshot", "save", "--offline", "", "f"}, {"token", "create", "x", "--user", ""},
 		{"list", "--user", "", "--context", ""}, {"ls", "--label", ","},
 		{"schedule", "update", "x", "--queue", "", "--jars", "", "--arg", "", "--arg", "--json"},
 		{"submit", "--name", "", "--queue", "", "app.jar", "--user", ""},

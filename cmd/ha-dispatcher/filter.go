@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -70,10 +71,22 @@ func (f *filter) empty() bool {
 	return len(f.States) == 0 && f.Queue == "" && f.User == "" && len(f.Labels) == 0 && f.Cause == "" && !f.failed && f.since == 0 && f.Text == ""
 }
 
-// drivers returns the selected drivers, latest first; limit 0 means all.
+// resubmittedColumn matches the count that may follow the cause in a line of 'list --group'.
+var resubmittedColumn = regexp.MustCompile(`\s+\d+$`)
+
+// drivers returns the selected drivers, latest first; limit 0 means all. The cause may be the rest of a line of
+// 'list --group'. Its last number is taken for a count only if no driver matches with it.
 func (f *filter) drivers(ctx context.Context, c *client.Client, limit int) ([]api.Summary, error) {
+	drivers, err := f.withCause(ctx, c, f.Cause, limit)
+	if cause := resubmittedColumn.ReplaceAllString(f.Cause, ""); err == nil && len(drivers) == 0 && cause != f.Cause && cause != "" {
+		return f.withCause(ctx, c, cause, limit)
+	}
+	return drivers, err
+}
+
+func (f *filter) withCause(ctx context.Context, c *client.Client, cause string, limit int) ([]api.Summary, error) {
 	o := f.ListOptions
-	o.Limit = min(limit, 1000)
+	o.Cause, o.Limit = cause, min(limit, 1000)
 	isOther := func(state string) bool { return !slices.Contains(failedStates, strings.ToUpper(state)) }
 	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isOther)) { // --failed --state LOST means only LOST
 		o.States = append(o.States, failedStates...)

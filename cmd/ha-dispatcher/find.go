@@ -29,10 +29,10 @@ type finder struct {
 var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
 
 // vague reports whether a prefix of a driver's id is more likely a slip, such as "driver-$UNSET" or part of another
-// schedule's name: it ends before the time, and is not the name of the driver's schedule.
+// schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
 func vague(prefix string, d api.Summary) bool {
 	at := idTime.FindStringIndex(d.ID)
-	return at != nil && len(prefix) <= at[0]+1 && prefix != d.Schedule
+	return at != nil && len(prefix) <= at[0]+1 && prefix != d.Schedule && (d.ScheduledFor == nil || len(prefix) <= at[0])
 }
 
 func (f *finder) register(fl *pflag.FlagSet) {

@@ -11,7 +11,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
+
+// propertiesByName has the properties that fewDrivers gives to drivers with these names.
+var propertiesByName = map[string]map[string]string{"job that expires": {sparkconf.KeepFor.Name: "1h"}}
 
 // fewDrivers serves drivers like a node does. It returns its URL.
 func fewDrivers(t *testing.T, drivers ...api.Summary) string {
@@ -20,6 +25,9 @@ func fewDrivers(t *testing.T, drivers ...api.Summary) string {
 	mux.HandleFunc("GET /v1/drivers", func(w http.ResponseWriter, r *http.Request) {
 		list := api.DriverList{Drivers: []api.Summary{}}
 		for _, d := range drivers {
+			if cause := r.URL.Query().Get("cause"); cause != "" && query.Alike(cause) != d.Cause {
+				continue
+			}
 			if q := r.URL.Query().Get("q"); strings.Contains(d.ID, q) || strings.Contains(d.Name, q) {
 				list.Drivers = append(list.Drivers, d)
 			}
@@ -29,7 +37,7 @@ func fewDrivers(t *testing.T, drivers ...api.Summary) string {
 	mux.HandleFunc("GET /v1/drivers/{id}", func(w http.ResponseWriter, r *http.Request) {
 		for _, d := range drivers {
 			if d.ID == r.PathValue("id") {
-				_ = json.NewEncoder(w).Encode(api.Driver{Summary: d})
+				_ = json.NewEncoder(w).Encode(api.Driver{Summary: d, Properties: propertiesByName[d.Name]})
 				return
 			}
 		}
@@ -125,5 +133,29 @@ func TestColorsOnATerminalOnly(t *testing.T) {
 	t.Setenv("NO_COLOR", "1")
 	if got := painter(terminal)("FAILED"); got != "FAILED" {
 		t.Errorf("NO_COLOR: %q", got)
+	}
+}
+
+func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
+	at := new(time.Now())
+	url := fewDrivers(t, api.Summary{ID: "driver-20261217093000-0003"},
+		api.Summary{ID: "nightly-eu-20261217T020000Z-0002", Schedule: "nightly-eu", ScheduledFor: at},
+		api.Summary{ID: "nightly-20261217T020000Z-0001", Schedule: "nightly", ScheduledFor: at})
+	for prefix, want := range map[string]string{"nightly-": "0001: Killing", "nightly-eu-": "0002: Killing", "night": "too short", "driver-": "too short"} {
+		if _, out := command(t, "kill", "--server", url, prefix, "--latest"); !strings.Contains(out, want) {
+			t.Errorf("kill %s: %q, want %q", prefix, out, want)
+		}
+	}
+}
+
+func TestACauseMayBeTheRestOfALineOfGroups(t *testing.T) {
+	url := fewDrivers(t, api.Summary{ID: "a", Cause: "exited with status 3"}, api.Summary{ID: "b", Cause: "full"}, api.Summary{ID: "c", Cause: "full …"})
+	for cause, want := range map[string]string{
+		"exited with status 3": "a", "exited with status 3  1": "a", "exited with status 3 1": "a", "exited with status 4": "",
+		"full     0": "b", "full 17": "c", "full …  2": "c", " 1": "",
+	} {
+		if _, out := command(t, "list", "-q", "--server", url, "--cause", cause); strings.TrimSpace(out) != want {
+			t.Errorf("--cause %q selects %q, want %q", cause, out, want)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,9 +25,10 @@ func newResubmit() *cobra.Command {
 		Long: `Submits drivers again with their original settings, and prints the new ids. Name the drivers, or select them
 with flags. Flags select only drivers that have ended, and the command asks for confirmation.
 
-Flags skip drivers that have been resubmitted already, and resubmissions that have succeeded, unless you add --again.
-So repeating the command does not run a job twice. A driver that you name is never skipped. With --wait, the command
-also waits for the resubmissions of the drivers that it skips.
+Flags skip drivers that have been resubmitted already, along with their successful resubmissions, unless you add --again.
+So repeating the command does not run a job twice. A successful resubmission does run again if the flags leave out its
+original, as --since can, except with --failed. A driver that you name is never skipped. With --wait, the command also
+waits for the resubmissions of the drivers that it skips.
 
 The new driver belongs to you, even if the original was somebody else's.
 ` + aboutDriverIDs,
@@ -49,18 +49,12 @@ The new driver belongs to you, even if the original was somebody else's.
 					resubmit = cl.ResubmitOnce
 				}
 				var skipped []string
-				which.narrow = func(drivers []api.Summary) []api.Summary {
+				which.narrow = func(drivers []api.Summary) (open []api.Summary, err error) {
 					if again {
-						return oncePerJob(drivers)
+						return oncePerJob(drivers), nil
 					}
-					return slices.DeleteFunc(drivers, func(d api.Summary) bool {
-						// With a key, this may be a retry. Only the server can tell, and then returns the same ids as before.
-						done := d.ResubmittedAs != "" && key == "" || d.ResubmissionOf != "" && d.State == "FINISHED"
-						if done {
-							skipped = append(skipped, d.ID)
-						}
-						return done
-					})
+					open, skipped, err = which.unrepeated(c.Context(), cl, drivers, key != "")
+					return open, err
 				}
 				started := map[string]bool{}
 				key := cmp.Or(key, client.NewKey())
@@ -108,15 +102,6 @@ The new driver belongs to you, even if the original was somebody else's.
 	after.register(c.Flags())
 	c.Flags().StringVar(&key, "idempotency-key", "", keyUsage)
 	return c
-}
-
-// oncePerJob removes the drivers whose resubmission is selected as well.
-func oncePerJob(drivers []api.Summary) []api.Summary {
-	selected := make(map[string]bool, len(drivers))
-	for _, d := range drivers {
-		selected[d.ID] = true
-	}
-	return slices.DeleteFunc(drivers, func(d api.Summary) bool { return selected[d.ResubmittedAs] })
 }
 
 // awaitSkipped waits for the latest resubmission of each skipped driver, unless it is among those that were awaited.

@@ -24,7 +24,7 @@ type several struct {
 	yes     bool
 	inOrder bool // oldest first instead of latest first
 	// narrow, if set, removes the drivers that have been dealt with from those that the flags select.
-	narrow func([]api.Summary) []api.Summary
+	narrow func([]api.Summary) ([]api.Summary, error)
 }
 
 func (s *several) register(c *cobra.Command) {
@@ -91,7 +91,9 @@ func (s *several) selected(ctx context.Context, cl *client.Client, question stri
 		return nil, fmt.Errorf("no driver to %s among the %d that these flags select", question, matching)
 	}
 	if s.narrow != nil {
-		drivers = s.narrow(drivers)
+		if drivers, err = s.narrow(drivers); err != nil {
+			return nil, err
+		}
 	}
 	for _, d := range drivers {
 		ids = append(ids, d.ID)

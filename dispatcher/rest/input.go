@@ -43,7 +43,7 @@ func (x *exchange) checkQuery() *failure {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
-		if !slices.Contains(x.route.parameters, name) {
+		if !slices.Contains(x.route.parameters, name) && name != query.CacheBuster && name != "consistency" { // these two ask nothing of a write
 			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Clip(name))
 		}
 	}

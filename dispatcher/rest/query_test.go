@@ -24,6 +24,9 @@ func TestWritesAcceptOnlyTheDescribedParameters(t *testing.T) {
 			if slices.Sort(names); !slices.Equal(names, r.parameters) {
 				t.Errorf("%s %s accepts %v, but %v are described", method, r.path, r.parameters, names)
 			}
+			if w := do(s, method, strings.Replace(r.path, "{id}", "x", 1)+"?_=1&_=2&consistency=stale", "{}"); strings.Contains(w.Body.String(), "parameter") {
+				t.Errorf("%s %s refuses parameters that ask for nothing: %s", method, r.path, w.Body)
+			}
 			for query, want := range map[string]string{"dryRun=true": "'dryRun'", "Once=true": "'Once'", "once=true;": "cannot parse", "once=true&once=false": "several values"} {
 				w := do(s, method, strings.Replace(r.path, "{id}", "x", 1)+"?"+query, "{}")
 				if e := errorOf(t, w.Body.Bytes()); w.Code != 400 || e.Outcome != notExecuted || !strings.Contains(e.Message, want) {
