@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
@@ -41,6 +42,9 @@ type Config struct {
 	// ReadFile reads the files of tasks, like sandbox.Reader.Read. It is called concurrently.
 	// Optional: without it, drivers have no logs, and only the status says why one failed.
 	ReadFile func(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)
+	// LiveTasks lists the tasks of a framework, like operator.Client.LiveTasks. Optional: without it, a driver that
+	// was launched after a backup cannot authenticate once that backup is restored.
+	LiveTasks func(ctx context.Context, frameworkID string) ([]operator.Task, error)
 
 	// ExplainApp says why an application in client mode gets no more executors. It is
 	// called on the leader. Optional.
@@ -91,6 +95,7 @@ const (
 	FailFailureRead     = "failure-read" // the reason for a failure is known, but not committed
 	FailRunDue          = "run-due"      // a scheduled run is due, but nothing is committed
 	FailRunCommitted    = "run-committed"
+	FailLaunchesRead    = "launches-read" // Mesos has listed the tasks after a restore, but nothing is committed
 )
 
 func (c Config) withDefaults() Config {

@@ -172,5 +172,8 @@ func (p *driverPolicy) task(a placement.Accept, l placement.Launch, frameworkID 
 		}
 	}
 	task, err := launch.Task(svc.cfg.Launch, desc, place)
+	if err == nil { // last, so that it overrides a submitted label
+		task.Labels.Labels = append(task.Labels.Labels, identityLabels(frameworkID, intent)...)
+	}
 	return task, intent, err
 }

@@ -87,6 +87,9 @@ func (l *Leader) Lead(ctx context.Context, term uint64) error {
 	work.Go(func() { l.forgetExcess(ctx, w) })
 	work.Go(func() { l.runSchedules(ctx, w) })
 	work.Go(func() { l.expireDrivers(ctx, w) })
+	if l.svc.cfg.LiveTasks != nil {
+		work.Go(func() { l.confirmLaunches(ctx, w) })
+	}
 	for range failuresAtOnce {
 		work.Go(func() { l.explainFailures(ctx, w) })
 	}

@@ -145,7 +145,7 @@ func (d *Driver) begin(a *Attempt) {
 		d.Attempts = append([]*Attempt{d.Attempts[0]}, d.Attempts[2:]...)
 		d.AttemptsForgotten++
 	}
-	d.NextAttempt = a.Number + 1
+	d.NextAttempt, d.Unconfirmed = a.Number+1, a.Restored
 	d.NotBeforeMs, d.DueMs = 0, 0
 	d.Reason = ""
 }

@@ -44,6 +44,7 @@ const (
 	NumberExpireDrivers   Number = 22
 	NumberCancelBackfill  Number = 23
 	NumberGiveSchedule    Number = 24
+	NumberConfirmLaunches Number = 25
 
 	NumberRegisterApp            Number = 64
 	NumberAppFrameworkEvent      Number = 65
@@ -125,6 +126,7 @@ var commands = map[Number]command{
 	NumberGiveSchedule:    {"give schedule", 7, remembered, by(applyGiveSchedule)},
 	NumberSetQuota:        {"set quota", 6, idempotent, by(applySetQuota)},
 	NumberExpireDrivers:   {"expire drivers", 6, idempotent, by(applyExpireDrivers)},
+	NumberConfirmLaunches: {"confirm launches", 8, idempotent, by(applyConfirmLaunches)},
 
 	NumberRegisterApp:            {"register app", 1, remembered, by(applyRegisterApp)},
 	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, by(applyAppFrameworkEvent)},

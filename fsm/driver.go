@@ -62,6 +62,10 @@ type Driver struct {
 	// Either may have been forgotten. Both are set since command set 7.
 	ResubmissionOf string `json:",omitempty"`
 	ResubmittedAs  string `json:",omitempty"`
+
+	// Unconfirmed means that the driver comes from an archive, and may run with a framework id and a secret that
+	// this record lacks. That lasts until it is launched, or until Mesos has said how its task was launched.
+	Unconfirmed bool `json:",omitempty"`
 }
 
 // Run identifies the scheduled run that a driver belongs to.
@@ -123,6 +127,8 @@ type Attempt struct {
 	StartedClockMs  int64    `json:",omitempty"` // StartedMs in log time
 	Failure         *Failure `json:",omitempty"` // from stderr; nil if unknown
 	SecretHash      []byte   `json:",omitempty"` // of the credential for its application; nil if it has none
+	// Restored means that it was running during a restore, so it may have had applications that the state lacks.
+	Restored bool `json:",omitempty"`
 }
 
 // Current returns the latest attempt, or nil.
@@ -203,14 +209,14 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 		DueMs: d.DueMs, WaitingMs: d.WaitingMs, Origin: originToPB(d.Origin),
 		Schedule: d.Run.Schedule, ScheduledMs: d.Run.TimeMs, TimeLimits: d.TimeLimits, FinishedClockMs: d.FinishedClockMs,
 		RunKind: string(d.Run.Kind), RunCron: d.Run.Cron, RunTimezone: d.Run.Timezone, RunHeld: d.Run.Held, RunDetached: d.Run.Detached, TimedOut: d.TimedOut,
-		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs,
+		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Unconfirmed: d.Unconfirmed,
 	}
 	for _, a := range d.Attempts {
 		p.Attempts = append(p.Attempts, &fsmpb.Attempt{
 			Number: a.Number, TaskId: a.TaskID, AgentId: a.AgentID, AgentHost: a.AgentHost,
 			FrameworkId: a.FrameworkID, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
-			SecretHash: a.SecretHash, LaunchedClockMs: a.LaunchedClockMs,
+			SecretHash: a.SecretHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
 		})
 	}
 	return p
@@ -227,14 +233,14 @@ func driverFromPB(p *fsmpb.Driver) *Driver {
 		DueMs: p.DueMs, WaitingMs: p.WaitingMs, Origin: originFromPB(p.Origin),
 		Run:        Run{p.Schedule, p.ScheduledMs, RunKind(p.RunKind), p.RunCron, p.RunTimezone, p.RunHeld, p.RunDetached},
 		TimeLimits: p.TimeLimits, FinishedClockMs: p.FinishedClockMs, TimedOut: p.TimedOut,
-		ResubmissionOf: p.ResubmissionOf, ResubmittedAs: p.ResubmittedAs,
+		ResubmissionOf: p.ResubmissionOf, ResubmittedAs: p.ResubmittedAs, Unconfirmed: p.Unconfirmed,
 	}
 	for _, a := range p.Attempts {
 		d.Attempts = append(d.Attempts, &Attempt{
 			Number: a.Number, TaskID: a.TaskId, AgentID: a.AgentId, AgentHost: a.AgentHost,
 			FrameworkID: a.FrameworkId, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
-			SecretHash: a.SecretHash, LaunchedClockMs: a.LaunchedClockMs,
+			SecretHash: a.SecretHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
 		})
 	}
 	return d

@@ -105,7 +105,11 @@ func (c *crowd) work(v *View) (Number, proto.Message) {
 		}
 		return oneOf(c, all...)
 	}
-	switch c.pick("work", 15) {
+	switch c.pick("work", 16) {
+	case 15: // this matters after a restore
+		if d := from(v.Active); c.set() >= commandset.AdoptedIdentitySince {
+			return NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: TaskID(d.ID, d.NextAttempt-1), FrameworkId: "f"}}}
+		}
 	case 0, 1, 2, 3:
 		d := from(v.Waiting, v.Retrying)
 		return NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{

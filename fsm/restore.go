@@ -1,9 +1,13 @@
 package fsm
 
 import (
+	"cmp"
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
 // executorsSkipped is how many executor numbers are skipped after a restore,
@@ -37,7 +41,28 @@ func PrepareRestore(r io.Reader) (*View, error) {
 		s.records.apps.Set(next.ID, &next)
 	}
 	s.doubtSchedules()
+	s.doubtDrivers()
 	return s.View(), nil
+}
+
+// doubtDrivers marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been
+// launched again under the same id, after the restore of an older archive. Like doubtSchedules, this needs no gate.
+func (s *State) doubtDrivers() {
+	t := &txn{State: s}
+	s.View().After(0, func(d *Driver) bool {
+		if d.State.Terminal() {
+			return true
+		}
+		next := *d
+		next.Unconfirmed = true
+		if d.State.Active() {
+			a := *d.Current()
+			a.Restored = true
+			next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
+		}
+		t.replace(d, &next)
+		return true
+	})
 }
 
 // continueFrom copies into a state from an archive what must survive from the state that it replaces. These
@@ -72,6 +97,29 @@ func (t *txn) adopt(d *Driver, st *Status) bool {
 		next.Attempts = d.withAttempt(len(d.Attempts)-1, &before)
 	}
 	next.AttemptsForgotten += uint32(n) - d.NextAttempt
-	next.begin(&Attempt{Number: uint32(n), TaskID: st.TaskId, AgentID: st.AgentId, LaunchedMs: t.timeMs})
+	a := &Attempt{Number: uint32(n), TaskID: st.TaskId, AgentID: st.AgentId, LaunchedMs: t.timeMs}
+	if t.set >= commandset.AdoptedIdentitySince {
+		a.FrameworkID = t.scalars.framework.ID + "-" + st.TaskId // unless it was launched after another restore
+		a.LaunchedClockMs, a.Restored = t.clockMs, true
+		next.Run.Held = false // its turn has come since
+	}
+	next.begin(a)
 	return t.move(d, &next, EventAdopt, st.TaskId) == nil
+}
+
+func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
+	for _, l := range c.Launches {
+		d, found := t.records.driver(DriverOfTask(l.TaskId))
+		if !found || !d.Unconfirmed || !d.State.Active() || d.Current().TaskID != l.TaskId {
+			continue
+		}
+		next, a := *d, *d.Current()
+		a.AgentHost = cmp.Or(clip(l.AgentHost), a.AgentHost)
+		if l.FrameworkId != "" && len(l.FrameworkId)+len(l.SecretHash) <= maxText {
+			a.FrameworkID, a.SecretHash = l.FrameworkId, l.SecretHash
+		}
+		next.Attempts, next.Unconfirmed = d.withAttempt(len(d.Attempts)-1, &a), false
+		t.replace(d, &next)
+	}
+	return ok()
 }

@@ -103,3 +103,37 @@ func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
 		t.Errorf("the next attempt is %s, want %s", got, want)
 	}
 }
+
+func TestAnAdoptedAttemptGetsItsIdentityOnce(t *testing.T) {
+	n := subscribed(t)
+	adopted, relaunched := n.submit(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{RunMs: 1000} }), n.submit(nil)
+	n.restore(snapshot(t, n.s))
+	n.status(adopted, TaskStaging)
+	n.launch(relaunched)
+	if d := n.driver(adopted); !d.Unconfirmed || d.Current().FrameworkID != "fw-"+adopted || d.Deadline() == 0 {
+		t.Errorf("%+v with %+v, want it unconfirmed, with the usual framework id and a deadline", d, d.Current())
+	}
+	for _, l := range [][2]string{{"nobody", "x"}, {TaskID(adopted, 1), "x"}, {adopted, "right"}, {adopted, "x"}, {relaunched, "x"}} {
+		n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: l[0], FrameworkId: l[1], SecretHash: []byte(l[1])}}})
+	}
+	if d := n.driver(adopted); d.Unconfirmed || d.Current().FrameworkID != "right" || string(d.Current().SecretHash) != "right" {
+		t.Errorf("%+v, want the first confirmation of its task", d.Current())
+	}
+	if a := n.driver(relaunched).Current(); a.FrameworkID == "x" {
+		t.Errorf("a launch after the restore was overwritten: %+v", a)
+	}
+	checkInvariants(t, n.s)
+}
+
+func TestAnAdoptedRunIsNoLongerHeld(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapForbid)
+	run := n.backfill("s", 1).DriverId
+	n.pause("s", true)
+	n.restore(snapshot(t, n.s))
+	n.status(run, TaskRunning)
+	if d := n.driver(run); d.State != DriverRunning || d.Run.Held {
+		t.Errorf("it is %s, held: %t", d.State, d.Run.Held)
+	}
+	checkInvariants(t, n.s)
+}

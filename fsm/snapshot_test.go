@@ -68,7 +68,7 @@ func small(t testing.TB) *node {
 		n.now += 3
 		n.status(n.launch(at[c.name]), c.state, full13)
 	}
-	n.launch(at["launching"])
+	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: n.launch(at["launching"])}}})
 	n.launch(at["killing"])
 	n.kill(at["killing"])
 	for _, state := range []TaskState{TaskStarting, TaskRunning, TaskFailed} { // a second attempt, with a late status of the first one

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"math/rand/v2"
 	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -22,7 +23,11 @@ func (h *Host) hostApp(ctx context.Context, c *fsmpb.HostApp, r api.Request, fin
 			if err := h.Linearize(ctx); err != nil {
 				return nil, err
 			}
-			c.App.FrameworkId, ofDriver = unusedFramework(h.cfg.State.View(), wanted)
+			v := h.cfg.State.View()
+			if err := query.UnconfirmedFramework(v, wanted); err != nil { // it would escape its driver's limits
+				return nil, err
+			}
+			c.App.FrameworkId, ofDriver = unusedFramework(v, wanted)
 		}
 		stamp := h.stamp(kind, r)
 		stamp.Fingerprint = fingerprint
@@ -44,6 +49,9 @@ func unusedFramework(v *fsm.View, wanted string) (id string, ofDriver bool) {
 	_, attempt := v.DriverOfFramework(wanted)
 	if attempt == nil {
 		return wanted, false
+	}
+	if attempt.Restored { // nobody knows which numbers it has used since the backup
+		return frameworkid.Numbered(attempt.FrameworkID, 100_000_000+rand.IntN(900_000_000)), true
 	}
 	number, _ := frameworkid.Number(attempt.FrameworkID, wanted)
 	for _, a := range query.Applications(v, attempt) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
 
 // byApplication means that a request is authenticated by an application's secret.
@@ -45,15 +46,14 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 		return true, f
 	}
 	d, found := v.Driver(fsm.DriverOfTask(task))
-	if !found || !d.State.Active() {
-		return false, nil
-	}
-	a := d.Current()
-	if a == nil || a.TaskID != task || !secret.Matches(a.SecretHash, text) {
+	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, text) {
+		if err := query.Unconfirmed(v, task); err != nil {
+			return true, classifyApp(err, true)
+		}
 		return false, nil
 	}
 	x.caller = caller{d.User, fsm.RoleSubmit, "driver " + d.ID}
-	x.framework = a.FrameworkID
+	x.framework = d.Current().FrameworkID
 	return true, nil
 }
 
@@ -93,6 +93,9 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	v, unknown := x.viewWith(owns)
 	if unknown != nil || owns(v) {
 		return unknown
+	}
+	if err := query.UnconfirmedFramework(v, id); err != nil {
+		return classifyApp(err, true)
 	}
 	f.message = sparkconf.FrameworkID.Name + " is not that of a running driver of yours: leave it out, or use a token with the role 'operate'."
 	return f

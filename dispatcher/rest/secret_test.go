@@ -1,7 +1,9 @@
 package rest
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"strings"
@@ -194,6 +196,29 @@ func TestOnlyOperatorsRegisterApplicationsOfOthersDrivers(t *testing.T) {
 		body := strings.Replace(application(""), `{}`, `{"`+sparkconf.FrameworkID.Name+`":"`+c.framework+`"}`, 1)
 		if w := do(s, "POST", "/v1/apps", body, "Authorization", c.who); w.Code != c.want {
 			t.Errorf("%+v: status %d, %s", c, w.Code, w.Body)
+		}
+	}
+}
+
+func TestAfterARestoreADriverWaitsUntilItsSecretIsKnown(t *testing.T) {
+	h := newHost()
+	s := guardedHost(t, h)
+	h.apply("", fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
+	id := h.submitNamed("waiting", "")
+	var data bytes.Buffer
+	_, saveErr := h.state.View().WriteTo(&data)
+	v, err := fsm.PrepareRestore(&data)
+	if err := errors.Join(saveErr, err); err != nil {
+		t.Fatal(err)
+	}
+	_, err = v.WriteTo(&data)
+	if err := errors.Join(err, h.state.Restore(&data)); err != nil {
+		t.Fatal(err)
+	}
+	body := strings.Replace(application(""), `{}`, `{"`+sparkconf.FrameworkID.Name+`":"fw-`+id+`"}`, 1)
+	for text, want := range map[string]int{secret.OfDriver(id): 503, secret.OfDriver("unknown"): 401} {
+		if w := do(s, "POST", "/v1/apps", body, "Authorization", "Bearer "+text); w.Code != want {
+			t.Errorf("%s: status %d, want %d", text, w.Code, want)
 		}
 	}
 }

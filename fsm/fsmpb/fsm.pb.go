@@ -1115,6 +1115,52 @@ func (x *Launch) GetSecretHash() []byte {
 	return nil
 }
 
+// ConfirmLaunches says how the tasks that run after a restore were launched. Only task_id, agent_host,
+// framework_id and secret_hash are used. Without a framework_id, an attempt keeps its own and its secret.
+type ConfirmLaunches struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Launches      []*Launch              `protobuf:"bytes,1,rep,name=launches,proto3" json:"launches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmLaunches) Reset() {
+	*x = ConfirmLaunches{}
+	mi := &file_fsm_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmLaunches) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmLaunches) ProtoMessage() {}
+
+func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmLaunches.ProtoReflect.Descriptor instead.
+func (*ConfirmLaunches) Descriptor() ([]byte, []int) {
+	return file_fsm_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ConfirmLaunches) GetLaunches() []*Launch {
+	if x != nil {
+		return x.Launches
+	}
+	return nil
+}
+
 // RejectDriver ends a driver that can't be launched.
 type RejectDriver struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1126,7 +1172,7 @@ type RejectDriver struct {
 
 func (x *RejectDriver) Reset() {
 	*x = RejectDriver{}
-	mi := &file_fsm_proto_msgTypes[13]
+	mi := &file_fsm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1184,7 @@ func (x *RejectDriver) String() string {
 func (*RejectDriver) ProtoMessage() {}
 
 func (x *RejectDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[13]
+	mi := &file_fsm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1197,7 @@ func (x *RejectDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDriver.ProtoReflect.Descriptor instead.
 func (*RejectDriver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{13}
+	return file_fsm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RejectDriver) GetDriverId() string {
@@ -1177,7 +1223,7 @@ type RecordStatuses struct {
 
 func (x *RecordStatuses) Reset() {
 	*x = RecordStatuses{}
-	mi := &file_fsm_proto_msgTypes[14]
+	mi := &file_fsm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1235,7 @@ func (x *RecordStatuses) String() string {
 func (*RecordStatuses) ProtoMessage() {}
 
 func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[14]
+	mi := &file_fsm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1248,7 @@ func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStatuses.ProtoReflect.Descriptor instead.
 func (*RecordStatuses) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{14}
+	return file_fsm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecordStatuses) GetStatuses() []*Status {
@@ -1235,7 +1281,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_fsm_proto_msgTypes[15]
+	mi := &file_fsm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1293,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[15]
+	mi := &file_fsm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1306,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{15}
+	return file_fsm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Status) GetTaskId() string {
@@ -1365,7 +1411,7 @@ type RecordFailure struct {
 
 func (x *RecordFailure) Reset() {
 	*x = RecordFailure{}
-	mi := &file_fsm_proto_msgTypes[16]
+	mi := &file_fsm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1423,7 @@ func (x *RecordFailure) String() string {
 func (*RecordFailure) ProtoMessage() {}
 
 func (x *RecordFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[16]
+	mi := &file_fsm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1436,7 @@ func (x *RecordFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFailure.ProtoReflect.Descriptor instead.
 func (*RecordFailure) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{16}
+	return file_fsm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecordFailure) GetTaskId() string {
@@ -1418,7 +1464,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_fsm_proto_msgTypes[17]
+	mi := &file_fsm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1476,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[17]
+	mi := &file_fsm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1489,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{17}
+	return file_fsm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Failure) GetReason() string {
@@ -1478,7 +1524,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_fsm_proto_msgTypes[18]
+	mi := &file_fsm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1536,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[18]
+	mi := &file_fsm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1549,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{18}
+	return file_fsm_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Policy) GetMaxDrivers() int32 {
@@ -1586,7 +1632,7 @@ type QueuePriority struct {
 
 func (x *QueuePriority) Reset() {
 	*x = QueuePriority{}
-	mi := &file_fsm_proto_msgTypes[19]
+	mi := &file_fsm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1644,7 @@ func (x *QueuePriority) String() string {
 func (*QueuePriority) ProtoMessage() {}
 
 func (x *QueuePriority) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[19]
+	mi := &file_fsm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1657,7 @@ func (x *QueuePriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePriority.ProtoReflect.Descriptor instead.
 func (*QueuePriority) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{19}
+	return file_fsm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *QueuePriority) GetQueue() string {
@@ -1640,7 +1686,7 @@ type FrameworkEvent struct {
 
 func (x *FrameworkEvent) Reset() {
 	*x = FrameworkEvent{}
-	mi := &file_fsm_proto_msgTypes[20]
+	mi := &file_fsm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1698,7 @@ func (x *FrameworkEvent) String() string {
 func (*FrameworkEvent) ProtoMessage() {}
 
 func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[20]
+	mi := &file_fsm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1711,7 @@ func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrameworkEvent.ProtoReflect.Descriptor instead.
 func (*FrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{20}
+	return file_fsm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FrameworkEvent) GetEvent() string {
@@ -1705,7 +1751,7 @@ type UpsertNode struct {
 
 func (x *UpsertNode) Reset() {
 	*x = UpsertNode{}
-	mi := &file_fsm_proto_msgTypes[21]
+	mi := &file_fsm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1763,7 @@ func (x *UpsertNode) String() string {
 func (*UpsertNode) ProtoMessage() {}
 
 func (x *UpsertNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[21]
+	mi := &file_fsm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1776,7 @@ func (x *UpsertNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpsertNode.ProtoReflect.Descriptor instead.
 func (*UpsertNode) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{21}
+	return file_fsm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UpsertNode) GetNode() *Node {
@@ -1749,7 +1795,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_fsm_proto_msgTypes[22]
+	mi := &file_fsm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1807,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[22]
+	mi := &file_fsm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1820,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{22}
+	return file_fsm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveNode) GetId() string {
@@ -1801,7 +1847,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_fsm_proto_msgTypes[23]
+	mi := &file_fsm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1859,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[23]
+	mi := &file_fsm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1872,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{23}
+	return file_fsm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Node) GetId() string {
@@ -1905,7 +1951,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_proto_msgTypes[24]
+	mi := &file_fsm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +1963,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[24]
+	mi := &file_fsm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +1976,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{24}
+	return file_fsm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1972,7 +2018,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_fsm_proto_msgTypes[25]
+	mi := &file_fsm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2030,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[25]
+	mi := &file_fsm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2043,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{25}
+	return file_fsm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -2025,7 +2071,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_proto_msgTypes[26]
+	mi := &file_fsm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2083,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[26]
+	mi := &file_fsm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2096,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{26}
+	return file_fsm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -2083,7 +2129,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_proto_msgTypes[27]
+	mi := &file_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2141,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[27]
+	mi := &file_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2154,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{27}
+	return file_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Token) GetName() string {
@@ -2172,7 +2218,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_fsm_proto_msgTypes[28]
+	mi := &file_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2230,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[28]
+	mi := &file_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2243,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{28}
+	return file_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetSchedule) GetSchedule() *Schedule {
@@ -2235,7 +2281,7 @@ type PauseSchedule struct {
 
 func (x *PauseSchedule) Reset() {
 	*x = PauseSchedule{}
-	mi := &file_fsm_proto_msgTypes[29]
+	mi := &file_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2293,7 @@ func (x *PauseSchedule) String() string {
 func (*PauseSchedule) ProtoMessage() {}
 
 func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[29]
+	mi := &file_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2306,7 @@ func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSchedule.ProtoReflect.Descriptor instead.
 func (*PauseSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{29}
+	return file_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PauseSchedule) GetName() string {
@@ -2309,7 +2355,7 @@ type DeleteSchedule struct {
 
 func (x *DeleteSchedule) Reset() {
 	*x = DeleteSchedule{}
-	mi := &file_fsm_proto_msgTypes[30]
+	mi := &file_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2367,7 @@ func (x *DeleteSchedule) String() string {
 func (*DeleteSchedule) ProtoMessage() {}
 
 func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[30]
+	mi := &file_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2380,7 @@ func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSchedule.ProtoReflect.Descriptor instead.
 func (*DeleteSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{30}
+	return file_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSchedule) GetName() string {
@@ -2376,7 +2422,7 @@ type AdvanceSchedule struct {
 
 func (x *AdvanceSchedule) Reset() {
 	*x = AdvanceSchedule{}
-	mi := &file_fsm_proto_msgTypes[31]
+	mi := &file_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2434,7 @@ func (x *AdvanceSchedule) String() string {
 func (*AdvanceSchedule) ProtoMessage() {}
 
 func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[31]
+	mi := &file_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2447,7 @@ func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceSchedule.ProtoReflect.Descriptor instead.
 func (*AdvanceSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{31}
+	return file_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AdvanceSchedule) GetName() string {
@@ -2474,7 +2520,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_fsm_proto_msgTypes[32]
+	mi := &file_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2532,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[32]
+	mi := &file_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2545,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{32}
+	return file_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RunSchedule) GetName() string {
@@ -2583,7 +2629,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_fsm_proto_msgTypes[33]
+	mi := &file_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2641,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[33]
+	mi := &file_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2654,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{33}
+	return file_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Schedule) GetName() string {
@@ -2868,7 +2914,7 @@ type FormerTimes struct {
 
 func (x *FormerTimes) Reset() {
 	*x = FormerTimes{}
-	mi := &file_fsm_proto_msgTypes[34]
+	mi := &file_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2926,7 @@ func (x *FormerTimes) String() string {
 func (*FormerTimes) ProtoMessage() {}
 
 func (x *FormerTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[34]
+	mi := &file_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2939,7 @@ func (x *FormerTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerTimes.ProtoReflect.Descriptor instead.
 func (*FormerTimes) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{34}
+	return file_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FormerTimes) GetCron() string {
@@ -2934,7 +2980,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_fsm_proto_msgTypes[35]
+	mi := &file_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +2992,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[35]
+	mi := &file_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3005,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{35}
+	return file_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Backfill) GetUser() string {
@@ -3029,7 +3075,7 @@ type CancelBackfill struct {
 
 func (x *CancelBackfill) Reset() {
 	*x = CancelBackfill{}
-	mi := &file_fsm_proto_msgTypes[36]
+	mi := &file_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3087,7 @@ func (x *CancelBackfill) String() string {
 func (*CancelBackfill) ProtoMessage() {}
 
 func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[36]
+	mi := &file_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3100,7 @@ func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBackfill.ProtoReflect.Descriptor instead.
 func (*CancelBackfill) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{36}
+	return file_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelBackfill) GetName() string {
@@ -3083,7 +3129,7 @@ type GiveSchedule struct {
 
 func (x *GiveSchedule) Reset() {
 	*x = GiveSchedule{}
-	mi := &file_fsm_proto_msgTypes[37]
+	mi := &file_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3141,7 @@ func (x *GiveSchedule) String() string {
 func (*GiveSchedule) ProtoMessage() {}
 
 func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[37]
+	mi := &file_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3154,7 @@ func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveSchedule.ProtoReflect.Descriptor instead.
 func (*GiveSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{37}
+	return file_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GiveSchedule) GetName() string {
@@ -3143,7 +3189,7 @@ type RecordEvent struct {
 
 func (x *RecordEvent) Reset() {
 	*x = RecordEvent{}
-	mi := &file_fsm_proto_msgTypes[38]
+	mi := &file_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3201,7 @@ func (x *RecordEvent) String() string {
 func (*RecordEvent) ProtoMessage() {}
 
 func (x *RecordEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[38]
+	mi := &file_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3214,7 @@ func (x *RecordEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvent.ProtoReflect.Descriptor instead.
 func (*RecordEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{38}
+	return file_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordEvent) GetEvent() *ClusterEvent {
@@ -3196,7 +3242,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_fsm_proto_msgTypes[39]
+	mi := &file_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3254,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[39]
+	mi := &file_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3267,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{39}
+	return file_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ClusterEvent) GetWhat() string {
@@ -3305,7 +3351,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_proto_msgTypes[40]
+	mi := &file_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3363,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[40]
+	mi := &file_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3376,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{40}
+	return file_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -3407,7 +3453,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_fsm_proto_msgTypes[41]
+	mi := &file_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3465,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[41]
+	mi := &file_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3478,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{41}
+	return file_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -3466,7 +3512,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_fsm_proto_msgTypes[42]
+	mi := &file_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3524,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[42]
+	mi := &file_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3537,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{42}
+	return file_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -3518,7 +3564,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_fsm_proto_msgTypes[43]
+	mi := &file_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3576,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[43]
+	mi := &file_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3589,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{43}
+	return file_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -3574,6 +3620,7 @@ type Attempt struct {
 	Dropped         bool                   `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`                                          // it never reached an agent
 	StartedClockMs  int64                  `protobuf:"varint,11,opt,name=started_clock_ms,json=startedClockMs,proto3" json:"started_clock_ms,omitempty"`    // started_ms in log time
 	LaunchedClockMs int64                  `protobuf:"varint,13,opt,name=launched_clock_ms,json=launchedClockMs,proto3" json:"launched_clock_ms,omitempty"` // launched_ms in log time; since command set 7
+	Restored        bool                   `protobuf:"varint,14,opt,name=restored,proto3" json:"restored,omitempty"`                                        // see fsm.Attempt; since command set 8
 	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // kept only for the latest attempts
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                   // of its credential, with which it registers its application
 	unknownFields   protoimpl.UnknownFields
@@ -3582,7 +3629,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_fsm_proto_msgTypes[44]
+	mi := &file_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3594,7 +3641,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[44]
+	mi := &file_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3607,7 +3654,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{44}
+	return file_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -3694,6 +3741,13 @@ func (x *Attempt) GetLaunchedClockMs() int64 {
 	return 0
 }
 
+func (x *Attempt) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 func (x *Attempt) GetFailure() *Failure {
 	if x != nil {
 		return x.Failure
@@ -3754,13 +3808,15 @@ type Driver struct {
 	TimedOut       bool   `protobuf:"varint,39,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"` // it was killed at a time limit
 	ResubmissionOf string `protobuf:"bytes,42,opt,name=resubmission_of,json=resubmissionOf,proto3" json:"resubmission_of,omitempty"`
 	ResubmittedAs  string `protobuf:"bytes,43,opt,name=resubmitted_as,json=resubmittedAs,proto3" json:"resubmitted_as,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Since command set 8.
+	Unconfirmed   bool `protobuf:"varint,44,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // see fsm.Driver
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_fsm_proto_msgTypes[45]
+	mi := &file_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3828,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[45]
+	mi := &file_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3841,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{45}
+	return file_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Driver) GetId() string {
@@ -4089,6 +4145,13 @@ func (x *Driver) GetResubmittedAs() string {
 	return ""
 }
 
+func (x *Driver) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
+}
+
 // Origin is the request that created a driver or an application.
 type Origin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4101,7 +4164,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_proto_msgTypes[46]
+	mi := &file_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4176,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[46]
+	mi := &file_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4189,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{46}
+	return file_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -4181,7 +4244,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_fsm_proto_msgTypes[47]
+	mi := &file_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4256,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[47]
+	mi := &file_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4269,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{47}
+	return file_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Header) GetMagic() string {
@@ -4378,7 +4441,7 @@ type Framework struct {
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_fsm_proto_msgTypes[48]
+	mi := &file_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4453,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[48]
+	mi := &file_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4466,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{48}
+	return file_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Framework) GetState() string {
@@ -4479,7 +4542,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_fsm_proto_msgTypes[49]
+	mi := &file_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4554,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[49]
+	mi := &file_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4567,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{49}
+	return file_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -4700,7 +4763,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_fsm_proto_msgTypes[50]
+	mi := &file_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4712,7 +4775,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[50]
+	mi := &file_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4725,7 +4788,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{50}
+	return file_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Request) GetId() []byte {
@@ -4816,7 +4879,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_fsm_proto_msgTypes[51]
+	mi := &file_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +4891,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[51]
+	mi := &file_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +4904,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{51}
+	return file_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -4918,7 +4981,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_fsm_proto_msgTypes[52]
+	mi := &file_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +4993,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[52]
+	mi := &file_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5006,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{52}
+	return file_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -5013,7 +5076,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_fsm_proto_msgTypes[53]
+	mi := &file_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5025,7 +5088,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[53]
+	mi := &file_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5101,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{53}
+	return file_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -5065,7 +5128,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_fsm_proto_msgTypes[54]
+	mi := &file_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5077,7 +5140,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[54]
+	mi := &file_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5090,7 +5153,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{54}
+	return file_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -5123,7 +5186,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_fsm_proto_msgTypes[55]
+	mi := &file_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5135,7 +5198,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[55]
+	mi := &file_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5148,7 +5211,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{55}
+	return file_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -5195,7 +5258,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_fsm_proto_msgTypes[56]
+	mi := &file_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5270,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[56]
+	mi := &file_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5220,7 +5283,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{56}
+	return file_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -5241,7 +5304,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_fsm_proto_msgTypes[57]
+	mi := &file_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5316,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[57]
+	mi := &file_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5329,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{57}
+	return file_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -5302,7 +5365,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_fsm_proto_msgTypes[58]
+	mi := &file_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5377,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[58]
+	mi := &file_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5390,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{58}
+	return file_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -5413,7 +5476,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_fsm_proto_msgTypes[59]
+	mi := &file_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5425,7 +5488,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[59]
+	mi := &file_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5438,7 +5501,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{59}
+	return file_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -5476,7 +5539,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_fsm_proto_msgTypes[60]
+	mi := &file_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5551,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[60]
+	mi := &file_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5564,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{60}
+	return file_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -5542,7 +5605,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_fsm_proto_msgTypes[61]
+	mi := &file_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5617,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[61]
+	mi := &file_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5630,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{61}
+	return file_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -5596,7 +5659,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_fsm_proto_msgTypes[62]
+	mi := &file_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5671,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[62]
+	mi := &file_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5684,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{62}
+	return file_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -5660,7 +5723,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_fsm_proto_msgTypes[63]
+	mi := &file_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5672,7 +5735,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[63]
+	mi := &file_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5685,7 +5748,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{63}
+	return file_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -5742,7 +5805,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_fsm_proto_msgTypes[64]
+	mi := &file_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +5817,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[64]
+	mi := &file_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5767,7 +5830,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{64}
+	return file_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -5794,7 +5857,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_fsm_proto_msgTypes[65]
+	mi := &file_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5806,7 +5869,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[65]
+	mi := &file_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5819,7 +5882,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{65}
+	return file_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -5847,7 +5910,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_fsm_proto_msgTypes[66]
+	mi := &file_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5859,7 +5922,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[66]
+	mi := &file_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5872,7 +5935,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{66}
+	return file_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -5907,7 +5970,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_fsm_proto_msgTypes[67]
+	mi := &file_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +5982,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[67]
+	mi := &file_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +5995,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{67}
+	return file_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -6001,7 +6064,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_fsm_proto_msgTypes[68]
+	mi := &file_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6013,7 +6076,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[68]
+	mi := &file_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6026,7 +6089,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{68}
+	return file_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -6048,7 +6111,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_fsm_proto_msgTypes[69]
+	mi := &file_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6123,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[69]
+	mi := &file_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6136,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{69}
+	return file_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -6115,7 +6178,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_fsm_proto_msgTypes[70]
+	mi := &file_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6190,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[70]
+	mi := &file_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6203,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{70}
+	return file_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -6217,7 +6280,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_fsm_proto_msgTypes[71]
+	mi := &file_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6229,7 +6292,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[71]
+	mi := &file_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6242,7 +6305,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{71}
+	return file_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Agent) GetId() string {
@@ -6298,7 +6361,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_fsm_proto_msgTypes[72]
+	mi := &file_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6310,7 +6373,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[72]
+	mi := &file_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6323,7 +6386,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{72}
+	return file_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *App) GetId() string {
@@ -6555,7 +6618,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_fsm_proto_msgTypes[73]
+	mi := &file_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6567,7 +6630,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[73]
+	mi := &file_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6580,7 +6643,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{73}
+	return file_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -6622,7 +6685,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_fsm_proto_msgTypes[74]
+	mi := &file_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6634,7 +6697,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[74]
+	mi := &file_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6647,7 +6710,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{74}
+	return file_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -6745,7 +6808,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_fsm_proto_msgTypes[75]
+	mi := &file_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6757,7 +6820,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[75]
+	mi := &file_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6770,7 +6833,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{75}
+	return file_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Executor) GetAppId() string {
@@ -7045,7 +7108,9 @@ const file_fsm_proto_rawDesc = "" +
 	"agent_host\x18\x05 \x01(\tR\tagentHost\x12!\n" +
 	"\fframework_id\x18\x06 \x01(\tR\vframeworkId\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
-	"secretHash\"C\n" +
+	"secretHash\"J\n" +
+	"\x0fConfirmLaunches\x127\n" +
+	"\blaunches\x18\x01 \x03(\v2\x1b.hadispatcher.fsm.v1.LaunchR\blaunches\"C\n" +
 	"\fRejectDriver\x12\x1b\n" +
 	"\tdriver_id\x18\x01 \x01(\tR\bdriverId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"I\n" +
@@ -7260,7 +7325,7 @@ const file_fsm_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"<\n" +
 	"\fLaunchResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xec\x03\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x88\x04\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x19\n" +
@@ -7277,10 +7342,11 @@ const file_fsm_proto_rawDesc = "" +
 	"\adropped\x18\n" +
 	" \x01(\bR\adropped\x12(\n" +
 	"\x10started_clock_ms\x18\v \x01(\x03R\x0estartedClockMs\x12*\n" +
-	"\x11launched_clock_ms\x18\r \x01(\x03R\x0flaunchedClockMs\x126\n" +
+	"\x11launched_clock_ms\x18\r \x01(\x03R\x0flaunchedClockMs\x12\x1a\n" +
+	"\brestored\x18\x0e \x01(\bR\brestored\x126\n" +
 	"\afailure\x18\f \x01(\v2\x1c.hadispatcher.fsm.v1.FailureR\afailure\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
-	"secretHash\"\xd1\n" +
+	"secretHash\"\xf3\n" +
 	"\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
@@ -7333,7 +7399,8 @@ const file_fsm_proto_rawDesc = "" +
 	"\frun_detached\x18& \x01(\bR\vrunDetached\x12\x1b\n" +
 	"\ttimed_out\x18' \x01(\bR\btimedOut\x12'\n" +
 	"\x0fresubmission_of\x18* \x01(\tR\x0eresubmissionOf\x12%\n" +
-	"\x0eresubmitted_as\x18+ \x01(\tR\rresubmittedAs\"_\n" +
+	"\x0eresubmitted_as\x18+ \x01(\tR\rresubmittedAs\x12 \n" +
+	"\vunconfirmed\x18, \x01(\bR\vunconfirmed\"_\n" +
 	"\x06Origin\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\fR\trequestId\x12 \n" +
@@ -7607,7 +7674,7 @@ func file_fsm_proto_rawDescGZIP() []byte {
 	return file_fsm_proto_rawDescData
 }
 
-var file_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
 	(*KeyValue)(nil),               // 1: hadispatcher.fsm.v1.KeyValue
@@ -7622,69 +7689,70 @@ var file_fsm_proto_goTypes = []any{
 	(*KillDriver)(nil),             // 10: hadispatcher.fsm.v1.KillDriver
 	(*LaunchDrivers)(nil),          // 11: hadispatcher.fsm.v1.LaunchDrivers
 	(*Launch)(nil),                 // 12: hadispatcher.fsm.v1.Launch
-	(*RejectDriver)(nil),           // 13: hadispatcher.fsm.v1.RejectDriver
-	(*RecordStatuses)(nil),         // 14: hadispatcher.fsm.v1.RecordStatuses
-	(*Status)(nil),                 // 15: hadispatcher.fsm.v1.Status
-	(*RecordFailure)(nil),          // 16: hadispatcher.fsm.v1.RecordFailure
-	(*Failure)(nil),                // 17: hadispatcher.fsm.v1.Failure
-	(*Policy)(nil),                 // 18: hadispatcher.fsm.v1.Policy
-	(*QueuePriority)(nil),          // 19: hadispatcher.fsm.v1.QueuePriority
-	(*FrameworkEvent)(nil),         // 20: hadispatcher.fsm.v1.FrameworkEvent
-	(*UpsertNode)(nil),             // 21: hadispatcher.fsm.v1.UpsertNode
-	(*RemoveNode)(nil),             // 22: hadispatcher.fsm.v1.RemoveNode
-	(*Node)(nil),                   // 23: hadispatcher.fsm.v1.Node
-	(*Certificate)(nil),            // 24: hadispatcher.fsm.v1.Certificate
-	(*CreateToken)(nil),            // 25: hadispatcher.fsm.v1.CreateToken
-	(*RevokeToken)(nil),            // 26: hadispatcher.fsm.v1.RevokeToken
-	(*Token)(nil),                  // 27: hadispatcher.fsm.v1.Token
-	(*SetSchedule)(nil),            // 28: hadispatcher.fsm.v1.SetSchedule
-	(*PauseSchedule)(nil),          // 29: hadispatcher.fsm.v1.PauseSchedule
-	(*DeleteSchedule)(nil),         // 30: hadispatcher.fsm.v1.DeleteSchedule
-	(*AdvanceSchedule)(nil),        // 31: hadispatcher.fsm.v1.AdvanceSchedule
-	(*RunSchedule)(nil),            // 32: hadispatcher.fsm.v1.RunSchedule
-	(*Schedule)(nil),               // 33: hadispatcher.fsm.v1.Schedule
-	(*FormerTimes)(nil),            // 34: hadispatcher.fsm.v1.FormerTimes
-	(*Backfill)(nil),               // 35: hadispatcher.fsm.v1.Backfill
-	(*CancelBackfill)(nil),         // 36: hadispatcher.fsm.v1.CancelBackfill
-	(*GiveSchedule)(nil),           // 37: hadispatcher.fsm.v1.GiveSchedule
-	(*RecordEvent)(nil),            // 38: hadispatcher.fsm.v1.RecordEvent
-	(*ClusterEvent)(nil),           // 39: hadispatcher.fsm.v1.ClusterEvent
-	(*Result)(nil),                 // 40: hadispatcher.fsm.v1.Result
-	(*StatusResult)(nil),           // 41: hadispatcher.fsm.v1.StatusResult
-	(*ImportResult)(nil),           // 42: hadispatcher.fsm.v1.ImportResult
-	(*LaunchResult)(nil),           // 43: hadispatcher.fsm.v1.LaunchResult
-	(*Attempt)(nil),                // 44: hadispatcher.fsm.v1.Attempt
-	(*Driver)(nil),                 // 45: hadispatcher.fsm.v1.Driver
-	(*Origin)(nil),                 // 46: hadispatcher.fsm.v1.Origin
-	(*Header)(nil),                 // 47: hadispatcher.fsm.v1.Header
-	(*Framework)(nil),              // 48: hadispatcher.fsm.v1.Framework
-	(*Record)(nil),                 // 49: hadispatcher.fsm.v1.Record
-	(*Request)(nil),                // 50: hadispatcher.fsm.v1.Request
-	(*RegisterApp)(nil),            // 51: hadispatcher.fsm.v1.RegisterApp
-	(*ProfileTotal)(nil),           // 52: hadispatcher.fsm.v1.ProfileTotal
-	(*HostTasks)(nil),              // 53: hadispatcher.fsm.v1.HostTasks
-	(*AppFrameworkEvent)(nil),      // 54: hadispatcher.fsm.v1.AppFrameworkEvent
-	(*SetTotals)(nil),              // 55: hadispatcher.fsm.v1.SetTotals
-	(*Hosts)(nil),                  // 56: hadispatcher.fsm.v1.Hosts
-	(*LaunchExecutors)(nil),        // 57: hadispatcher.fsm.v1.LaunchExecutors
-	(*ExecutorLaunch)(nil),         // 58: hadispatcher.fsm.v1.ExecutorLaunch
-	(*LaunchTasks)(nil),            // 59: hadispatcher.fsm.v1.LaunchTasks
-	(*EndAgentExecutor)(nil),       // 60: hadispatcher.fsm.v1.EndAgentExecutor
-	(*RecordExecutorStatuses)(nil), // 61: hadispatcher.fsm.v1.RecordExecutorStatuses
-	(*KillExecutors)(nil),          // 62: hadispatcher.fsm.v1.KillExecutors
-	(*ExcludeHost)(nil),            // 63: hadispatcher.fsm.v1.ExcludeHost
-	(*AnnounceMaintenance)(nil),    // 64: hadispatcher.fsm.v1.AnnounceMaintenance
-	(*Maintenance)(nil),            // 65: hadispatcher.fsm.v1.Maintenance
-	(*StopApp)(nil),                // 66: hadispatcher.fsm.v1.StopApp
-	(*HostApp)(nil),                // 67: hadispatcher.fsm.v1.HostApp
-	(*KeepApp)(nil),                // 68: hadispatcher.fsm.v1.KeepApp
-	(*ExpireApp)(nil),              // 69: hadispatcher.fsm.v1.ExpireApp
-	(*Exclusion)(nil),              // 70: hadispatcher.fsm.v1.Exclusion
-	(*Agent)(nil),                  // 71: hadispatcher.fsm.v1.Agent
-	(*App)(nil),                    // 72: hadispatcher.fsm.v1.App
-	(*AppOwner)(nil),               // 73: hadispatcher.fsm.v1.AppOwner
-	(*AgentExecutor)(nil),          // 74: hadispatcher.fsm.v1.AgentExecutor
-	(*Executor)(nil),               // 75: hadispatcher.fsm.v1.Executor
+	(*ConfirmLaunches)(nil),        // 13: hadispatcher.fsm.v1.ConfirmLaunches
+	(*RejectDriver)(nil),           // 14: hadispatcher.fsm.v1.RejectDriver
+	(*RecordStatuses)(nil),         // 15: hadispatcher.fsm.v1.RecordStatuses
+	(*Status)(nil),                 // 16: hadispatcher.fsm.v1.Status
+	(*RecordFailure)(nil),          // 17: hadispatcher.fsm.v1.RecordFailure
+	(*Failure)(nil),                // 18: hadispatcher.fsm.v1.Failure
+	(*Policy)(nil),                 // 19: hadispatcher.fsm.v1.Policy
+	(*QueuePriority)(nil),          // 20: hadispatcher.fsm.v1.QueuePriority
+	(*FrameworkEvent)(nil),         // 21: hadispatcher.fsm.v1.FrameworkEvent
+	(*UpsertNode)(nil),             // 22: hadispatcher.fsm.v1.UpsertNode
+	(*RemoveNode)(nil),             // 23: hadispatcher.fsm.v1.RemoveNode
+	(*Node)(nil),                   // 24: hadispatcher.fsm.v1.Node
+	(*Certificate)(nil),            // 25: hadispatcher.fsm.v1.Certificate
+	(*CreateToken)(nil),            // 26: hadispatcher.fsm.v1.CreateToken
+	(*RevokeToken)(nil),            // 27: hadispatcher.fsm.v1.RevokeToken
+	(*Token)(nil),                  // 28: hadispatcher.fsm.v1.Token
+	(*SetSchedule)(nil),            // 29: hadispatcher.fsm.v1.SetSchedule
+	(*PauseSchedule)(nil),          // 30: hadispatcher.fsm.v1.PauseSchedule
+	(*DeleteSchedule)(nil),         // 31: hadispatcher.fsm.v1.DeleteSchedule
+	(*AdvanceSchedule)(nil),        // 32: hadispatcher.fsm.v1.AdvanceSchedule
+	(*RunSchedule)(nil),            // 33: hadispatcher.fsm.v1.RunSchedule
+	(*Schedule)(nil),               // 34: hadispatcher.fsm.v1.Schedule
+	(*FormerTimes)(nil),            // 35: hadispatcher.fsm.v1.FormerTimes
+	(*Backfill)(nil),               // 36: hadispatcher.fsm.v1.Backfill
+	(*CancelBackfill)(nil),         // 37: hadispatcher.fsm.v1.CancelBackfill
+	(*GiveSchedule)(nil),           // 38: hadispatcher.fsm.v1.GiveSchedule
+	(*RecordEvent)(nil),            // 39: hadispatcher.fsm.v1.RecordEvent
+	(*ClusterEvent)(nil),           // 40: hadispatcher.fsm.v1.ClusterEvent
+	(*Result)(nil),                 // 41: hadispatcher.fsm.v1.Result
+	(*StatusResult)(nil),           // 42: hadispatcher.fsm.v1.StatusResult
+	(*ImportResult)(nil),           // 43: hadispatcher.fsm.v1.ImportResult
+	(*LaunchResult)(nil),           // 44: hadispatcher.fsm.v1.LaunchResult
+	(*Attempt)(nil),                // 45: hadispatcher.fsm.v1.Attempt
+	(*Driver)(nil),                 // 46: hadispatcher.fsm.v1.Driver
+	(*Origin)(nil),                 // 47: hadispatcher.fsm.v1.Origin
+	(*Header)(nil),                 // 48: hadispatcher.fsm.v1.Header
+	(*Framework)(nil),              // 49: hadispatcher.fsm.v1.Framework
+	(*Record)(nil),                 // 50: hadispatcher.fsm.v1.Record
+	(*Request)(nil),                // 51: hadispatcher.fsm.v1.Request
+	(*RegisterApp)(nil),            // 52: hadispatcher.fsm.v1.RegisterApp
+	(*ProfileTotal)(nil),           // 53: hadispatcher.fsm.v1.ProfileTotal
+	(*HostTasks)(nil),              // 54: hadispatcher.fsm.v1.HostTasks
+	(*AppFrameworkEvent)(nil),      // 55: hadispatcher.fsm.v1.AppFrameworkEvent
+	(*SetTotals)(nil),              // 56: hadispatcher.fsm.v1.SetTotals
+	(*Hosts)(nil),                  // 57: hadispatcher.fsm.v1.Hosts
+	(*LaunchExecutors)(nil),        // 58: hadispatcher.fsm.v1.LaunchExecutors
+	(*ExecutorLaunch)(nil),         // 59: hadispatcher.fsm.v1.ExecutorLaunch
+	(*LaunchTasks)(nil),            // 60: hadispatcher.fsm.v1.LaunchTasks
+	(*EndAgentExecutor)(nil),       // 61: hadispatcher.fsm.v1.EndAgentExecutor
+	(*RecordExecutorStatuses)(nil), // 62: hadispatcher.fsm.v1.RecordExecutorStatuses
+	(*KillExecutors)(nil),          // 63: hadispatcher.fsm.v1.KillExecutors
+	(*ExcludeHost)(nil),            // 64: hadispatcher.fsm.v1.ExcludeHost
+	(*AnnounceMaintenance)(nil),    // 65: hadispatcher.fsm.v1.AnnounceMaintenance
+	(*Maintenance)(nil),            // 66: hadispatcher.fsm.v1.Maintenance
+	(*StopApp)(nil),                // 67: hadispatcher.fsm.v1.StopApp
+	(*HostApp)(nil),                // 68: hadispatcher.fsm.v1.HostApp
+	(*KeepApp)(nil),                // 69: hadispatcher.fsm.v1.KeepApp
+	(*ExpireApp)(nil),              // 70: hadispatcher.fsm.v1.ExpireApp
+	(*Exclusion)(nil),              // 71: hadispatcher.fsm.v1.Exclusion
+	(*Agent)(nil),                  // 72: hadispatcher.fsm.v1.Agent
+	(*App)(nil),                    // 73: hadispatcher.fsm.v1.App
+	(*AppOwner)(nil),               // 74: hadispatcher.fsm.v1.AppOwner
+	(*AgentExecutor)(nil),          // 75: hadispatcher.fsm.v1.AgentExecutor
+	(*Executor)(nil),               // 76: hadispatcher.fsm.v1.Executor
 }
 var file_fsm_proto_depIdxs = []int32{
 	3,  // 0: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
@@ -7692,64 +7760,65 @@ var file_fsm_proto_depIdxs = []int32{
 	6,  // 2: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
 	9,  // 3: hadispatcher.fsm.v1.ImportDrivers.drivers:type_name -> hadispatcher.fsm.v1.ImportDriver
 	2,  // 4: hadispatcher.fsm.v1.ImportDriver.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	15, // 5: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
+	16, // 5: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
 	12, // 6: hadispatcher.fsm.v1.LaunchDrivers.launches:type_name -> hadispatcher.fsm.v1.Launch
-	15, // 7: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	17, // 8: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
-	19, // 9: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
-	23, // 10: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
-	24, // 11: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
-	27, // 12: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
-	33, // 13: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	2,  // 14: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	34, // 15: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
-	35, // 16: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
-	39, // 17: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	41, // 18: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
-	43, // 19: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
-	42, // 20: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
-	15, // 21: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
-	17, // 22: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
-	44, // 23: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
-	46, // 24: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
-	3,  // 25: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
-	18, // 26: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
-	48, // 27: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
-	45, // 28: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
-	50, // 29: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
-	23, // 30: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
-	27, // 31: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
-	39, // 32: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	33, // 33: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	7,  // 34: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
-	45, // 35: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
-	72, // 36: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
-	75, // 37: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
-	49, // 38: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
-	52, // 39: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	53, // 40: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
-	20, // 41: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
-	52, // 42: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	56, // 43: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
-	58, // 44: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	58, // 45: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	74, // 46: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	15, // 47: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	65, // 48: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
-	51, // 49: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
-	48, // 50: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
-	52, // 51: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	70, // 52: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
-	74, // 53: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	71, // 54: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
-	46, // 55: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
-	73, // 56: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
-	15, // 57: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	12, // 7: hadispatcher.fsm.v1.ConfirmLaunches.launches:type_name -> hadispatcher.fsm.v1.Launch
+	16, // 8: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	18, // 9: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
+	20, // 10: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
+	24, // 11: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
+	25, // 12: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
+	28, // 13: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
+	34, // 14: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	2,  // 15: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
+	35, // 16: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
+	36, // 17: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
+	40, // 18: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	42, // 19: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
+	44, // 20: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
+	43, // 21: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
+	16, // 22: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
+	18, // 23: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
+	45, // 24: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
+	47, // 25: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
+	3,  // 26: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
+	19, // 27: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
+	49, // 28: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
+	46, // 29: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
+	51, // 30: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
+	24, // 31: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
+	28, // 32: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
+	40, // 33: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	34, // 34: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	7,  // 35: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
+	46, // 36: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
+	73, // 37: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
+	76, // 38: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
+	50, // 39: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
+	53, // 40: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	54, // 41: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
+	21, // 42: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
+	53, // 43: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	57, // 44: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
+	59, // 45: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	59, // 46: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	75, // 47: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	16, // 48: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	66, // 49: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
+	52, // 50: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
+	49, // 51: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
+	53, // 52: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	71, // 53: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
+	75, // 54: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	72, // 55: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
+	47, // 56: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
+	74, // 57: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
+	16, // 58: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_fsm_proto_init() }
@@ -7757,7 +7826,7 @@ func file_fsm_proto_init() {
 	if File_fsm_proto != nil {
 		return
 	}
-	file_fsm_proto_msgTypes[49].OneofWrappers = []any{
+	file_fsm_proto_msgTypes[50].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -7775,7 +7844,7 @@ func file_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_proto_rawDesc), len(file_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -12,13 +12,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-// newAgents creates the agent list, which queries Mesos with this node's own credentials.
+// master returns a client that queries Mesos with this node's own credentials.
+func (n *Node) master() *operator.Client {
+	return &operator.Client{Master: n.files.Master, HTTP: n.files.Client, Credentials: n.files.Credentials}
+}
+
+// newAgents creates the agent list.
 func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 	if clock == nil {
 		clock = time.Now
 	}
-	master := &operator.Client{Master: n.files.Master, HTTP: n.files.Client, Credentials: n.files.Credentials}
-	cfg := agents.Config{Ask: master.Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
+	cfg := agents.Config{Ask: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
 	if n.host != nil {
 		cfg.Apps = n.excludingApps
 	}

@@ -115,7 +115,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if n.files, err = n.sandboxes(); err != nil {
 		return nil, fmt.Errorf("mesos: %w", err)
 	}
-	dc.ReadFile = n.files.Read
+	dc.ReadFile, dc.LiveTasks = n.files.Read, n.master().LiveTasks
 	rc := cfg.raftConfig()
 	rc.Answer = n.answer
 	if cfg.Tune != nil {

@@ -55,4 +55,6 @@ const (
 	PortableArchivesSince = 8
 	// IgnorePauseSince: a backfill can run while its schedule is paused.
 	IgnorePauseSince = 8
+	// AdoptedIdentitySince: an attempt that is adopted after a restore gets its framework id and its secret back.
+	AdoptedIdentitySince = 8
 )

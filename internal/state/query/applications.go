@@ -19,3 +19,26 @@ func Applications(v *fsm.View, attempt *fsm.Attempt) (apps []*fsm.App) {
 	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
 	return apps
 }
+
+// Unconfirmed returns a temporary refusal if the driver of a task may run with an identity that the state has yet
+// to learn after a restore, or else nil.
+func Unconfirmed(v *fsm.View, taskID string) error {
+	if d, found := v.Driver(fsm.DriverOfTask(taskID)); !found || !d.Unconfirmed || d.State.Terminal() {
+		return nil
+	}
+	return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a backup was restored, and Mesos has not confirmed this driver yet; " +
+		"try again, and if this lasts, see the leader's log"}
+}
+
+// UnconfirmedFramework is Unconfirmed for a framework id that belongs to no known attempt.
+func UnconfirmedFramework(v *fsm.View, id string) error {
+	if d, _ := v.DriverOfFramework(id); d != nil {
+		return nil
+	}
+	for task := range frameworkid.TaskIDs(id) {
+		if err := Unconfirmed(v, task); err != nil {
+			return err
+		}
+	}
+	return nil
+}

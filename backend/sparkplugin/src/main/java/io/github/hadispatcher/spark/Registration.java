@@ -157,11 +157,18 @@ final class Registration {
     if (!stopped) { // perhaps somebody wanted to end its jobs
       failJobs(reason);
     }
-    registerAgain(reason);
+    if (ownFramework) { // which Mesos accepts only once
+      end(reason);
+    } else {
+      registerAgain(reason);
+    }
     return false;
   }
 
-  /** The nodes no longer know the application. Called by the thread that reads its state. */
+  /**
+   * The nodes no longer know the application, as after a restore. They then give a driver in cluster mode a new
+   * framework id. Called by the thread that reads its state.
+   */
   void forgotten() {
     if (!stopping) {
       registerAgain("The cluster no longer knows the application.");
@@ -169,10 +176,6 @@ final class Registration {
   }
 
   private void registerAgain(String reason) {
-    if (ownFramework) { // which Mesos accepts only once
-      end(reason);
-      return;
-    }
     LOG.warn("{} Registering again.", reason);
     mode.leave(reason);
     application.stop(STOP_MILLIS);

@@ -135,6 +135,14 @@ class RegistrationTest implements Registration.Driver, Registration.Mode {
   }
 
   @Test
+  void aContextInClusterModeRegistersAgainAfterARestore() {
+    properties = "{'" + Specification.FRAMEWORK + "':'fw'}";
+    registration.start();
+    registration.forgotten();
+    assertTold("use a0", "leave", "use a1");
+  }
+
+  @Test
   void aDriverThatStopsDoesNotRegisterAgain() {
     registration.start();
     assertTrue(registration.close());
