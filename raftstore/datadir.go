@@ -66,9 +66,10 @@ func (m *nodeMeta) join() { m.Forgot, m.Founding = false, false }
 
 // dataDir is a locked data directory.
 type dataDir struct {
-	path string
-	lock *os.File
-	keys *keyring
+	path     string
+	lock     *os.File
+	keys     *keyring
+	patience patience
 
 	updating sync.Mutex // held while node.json is written, so that readers don't wait for the disk
 	mu       sync.Mutex // guards meta once the node runs

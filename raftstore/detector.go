@@ -2,15 +2,12 @@ package raftstore
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-	waltypes "github.com/hashicorp/raft-wal/types"
 )
 
 // The crash detector. When a process dies, its connections break, and its port
@@ -188,10 +185,6 @@ func (s *Store) positions(except string) map[string]logPosition {
 // what a leader does in a transfer: it tells the follower with the longest log to
 // stand at once.
 func (s *Store) diskFailed(err error) {
-	if errors.Is(err, waltypes.ErrSealed) { // it lasts until the log is opened again
-		s.fail(fmt.Errorf("raftstore: could not start the next file of the log; check the disk and its free space, and restart the node: %w", err))
-		return
-	}
 	led := s.IsLeader()
 	s.log.Error("raftstore: write to the raft log failed", "leader", led, "error", err)
 	if !led || !s.gate.enter() {

@@ -59,3 +59,21 @@ func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
 	err = s.trans.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
 	return r.Success, err
 }
+
+// AppendOffline adds n entries to a stopped node's log, as if it had written them without a majority.
+func AppendOffline(dir, command string, n int) error {
+	info, err := Inspect(dir, "")
+	if err != nil {
+		return err
+	}
+	o, err := openOffline(dir, "", nil)
+	if err != nil {
+		return err
+	}
+	defer o.close()
+	entries := make([]*raft.Log, n)
+	for i := range entries {
+		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}
+	}
+	return o.files.log.StoreLogs(entries)
+}

@@ -16,9 +16,11 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
-var followerSeeds = flag.Int("follower-seeds", 6, "how many histories TestAFollowerSurvivesAnyHistory tries for each kind of disk")
+var followerSeeds = flag.Int("follower-seeds", 6, "how many histories the TestAFollowerSurvives tests try for each kind of disk")
 
 // One real node gets the messages of simulated leaders, whose majority is elsewhere. The messages come late, twice
 // or never, and their commit index is not capped.
@@ -36,6 +38,31 @@ func TestAFollowerSurvivesAnyHistory(t *testing.T) {
 				w.catchUp()
 			})
 		}
+	}
+}
+
+// The same, but system calls fail beneath the log stores, and restarts may lose what was not synced.
+func TestAFollowerSurvivesFailingSystemCalls(t *testing.T) {
+	if !diskfault.Isolated(t) {
+		return
+	}
+	for seed := range *followerSeeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := newWorld(t, uint64(seed))
+			w.device = diskfault.Watch(t, w.cfg.DataDir)
+			for range 100 {
+				faults := make([]diskfault.Fault, w.IntN(12))
+				for i := range faults {
+					faults[i] = []diskfault.Fault{diskfault.Works, diskfault.Works, diskfault.Fails, diskfault.Tears}[w.IntN(4)]
+				}
+				w.device.Plan(faults...)
+				w.step(false)
+				w.say("  failed calls: %q", w.device.Failures())
+				w.check()
+			}
+			w.restart()
+			w.catchUp()
+		})
 	}
 }
 
@@ -93,7 +120,8 @@ type world struct {
 	machine   *transcript
 	leaders   []*simLeader
 	committed simLog
-	story     []string // shown after a failure
+	story     []string        // shown after a failure
+	device    *diskfault.Disk // nil unless system calls are intercepted
 
 	mu     sync.Mutex
 	faults []diskFault // for the next writes to the log
@@ -160,15 +188,25 @@ func (w *world) disk(op DiskOp, write func() error) error {
 }
 
 func (w *world) restart() {
+	var had logPosition
 	if w.node != nil {
 		w.say("restart")
+		had = w.node.position()
 		w.node.Crash()
 	}
 	w.plan()
+	if w.device != nil {
+		if w.device.Plan(); w.IntN(2) == 0 {
+			w.say("  after a power loss")
+			err := w.device.LosePower()
+			w.must(err == nil, "power loss: %v", err)
+		}
+	}
 	w.machine = &transcript{}
 	node, err := Open(w.t.Context(), w.cfg, w.machine)
 	w.must(err == nil, "open: %v", err)
 	w.node = node
+	w.must(!node.position().before(had), "the log ends at %v, but it had %v", node.position(), had)
 }
 
 func (w *world) between(low, high uint64) uint64 { return low + w.Uint64N(high-low+1) }
@@ -240,7 +278,7 @@ func (w *world) sendEntries(l *simLeader, prev, count, commit uint64) (uint64, *
 		q.Entries = append(q.Entries, &e)
 	}
 	w.say("leader %d sends what follows %d.%d, up to %d.%d, commit %d", l.term, q.PrevLogTerm, prev, l.log[end].Term, end, q.LeaderCommitIndex)
-	response := w.node.callRaft(q, nil)
+	response := w.node.inbox.call(q, nil)
 	r, ok := response.Response.(*raft.AppendEntriesResponse)
 	w.must(ok, "no response: %v", response.Error)
 	w.answered(l, end, r.Success)
@@ -261,7 +299,7 @@ func (w *world) sendSnapshot(l *simLeader, index uint64) bool {
 	w.say("leader %d sends snapshot %d.%d", l.term, l.log[index].Term, index)
 	before := w.node.raft.AppliedIndex()
 	q, rest := l.snapshot(index)
-	response := w.node.install(q, rest)
+	response := w.node.inbox.install(q, rest)
 	r, ok := response.Response.(*raft.InstallSnapshotResponse)
 	w.must(ok && rest.Len() == 0, "%d bytes are unread: %v", rest.Len(), response.Error)
 	w.must(w.node.raft.AppliedIndex() >= before, "the node went backwards")

@@ -82,8 +82,14 @@ func (s *Store) bootstrap(ctx context.Context) error {
 		return err
 	}
 	s.checksums.Store(true)
-	if err := s.raft.BootstrapCluster(firstMembers(s.cfg.NodeID, s.cfg.Peers)).Error(); err != nil {
-		return err
+	if s.raft.LastIndex() == 0 {
+		// raft refuses to bootstrap if an attempt that failed has left its term behind.
+		if err := s.files.votes.SetUint64([]byte(keyTerm), 0); err != nil {
+			return err
+		}
+		if err := s.raft.BootstrapCluster(firstMembers(s.cfg.NodeID, s.cfg.Peers)).Error(); err != nil {
+			return err
+		}
 	}
 	if err := s.dir.update((*nodeMeta).join); err != nil {
 		return err

@@ -2,6 +2,9 @@ package raftstore_test
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -37,4 +40,17 @@ func TestANewClusterAcknowledgesNothingThatOnlyTheFounderHas(t *testing.T) {
 	if n := len(c.Running()[0].Inside().all()); n != 1 {
 		t.Errorf("%d commands, not the one that was acknowledged", n)
 	}
+}
+
+func TestAClusterIsFoundedAfterTheFirstAppendFailed(t *testing.T) {
+	var failed atomic.Bool
+	c := newCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+		cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+			if op.Kind == "append" && !failed.Swap(true) {
+				return errors.Join(write(), syscall.EIO)
+			}
+			return write()
+		}
+	}})
+	c.Leader().Propose([]byte("first"))
 }

@@ -15,13 +15,15 @@ import (
 // fsm is the thin layer between raft and the Machine. It tracks the applied
 // position and handles the entries that are not for the machine.
 type fsm struct {
-	machine  Machine
-	typed    typedExtras // nil unless the machine belongs to a Replicated
-	hooks    Hooks
-	applied  position
-	tally    tally
-	onConfig func() // a membership change was committed
-	restored atomic.Uint64
+	machine Machine
+	typed   typedExtras // nil unless the machine belongs to a Replicated
+	hooks   Hooks
+	applied position
+	// appliedTerm is the term of the applied entry. It is set after the index.
+	appliedTerm position
+	tally       tally
+	onConfig    func() // a membership change was committed
+	restored    atomic.Uint64
 	// disturbed counts the snapshots that failed because of a restore.
 	disturbed atomic.Uint64
 	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
@@ -55,7 +57,7 @@ func newFSM(m Machine, h Hooks, onConfig func()) *fsm {
 	if c, ok := m.(CommandChecker); ok {
 		f.known = c.CheckCommand
 	}
-	f.applied.changed = make(chan struct{})
+	f.applied.changed, f.appliedTerm.changed = make(chan struct{}), make(chan struct{})
 	return f
 }
 
@@ -105,8 +107,14 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	f.tally.entries.Add(1)
 	f.tally.bytes.Add(uint64(len(l.Data)))
-	f.applied.set(l.Index)
+	f.advance(l.Term, l.Index)
 	return result
+}
+
+// advance records the entry that the state has reached.
+func (f *fsm) advance(term, index uint64) {
+	f.applied.set(index)
+	f.appliedTerm.set(term)
 }
 
 func (f *fsm) command(l *raft.Log, data []byte) []byte {
@@ -139,7 +147,7 @@ func (f *fsm) adopt(c *metadata) {
 // StoreConfiguration is called for each committed membership change.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	if f.whyHalted() == nil {
-		f.applied.set(index)
+		f.advance(f.appliedTerm.get(), index) // a leader's first entry is never a configuration
 	}
 	f.onConfig()
 }
@@ -196,7 +204,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	if f.snapshot != nil {
 		f.disturbed.Add(f.snapshot.overtake())
 	}
-	f.applied.set(h.index)
+	f.advance(h.term, h.index)
 	f.onConfig()
 	return nil
 }

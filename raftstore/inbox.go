@@ -3,47 +3,86 @@ package raftstore
 import (
 	"errors"
 	"io"
+	"log/slog"
 
 	"github.com/hashicorp/raft"
 )
 
-// raft v1.7.3 refuses entries unless the preceding one is in its log or is its very last, so a follower that
-// has just installed a snapshot refuses any message that is sent twice. The leader then falls back on the
-// snapshot, and raft installs every snapshot, even one that takes it backwards. So messages pass through
-// deliver, which works around both. raftLog has the rest.
+// inbox passes the other nodes' messages on to raft. raft v1.7.3 refuses entries unless the preceding one is in
+// its log or is its very last, so a follower that has just installed a snapshot refuses any message that is sent
+// twice. The leader then falls back on the snapshot, and raft installs every snapshot, even one that takes it
+// backwards. So the inbox does the consistency check for the part of a message that this node has applied.
+//
+// That check only fails after RecoverPeers, which applies entries that may never have been committed. Such a node
+// then takes the leader's snapshot, even if that is at a lower index.
+type inbox struct {
+	raft    *raft.Raft
+	log     *raftLog
+	snaps   *snapshotStore
+	trans   transport
+	logger  *slog.Logger
+	stopped <-chan struct{}
 
-// deliver passes the other nodes' messages on to raft until the node stops.
-func (s *Store) deliver() {
+	// base is the position of the snapshot that the node last restored. What it has applied since is committed.
+	base logPosition
+	// conflict is the term of a leader whose log disagrees with base, or 0.
+	conflict uint64
+}
+
+// run delivers messages until the node stops.
+func (in *inbox) run() {
 	for {
 		select {
-		case rpc := <-s.trans.NetworkTransport.Consumer():
+		case rpc := <-in.trans.NetworkTransport.Consumer():
 			if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
 				// After ErrClosed, raft may still be reading the connection, which a response would release.
-				if r := s.install(q, rpc.Reader); !errors.Is(r.Error, ErrClosed) {
+				if r := in.install(q, rpc.Reader); !errors.Is(r.Error, ErrClosed) {
 					rpc.Respond(r.Response, r.Error)
 				}
 			} else {
-				s.pass(rpc)
+				in.deliver(rpc)
 			}
-		case <-s.stopped:
+		case <-in.stopped:
 			return
 		}
 	}
 }
 
-func (s *Store) pass(rpc raft.RPC) {
+func (in *inbox) deliver(rpc raft.RPC) {
 	if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		skipApplied(q, s.raft.AppliedIndex())
+		if in.conflicts(q) {
+			in.refuse(q, rpc)
+			return
+		}
+		skipApplied(q, in.raft.AppliedIndex())
 	}
-	select {
-	case s.trans.inbox <- rpc:
-	case <-s.stopped:
-	}
+	in.pass(rpc)
 }
 
-// skipApplied removes from a message what this node has applied. That is committed, so every leader has the
-// same, and raft need not look for the preceding entry. It also caps the commit index as bound does, because leaders
-// before release 0.3.0 don't.
+// conflicts reports whether the sender is a current leader whose log does not lead up to base.
+func (in *inbox) conflicts(q *raft.AppendEntriesRequest) bool {
+	differs := func(term, index uint64) bool {
+		return index < in.base.Index && term > in.base.Term || index == in.base.Index && term != in.base.Term
+	}
+	found := q.Term == in.conflict || differs(q.PrevLogTerm, q.PrevLogEntry)
+	for _, e := range q.Entries {
+		found = found || differs(e.Term, e.Index)
+	}
+	return found && q.Term >= in.raft.CurrentTerm()
+}
+
+// refuse tells the leader that this node has no entries at all, so that it sends its snapshot.
+func (in *inbox) refuse(q *raft.AppendEntriesRequest, rpc raft.RPC) {
+	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); ok && r.Success { // raft has accepted the term
+		in.conflict = q.Term
+		r.Success, r.LastLog = false, 0
+	}
+	rpc.Respond(heartbeat.Response, heartbeat.Error)
+}
+
+// skipApplied removes from a message what this node has applied, so that raft need not look for the preceding
+// entry. It also caps the commit index as bound does, because leaders before release 0.3.0 don't.
 func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if q.PrevLogEntry > applied {
@@ -55,28 +94,71 @@ func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 	q.PrevLogEntry, q.PrevLogTerm = 0, 0
 }
 
-// install installs a snapshot, unless this node has the snapshot's last entry. raft finds that out when it gets
-// an empty append that follows the entry.
-func (s *Store) install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
-	probe := s.callRaft(&raft.AppendEntriesRequest{
+// install installs a snapshot, unless this node has the snapshot's last entry. An empty append that follows the
+// entry finds that out.
+func (in *inbox) install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
+	probe := in.call(&raft.AppendEntriesRequest{
 		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
 	}, nil)
 	r, ok := probe.Response.(*raft.AppendEntriesResponse)
-	if !ok || !r.Success {
-		return s.callRaft(q, data)
+	if !ok {
+		return probe
 	}
-	_, err := io.Copy(io.Discard, data)
-	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: err == nil}, Error: err}
+	if r.Success || r.Term > q.Term {
+		_, err := io.Copy(io.Discard, data)
+		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
+	}
+	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
+		in.logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state", "index", in.base.Index)
+		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
+		in.snaps.outdated.Store(true)
+		defer in.snaps.outdated.Store(false)
+	}
+	response := in.call(q, data)
+	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && r.Success {
+		in.base, in.conflict = logPosition{q.LastLogTerm, q.LastLogIndex}, 0
+		in.rewind(q.RPCHeader) // raft has emptied its log, but still believes in the old end
+	}
+	return response
 }
 
-// callRaft passes a message on to raft and waits for the response.
-func (s *Store) callRaft(command any, data io.Reader) raft.RPCResponse {
+// rewind makes raft's log end at base. Only an append can do that, so raft gets a marker to append in that place.
+func (in *inbox) rewind(from raft.RPCHeader) {
+	marker := &raft.Log{Index: in.base.Index, Term: in.base.Term, Type: raft.LogNoop}
+	in.log.marker.Store(marker)
+	for {
+		q := &raft.AppendEntriesRequest{RPCHeader: from, Term: in.raft.CurrentTerm(), Entries: []*raft.Log{marker}}
+		r, ok := in.await(in.pass, q, nil).Response.(*raft.AppendEntriesResponse)
+		if !ok {
+			return // the node is stopping, and raft may yet append the marker
+		}
+		if r.Success {
+			in.log.marker.Store(nil)
+			return
+		}
+	}
+}
+
+// call delivers a message and waits for the response.
+func (in *inbox) call(command any, data io.Reader) raft.RPCResponse {
+	return in.await(in.deliver, command, data)
+}
+
+func (in *inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
 	response := make(chan raft.RPCResponse, 1)
-	s.pass(raft.RPC{Command: command, Reader: data, RespChan: response})
+	send(raft.RPC{Command: command, Reader: data, RespChan: response})
 	select {
 	case r := <-response:
 		return r
-	case <-s.stopped:
+	case <-in.stopped:
 		return raft.RPCResponse{Error: ErrClosed}
+	}
+}
+
+// pass hands a message to raft as it is.
+func (in *inbox) pass(rpc raft.RPC) {
+	select {
+	case in.trans.inbox <- rpc:
+	case <-in.stopped:
 	}
 }

@@ -145,6 +145,16 @@ func (w *watchedLog) GetLog(index uint64, l *raft.Log) error {
 	return w.LogStore.GetLog(index, l)
 }
 
+func (w *watchedLog) LastIndex() (uint64, error) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	last, err := w.LogStore.LastIndex()
+	if w.hidden.first != 0 {
+		last = min(last, w.hidden.first-1)
+	}
+	return last, err
+}
+
 func (w *watchedLog) do(limit time.Duration, j *logWrite) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "4"); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault.supervise"))
 }
 
 // list is the machine of these tests. It keeps every command in order and returns

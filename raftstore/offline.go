@@ -224,6 +224,10 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 	return meta, nil
 }
 
+// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
+// nodes that elect the first one may have missed elections that another survivor has seen.
+const recoveryTerms = 1_000_000
+
 // RecoverPeers forces a new membership on a stopped node, for when so many nodes are permanently lost
 // that there is no majority left. Every entry in its log then counts as committed, acknowledged or
 // not. Stop all surviving nodes, then run it on each of them with the same list, or only on the most
@@ -231,6 +235,9 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 // nodes that were left out are refused when they come back. m must be empty and can't be used
 // afterwards; open the store with a new one. For a Replicated, get m from MachineOf. keyFile is the
 // node's Config.EncryptionKeyFile, or empty.
+//
+// Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
+// had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
@@ -247,12 +254,17 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	if err := dropReplaced(o.files.log, o.snaps); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
+	if term := o.files.votes.rec.term; term > 0 && len(peers) > 1 {
+		if err := o.files.votes.SetUint64([]byte(keyTerm), term+recoveryTerms); err != nil {
+			return fmt.Errorf("raftstore: recover: %w", err)
+		}
+	}
 	f := newFSM(m, Hooks{}, func() {})
 	f.log = o.files.log
 	id := ""
 	f.onMetadata = func(c *metadata) {
-		next := *c
-		next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
+		next := *c // after an interrupted recovery, c already has the new id, but node.json does not
+		next.Cluster, next.Founders = recoveredID(cmp.Or(o.dir.meta.Cluster, c.Cluster), peers), 0
 		id = next.Cluster
 		f.metadata.Store(&next)
 	}

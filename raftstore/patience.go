@@ -2,27 +2,41 @@ package raftstore
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
-// patience waits for a failing disk, for the writes whose failure raft cannot handle.
+// patience waits for a failing disk, for the writes whose failure raft or raft-wal cannot handle. It only waits
+// while the node runs: before that, and in the tools for stopped nodes, the caller gets the error.
 type patience struct {
-	log    *slog.Logger
-	closed <-chan struct{}
+	running atomic.Bool
+	log     *slog.Logger
+	closed  <-chan struct{}
+	trouble atomic.Pointer[string] // nil unless a write is being repeated
 }
 
-// insist repeats a write until it succeeds. It only fails once the store is closed.
-func (p patience) insist(what string, write func() error) error {
-	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
-		err := write()
-		if err == nil {
-			return nil
-		}
-		p.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
+func (p *patience) start(log *slog.Logger, closed <-chan struct{}) {
+	p.log, p.closed = log, closed
+	p.running.Store(true)
+}
+
+// insist repeats a write until it succeeds. The write must be safe to repeat, however far it got.
+func (p *patience) insist(what string, write func() error) error {
+	err := write()
+	if err == nil || !p.running.Load() {
+		return err
+	}
+	p.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
+	defer p.trouble.Store(nil)
+	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
+		p.trouble.Store(new("it cannot write its log: " + err.Error()))
 		select {
 		case <-p.closed:
 			return err
 		case <-time.After(wait):
 		}
+		err = write()
 	}
+	p.log.Info("raftstore: the disk works again")
+	return nil
 }

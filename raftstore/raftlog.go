@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"fmt"
 	"runtime"
 	"sync/atomic"
 
@@ -10,16 +11,16 @@ import (
 
 // raftLog is the log as raft sees it. When raft v1.7.3 deletes the end of its log, it still believes in the old end
 // until its next append succeeds. Meanwhile it may refuse every entry, acknowledge entries after a gap, or panic.
-// So neither that deletion nor that append may fail, and until the append, the deleted entries seem to conflict
-// with the leader's.
+// So neither that deletion nor that append may fail.
 type raftLog struct {
 	raft.LogStore
-	patience
+	*patience
 	applied func() uint64 // raft's AppliedIndex
 	stop    func(error)   // stops the node and doesn't return
 
-	truncated atomic.Bool   // raft has deleted conflicting entries and is about to append
-	replaced  atomic.Uint64 // the old end of a log that reached beyond the snapshot that replaced it
+	truncated atomic.Bool // raft has deleted conflicting entries and is about to append
+	// marker is an entry that seems to conflict with the log, and that is not stored; see inbox.rewind.
+	marker atomic.Pointer[raft.Log]
 }
 
 var _ raft.MonotonicLogStore = (*raftLog)(nil)
@@ -28,11 +29,9 @@ var _ raft.MonotonicLogStore = (*raftLog)(nil)
 // could remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
 func (l *raftLog) IsMonotonic() bool { return true }
 
-// GetLog returns replaced entries with term 0, which no leader has. None of them can be valid, because a snapshot
-// is only installed if the log disagrees with it; see Store.install.
 func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
-	if index <= l.replaced.Load() && index > l.applied() {
-		*entry = raft.Log{Index: index}
+	if m := l.marker.Load(); m != nil && index == m.Index {
+		*entry = raft.Log{Index: index} // no entry has term 0
 		return nil
 	}
 	return l.LogStore.GetLog(index, entry)
@@ -50,8 +49,6 @@ func (l *raftLog) DeleteRange(first, last uint64) error {
 		runtime.Goexit()
 	case first > applied:
 		l.truncated.Store(true)
-	default:
-		l.replaced.Store(last)
 	}
 	return err
 }
@@ -59,7 +56,12 @@ func (l *raftLog) DeleteRange(first, last uint64) error {
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
-	l.replaced.Store(0)
+	if entries[0] == l.marker.Load() {
+		return nil
+	}
+	if end, err := l.LastIndex(); err == nil && entries[0].Index > max(end, l.applied())+1 {
+		l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", entries[0].Index))
+	}
 	if !l.truncated.Swap(false) {
 		return l.LogStore.StoreLogs(entries)
 	}

@@ -40,7 +40,7 @@ func diedAfterSnapshot(t *testing.T, seed uint64) *world {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.node.install(leader.snapshot(4))
+		w.node.inbox.install(leader.snapshot(4))
 	}()
 	for w.node.raft.AppliedIndex() < 4 {
 		time.Sleep(time.Millisecond)

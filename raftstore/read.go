@@ -19,11 +19,15 @@ func (s *Store) Linearize(ctx context.Context) (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer s.gate.leave()
-	index, err := s.reads.join(ctx, s, false)
+	at, err := s.reads.join(ctx, s, false)
 	if err != nil {
 		return 0, err
 	}
-	return index, s.fsm.applied.wait(ctx, index, s.closing)
+	// The index alone is not enough: after RecoverPeers, this node may have reached it with other entries.
+	if err := s.fsm.appliedTerm.wait(ctx, at.Term, s.closing); err != nil {
+		return at.Index, err
+	}
+	return at.Index, s.fsm.applied.wait(ctx, at.Index, s.closing)
 }
 
 // readRounds lets concurrent readers share a round. A reader may only join a
@@ -38,12 +42,12 @@ type readRounds struct {
 type readRound struct {
 	local bool // this node must be the leader
 	done  chan struct{}
-	index uint64
+	at    logPosition
 	err   error
 }
 
 // join waits for a complete round that began after the call.
-func (r *readRounds) join(ctx context.Context, s *Store, local bool) (uint64, error) {
+func (r *readRounds) join(ctx context.Context, s *Store, local bool) (logPosition, error) {
 	r.mu.Lock()
 	if r.next == nil {
 		r.next = &readRound{done: make(chan struct{})}
@@ -56,18 +60,18 @@ func (r *readRounds) join(ctx context.Context, s *Store, local bool) (uint64, er
 		if !s.gate.enter() {
 			r.running, r.next = false, nil
 			r.mu.Unlock()
-			return 0, ErrClosed
+			return logPosition{}, ErrClosed
 		}
 		s.bg.Go(func() { r.run(s) })
 	}
 	r.mu.Unlock()
 	select {
 	case <-round.done:
-		return round.index, round.err
+		return round.at, round.err
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return logPosition{}, ctx.Err()
 	case <-s.closing:
-		return 0, ErrClosed
+		return logPosition{}, ErrClosed
 	}
 }
 
@@ -84,13 +88,13 @@ func (r *readRounds) run(s *Store) {
 		}
 		r.mu.Unlock()
 		s.metrics.readRounds.Inc()
-		round.index, round.err = s.readIndex(round.local)
+		round.at, round.err = s.readIndex(round.local)
 		close(round.done)
 	}
 }
 
 // readIndex does one round, on this node if it leads or else on the leader.
-func (s *Store) readIndex(local bool) (uint64, error) {
+func (s *Store) readIndex(local bool) (logPosition, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*s.cfg.Profile.Election)
 	defer cancel()
 	if local || s.IsLeader() {
@@ -98,34 +102,34 @@ func (s *Store) readIndex(local bool) (uint64, error) {
 	}
 	leader, err := s.otherLeader()
 	if err != nil {
-		return 0, err
+		return logPosition{}, err
 	}
 	reply, err := s.peers.call(ctx, leader, "ReadIndex", request{})
 	if errors.Is(err, ErrOutcomeUnknown) {
 		// A read has no side effects, so its outcome doesn't matter.
-		return 0, ErrNoLeader
+		return logPosition{}, ErrNoLeader
 	}
-	return reply.Index, s.leaderStops(err)
+	return logPosition{reply.Term, reply.Index}, s.leaderStops(err)
 }
 
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
 // confirm that this node is still the leader.
-func (s *Store) localReadIndex(ctx context.Context) (uint64, error) {
+func (s *Store) localReadIndex(ctx context.Context) (logPosition, error) {
 	_, term, err := s.waitConfirmed(ctx)
 	if err != nil {
-		return 0, err
+		return logPosition{}, err
 	}
 	index := s.raft.CommitIndex()
 	if err := s.raft.VerifyLeader().Error(); err != nil {
 		if errors.Is(err, raft.ErrRaftShutdown) {
-			return 0, ErrClosed
+			return logPosition{}, ErrClosed
 		}
-		return 0, s.notLeader()
+		return logPosition{}, s.notLeader()
 	}
 	if s.raft.CurrentTerm() != term {
-		return 0, s.notLeader()
+		return logPosition{}, s.notLeader()
 	}
-	return index, nil
+	return logPosition{term, index}, nil
 }
 
 // waitConfirmed waits until this node's leadership is confirmed. It fails if this

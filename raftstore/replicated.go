@@ -159,7 +159,11 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 		return a, repeated, unknown(err)
 	}
 	if a.Index == 0 { // the leader's release doesn't report the index; the result is valid even if this fails
-		_ = Retry(ctx, r.Store, func() (err error) { a.Index, err = r.reads.join(ctx, r.Store, false); return err })
+		_ = Retry(ctx, r.Store, func() error {
+			at, err := r.reads.join(ctx, r.Store, false)
+			a.Index = at.Index
+			return err
+		})
 	}
 	for latest := r.latest.Load(); latest < a.Index && !r.latest.CompareAndSwap(latest, a.Index); {
 		latest = r.latest.Load()

@@ -161,7 +161,8 @@ func (v *service) ReadIndex(q *request, r *reply) error {
 		if !v.s.IsLeader() {
 			return v.s.notLeader()
 		}
-		r.Index, err = v.s.reads.join(ctx, v.s, true)
+		at, err := v.s.reads.join(ctx, v.s, true)
+		r.Term, r.Index = at.Term, at.Index
 		return err
 	})
 }

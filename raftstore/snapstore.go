@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -33,6 +34,10 @@ type snapshotStore struct {
 	keys  *keyring
 	old   []string // snapshots that are not encrypted with the first key; set by check
 
+	// outdated means that the next snapshot replaces all others, even those at later positions; see inbox.install.
+	outdated atomic.Bool
+	patience *patience
+
 	retain int
 	log    *slog.Logger
 }
@@ -49,7 +54,7 @@ func (d *dataDir) openSnapshots(cfg Config) (*snapshotStore, error) {
 	// raft makes snapshots world-readable. Chmod fails if another user owns the directory; then its
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.path, snapshotsDir), 0o700)
-	s := &snapshotStore{SnapshotStore: fss, dir: filepath.Join(d.path, snapshotsDir), hooks: cfg.Hooks, keys: d.keys, retain: cfg.SnapshotRetain, log: cfg.Logger}
+	s := &snapshotStore{SnapshotStore: fss, dir: filepath.Join(d.path, snapshotsDir), hooks: cfg.Hooks, keys: d.keys, patience: &d.patience, retain: cfg.SnapshotRetain, log: cfg.Logger}
 	return s, errors.Join(s.check(), syncDir(d.path))
 }
 
@@ -161,13 +166,24 @@ func (s *snapshotStore) reap() error {
 	return err
 }
 
+// removeLaterThan makes a snapshot the latest. The one that was the latest goes last, so that a crash leaves one
+// of the two in force.
+func (s *snapshotStore) removeLaterThan(id string) error {
+	list, err := s.List()
+	at := slices.IndexFunc(list, func(m *raft.SnapshotMeta) bool { return m.ID == id })
+	for i := at - 1; err == nil && i >= 0; i-- {
+		err = s.patience.insist("remove a snapshot", func() error { return s.remove(list[i].ID) })
+	}
+	return err
+}
+
 // remove renames a snapshot to *.tmp before deleting it, so that dropPartialSnapshots cleans up after a
 // crash. A half-deleted snapshot under its own name would look damaged and keep the node from starting.
 func (s *snapshotStore) remove(id string) error {
 	path := filepath.Join(s.dir, id)
 	err := os.Rename(path, path+".tmp")
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		err = nil // an earlier attempt may have renamed it
 	}
 	if err = errors.Join(err, syncDir(s.dir)); err != nil {
 		return err
@@ -220,6 +236,11 @@ func (s *checkedSink) Close() error {
 		// After an error, raft continues without this snapshot. If it were still there at the next start, the
 		// node would load the state of a restore that failed.
 		return errors.Join(err, s.store.remove(s.ID()))
+	}
+	if s.store.outdated.Load() {
+		if err := s.store.removeLaterThan(s.ID()); err != nil {
+			return err
+		}
 	}
 	if err := s.store.reap(); err != nil {
 		s.store.log.Warn("raftstore: could not remove an old snapshot; trying again after the next one", "error", err)

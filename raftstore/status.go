@@ -160,6 +160,9 @@ func (s *Store) trouble() string {
 	if st := s.stall.Load(); st != nil {
 		return fmt.Sprintf("it leads, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
 	}
+	if why := s.dir.patience.trouble.Load(); why != nil {
+		return *why
+	}
 	if err := s.disk.trouble.Load(); err != nil {
 		return "it cannot write its log: " + (*err).Error()
 	}

@@ -11,13 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	wal "github.com/hashicorp/raft-wal"
-	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/segment"
-	"go.etcd.io/bbolt"
 )
 
 // LogStore selects the storage of a node's log.
@@ -84,7 +78,7 @@ func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error)
 	case s.crypt != nil && s.crypt.old.Load():
 		log.Info("raftstore: encrypting the log with the first key", "file", d.keys.file)
 	case s.sealed:
-		log.Info("raftstore: rewriting the log, because the node stopped just when one of its files was full")
+		log.Info("raftstore: rewriting the log, because the node stopped just when it was closing one of its files")
 	default:
 		return s, nil
 	}
@@ -187,60 +181,12 @@ func (d *dataDir) openLog(kind LogStore) (*storage, error) {
 		crypt.LogStore = bolt
 		return &storage{log: s, crypt: crypt, end: bolt.Close}, nil
 	}
-	made := os.Mkdir(path, 0o700)
-	if made != nil && !errors.Is(made, fs.ErrExist) {
-		return nil, fmt.Errorf("raftstore: %w", made)
-	}
-	var w *wal.WAL
-	segments := &walSegments{SegmentFiler: segment.NewFiler(path, walFiles{walfs.New()})}
-	err := guard(func() (err error) {
-		w, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()), wal.WithSegmentFiler(segments))
-		return err
-	})
+	w, err := openWALLog(path, &d.patience)
 	if err != nil {
-		if made == nil {
-			_ = os.RemoveAll(path) // half a log would look damaged at the next start
-		}
-		return nil, damage(path, "the log", err)
+		return nil, err
 	}
-	crypt.LogStore = walLog{w}
-	return &storage{log: s, crypt: crypt, end: w.Close, sealed: segments.sealed}, nil
-}
-
-// walLog hides deleted entries: raft-wal returns them for as long as their file exists.
-type walLog struct{ *wal.WAL }
-
-func (w walLog) GetLog(index uint64, l *raft.Log) error {
-	first, err := w.FirstIndex()
-	if err == nil && index < first {
-		return raft.ErrLogNotFound
-	}
-	return errors.Join(err, w.WAL.GetLog(index, l))
-}
-
-// openBolt opens a raft-boltdb file. The freelist is rebuilt at startup instead
-// of written with each commit, because a past burst would otherwise slow down
-// every small write.
-func openBolt(path string) (b *raftboltdb.BoltStore, err error) {
-	_, missing := os.Stat(path)
-	err = guard(func() (err error) {
-		if err := checkBolt(path); err != nil {
-			return err
-		}
-		b, err = raftboltdb.New(raftboltdb.Options{
-			Path:                    path,
-			BoltOptions:             &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-			MsgpackUseNewTimeFormat: true,
-		})
-		return err
-	})
-	if err != nil {
-		if errors.Is(missing, fs.ErrNotExist) {
-			_ = os.Remove(path) // half a file would look damaged at the next start
-		}
-		return nil, damage(path, "the file", err)
-	}
-	return b, nil
+	crypt.LogStore = w
+	return &storage{log: s, crypt: crypt, end: w.Close, sealed: w.segments.sealed}, nil
 }
 
 // convert copies log and votes into files of format 2 and the requested kind. The

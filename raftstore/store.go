@@ -22,15 +22,17 @@ type Store struct {
 	incarnation string // new with every Open; distinguishes a restarted process from the one that died
 	metrics     *metrics
 
-	dir   *dataDir
-	files *storage
-	disk  *watchedLog
-	stall atomic.Pointer[stall] // nil unless commits are stalled
-	snaps *snapshotStore
-	fsm   *fsm
-	mux   *mux
-	trans transport
-	raft  *raft.Raft
+	dir     *dataDir
+	files   *storage
+	disk    *watchedLog
+	stall   atomic.Pointer[stall] // nil unless commits are stalled
+	snaps   *snapshotStore
+	fsm     *fsm
+	mux     *mux
+	trans   transport
+	raft    *raft.Raft
+	raftLog *raftLog
+	inbox   *inbox
 	// reconfiguring is held while raft's configuration changes.
 	reconfiguring sync.Mutex
 	restoring     sync.Mutex // held during RestoreSnapshot, and while this node yields leadership
@@ -249,9 +251,9 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 		Logger: newHclog(s.log), MsgpackUseNewTimeFormat: true,
 	})}
 	*undo = append(*undo, func() { s.trans.Close() })
-	patient := patience{s.log, s.stopped}
-	stable := &patientStable{s.files.votes, patient, s.cfg.Hooks}
-	log := &raftLog{LogStore: s.disk, patience: patient, stop: s.stop, applied: func() uint64 { return s.raft.AppliedIndex() }}
+	s.dir.patience.start(s.log, s.stopped)
+	stable := &patientStable{s.files.votes, &s.dir.patience, s.cfg.Hooks}
+	s.raftLog = &raftLog{LogStore: s.disk, patience: &s.dir.patience, stop: s.stop, applied: func() uint64 { return s.raft.AppliedIndex() }}
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = neverTimeout, neverTimeout // until begin
 	defer func() {
@@ -266,7 +268,7 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 			panic(why)
 		}
 	}()
-	s.raft, err = raft.NewRaft(conf, s.fsm, log, stable, s.snaps, s.trans)
+	s.raft, err = raft.NewRaft(conf, s.fsm, s.raftLog, stable, s.snaps, s.trans)
 	if err != nil {
 		return cmp.Or(s.fsm.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread)))
 	}
@@ -310,7 +312,9 @@ func (s *Store) start() {
 		}
 		return false
 	}))
-	s.bg.Go(s.deliver)
+	s.inbox = &inbox{raft: s.raft, log: s.raftLog, snaps: s.snaps, trans: s.trans, logger: s.log, stopped: s.stopped}
+	s.inbox.base = logPosition{s.fsm.appliedTerm.get(), s.fsm.applied.get()}
+	s.bg.Go(s.inbox.run)
 	s.bg.Go(s.awaitFutures)
 	s.bg.Go(s.compact)
 	s.bg.Go(s.watchCommits)

@@ -157,7 +157,7 @@ func decodeVote(b []byte) (voteRecord, error) {
 // there is no error that raft could handle.
 type patientStable struct {
 	raft.StableStore
-	patience
+	*patience
 	hooks Hooks
 }
 
@@ -170,7 +170,8 @@ func (s *patientStable) SetUint64(key []byte, val uint64) error {
 }
 
 func (s *patientStable) persist(write func() error) error {
-	if s.insist("save term or vote", func() error { return s.hooks.disk(DiskOp{Kind: "stable"}, write) }) != nil {
+	err := s.insist("save term or vote", func() error { return s.hooks.disk(DiskOp{Kind: "stable"}, write) })
+	if err != nil {
 		runtime.Goexit()
 	}
 	return nil

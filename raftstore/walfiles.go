@@ -1,7 +1,9 @@
 package raftstore
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,68 +17,137 @@ const zeroStep = 256 << 10
 
 var zeros [zeroStep]byte
 
-// walFiles is raft-wal's file system with cheaper syncs. raft-wal preallocates a segment, but the first write to each
-// of its blocks still changes the file's metadata, which a sync then has to write as well. So a new segment is
-// filled with zeros ahead of its data, and most syncs only write data. Its contents stay the same, because
-// preallocated space also reads as zeros.
-type walFiles struct{ *walfs.FS }
-
-func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	f, err := w.FS.Create(dir, name, size)
-	if err != nil && !errors.Is(err, fs.ErrExist) && os.Remove(filepath.Join(dir, name)) == nil {
-		// The disk is too full to preallocate it, and raft-wal would never try again. This way, appends only fail
-		// for as long as there is no room for them.
-		return w.FS.Create(dir, name, 0)
-	}
-	if file, ok := f.(*walfs.File); ok && err == nil {
-		return &segmentFile{WritableFile: f, file: &file.File, size: int64(size)}, nil
-	}
-	return f, err
+// walFiles is raft-wal's file system, with segmentFiles.
+type walFiles struct {
+	*walfs.FS
+	steps *walSteps
 }
 
-// segmentFile is a new segment. It has one writer.
+func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	var f *segmentFile
+	err := w.steps.run("start the next file of the log", func() (err error) {
+		if f, err = w.create(dir, name, size); err != nil {
+			f, err = w.create(dir, name, 0) // the disk may be too full to preallocate it, yet have room for some appends
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// create leaves no file behind if it fails.
+func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
+	f, err := w.FS.Create(dir, name, size)
+	if err == nil {
+		if err = f.Sync(); err == nil { // also syncs the directory, but only the first time
+			return &segmentFile{WritableFile: f, file: &f.(*walfs.File).File, steps: w.steps, size: int64(size)}, nil
+		}
+		f.Close()
+	}
+	if !errors.Is(err, fs.ErrExist) {
+		_ = os.Remove(filepath.Join(dir, name)) // it may not exist
+	}
+	return nil, err
+}
+
+func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+	file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	used, err := endOfData(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, unsure: resync{path: file.Name()}}
+	f.unsure.start(used)
+	return f, nil
+}
+
+// endOfData returns the offset from which a file has only zeros.
+func endOfData(f io.ReaderAt) (end int64, err error) {
+	buf := make([]byte, zeroStep)
+	for offset := int64(0); ; offset += zeroStep {
+		n, err := f.ReadAt(buf, offset)
+		if !bytes.Equal(buf[:n], zeros[:n]) {
+			end = offset + int64(len(bytes.TrimRight(buf[:n], "\x00")))
+		}
+		if errors.Is(err, io.EOF) {
+			return end, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// segmentFile is the segment to which raft-wal appends. It has one writer. Each write is synced at once, so that
+// the two fail, and are repeated, together.
 type segmentFile struct {
 	types.WritableFile
 	file    *os.File
-	size    int64 // preallocated
-	touched int64 // nothing has been written from this offset on
-	synced  bool  // the file and its directory entry are on disk
+	steps   *walSteps
+	unsure  resync // of what an earlier process wrote
+	size    int64  // preallocated by this process
+	used    int64  // the file has only zeros from this offset on
+	touched int64  // not even zeros have been written from this offset on
 }
 
-func (f *segmentFile) WriteAt(p []byte, offset int64) (int, error) {
-	n, err := f.WritableFile.WriteAt(p, offset)
-	end := offset + int64(len(p))
-	if end <= f.touched {
-		return n, err
+func (f *segmentFile) Sync() error { return nil }
+
+func (f *segmentFile) WriteAt(p []byte, offset int64) (n int, err error) {
+	if f.steps.deleting {
+		err = f.steps.run("seal a file of the log", func() error { return f.append(p, offset) })
+	} else {
+		err = f.append(p, offset)
 	}
-	f.touched = end
-	if err == nil && end < f.size && len(p) < zeroStep/4 { // after large writes, zeros cost more than they save
-		ahead, _ := f.WritableFile.WriteAt(zeros[:min(zeroStep, f.size-end)], end) // the data doesn't depend on it
-		f.touched += int64(ahead)
+	if err != nil {
+		return 0, err
 	}
-	return n, err
+	return len(p), nil
 }
 
-func (f *segmentFile) Sync() error {
-	if f.synced {
-		return syncData(f.file)
+// append makes p the end of the file's data.
+func (f *segmentFile) append(p []byte, offset int64) error {
+	if err := f.unsure.finish(); err != nil {
+		return err
 	}
-	err := f.WritableFile.Sync()
-	f.synced = err == nil
-	return err
+	if err := f.eraseFrom(offset); err != nil {
+		return err
+	}
+	f.used = offset + int64(len(p))
+	if _, err := f.WritableFile.WriteAt(p, offset); err != nil {
+		return err
+	}
+	if len(p) < zeroStep/4 { // after large writes, zeros cost more than they save
+		f.zeroAhead()
+	}
+	return syncData(f.file)
 }
 
-// walSegments notices a log whose last segment is full. That is left by a crash between the append that fills a
-// segment and the creation of the next. raft-wal opens such a log, but refuses all appends.
-type walSegments struct {
-	types.SegmentFiler
-	sealed bool
+// eraseFrom overwrites what a failed or interrupted append has left. Behind a shorter append, raft-wal would take
+// it for entries at the next start.
+func (f *segmentFile) eraseFrom(offset int64) error {
+	if f.used <= offset {
+		return nil
+	}
+	info, err := f.file.Stat()
+	if err != nil {
+		return err
+	}
+	if _, err := f.WritableFile.WriteAt(make([]byte, max(min(f.used, info.Size())-offset, 0)), offset); err != nil {
+		return err
+	}
+	return syncData(f.file)
 }
 
-func (s *walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	tail, err := s.SegmentFiler.RecoverTail(info)
-	if err == nil {
-		s.sealed, _, err = tail.Sealed()
+// zeroAhead makes syncs cheaper. The first write to a preallocated block changes the file's metadata, which a sync
+// then has to write as well. The file's contents stay the same, because preallocated space also reads as zeros.
+func (f *segmentFile) zeroAhead() {
+	if f.used > f.touched && f.used < f.size {
+		n, _ := f.WritableFile.WriteAt(zeros[:min(zeroStep, f.size-f.used)], f.used) // the data doesn't depend on it
+		f.touched = f.used + int64(n)
 	}
-	return tail, err
 }

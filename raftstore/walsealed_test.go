@@ -3,7 +3,6 @@ package raftstore
 import (
 	"bytes"
 	"errors"
-	"io"
 	"log/slog"
 	"math"
 	"os"
@@ -12,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
-	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/types"
 )
 
 // openWAL opens the storage of a node as Open does.
@@ -83,7 +80,7 @@ func TestCrashAfterTheAppendThatFillsASegment(t *testing.T) {
 }
 
 func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
-	f, path := createSegment(t, walFiles{walfs.New()}, math.MaxInt32+1) // raft-wal refuses this where a full disk would
+	f, path := createSegment(t, newWALFiles(), math.MaxInt32+1) // raft-wal refuses this where a full disk would
 	_, err := f.WriteAt([]byte("entry"), 0)
 	if err = errors.Join(err, f.Sync()); err != nil {
 		t.Fatal(err)
@@ -91,40 +88,7 @@ func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
 	if got, _ := os.ReadFile(path); string(got) != "entry" {
 		t.Errorf("the file has %q", got)
 	}
-	if _, err := (walFiles{walfs.New()}).Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
+	if _, err := newWALFiles().Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
 		t.Errorf("creating it again: %v", err)
 	}
 }
-
-func TestANodeWhoseLogStaysSealedStops(t *testing.T) {
-	var sealed atomic.Bool
-	cfg := Config{NodeID: "n1", DataDir: t.TempDir(), BindAddr: "127.0.0.1:0", Peers: []Peer{{ID: "n1"}}, Logger: slog.New(slog.DiscardHandler)}
-	cfg.Hooks.Disk = func(op DiskOp, write func() error) error {
-		if op.Kind == "append" && sealed.Load() {
-			return types.ErrSealed
-		}
-		return write()
-	}
-	s, err := Open(t.Context(), cfg, idle{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Crash()
-	if err := Retry(t.Context(), s, func() error { _, err := s.Propose(t.Context(), []byte("x")); return err }); err != nil {
-		t.Fatal(err)
-	}
-	sealed.Store(true)
-	if _, err := s.Propose(t.Context(), []byte("y")); err == nil {
-		t.Fatal("the command was committed")
-	}
-	if <-s.Failed(); !errors.Is(s.Err(), types.ErrSealed) {
-		t.Error(s.Err())
-	}
-}
-
-// idle is a machine without a state.
-type idle struct{}
-
-func (idle) Apply(Entry) []byte          { return nil }
-func (idle) Snapshot() (Snapshot, error) { return nil, errors.ErrUnsupported }
-func (idle) Restore(io.Reader) error     { return errors.ErrUnsupported }

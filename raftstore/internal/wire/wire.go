@@ -27,7 +27,7 @@ type Reply struct {
 	LeaderAddr string
 	Data       []byte // Propose: the result of Apply; Ask: the answer
 	Index      uint64 // ReadIndex: the index; Position: last log index
-	Term       uint64 // Position: term of the last entry
+	Term       uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
 	ClockMs    int64  // Position: Unix time by the callee's clock; 0 in earlier releases
 }

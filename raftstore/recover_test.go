@@ -1,0 +1,64 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func peersOf(nodes []*node) (peers []raftstore.Peer) {
+	for _, n := range nodes {
+		peers = append(peers, raftstore.Peer{ID: n.ID, Addr: n.Addr})
+	}
+	return peers
+}
+
+// wantCommands checks a node's state after a linearizable read.
+func wantCommands(t *testing.T, c *cluster, n *node, want string) {
+	t.Helper()
+	c.Try("a read on "+n.ID, func(ctx context.Context) error {
+		_, err := n.Store().Linearize(ctx)
+		return err
+	})
+	if got := bytes.Join(n.Inside().all(), []byte(" ")); string(got) != want {
+		t.Fatalf("%s has %q, want %q", n.ID, got, want)
+	}
+}
+
+// With 50 entries, the node's state is at a higher index than the new leader's whole log.
+func TestARecoveredNodeDropsWhatTheNewLeaderLacks(t *testing.T) {
+	t.Parallel()
+	for _, uncommitted := range []int{1, 50} {
+		t.Run(fmt.Sprint(uncommitted), func(t *testing.T) {
+			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { wan(cfg); cfg.SnapshotRetain = 1 }})
+			c.Leader().Propose([]byte("before"))
+			c.Applied()
+			for _, n := range c.Nodes {
+				n.Crash()
+			}
+			ahead := c.Nodes[0]
+			if err := raftstore.AppendOffline(ahead.Dir, "uncommitted", uncommitted); err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range c.Nodes {
+				if err := raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.Nodes[1].Start()
+			c.Nodes[2].Start()
+			leader := c.Leader()
+			leader.Propose([]byte("after"))
+			want := string(bytes.Join(leader.Inside().all(), []byte(" ")))
+			for range 2 {
+				ahead.Start()
+				wantCommands(t, c, ahead, want)
+				ahead.Crash()
+			}
+		})
+	}
+}
