@@ -311,6 +311,9 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	}
 	for _, m := range st.Members {
 		n := api.ClusterNode{ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(), Problem: m.Problem, Warning: wrongClock(m.ClockAhead, st.NodeID)}
+		if m.Differs {
+			n.Differs, n.Problem = true, m.Problem+"; "+wording.RepairDifference
+		}
 		if meta, found := s.state.Node(m.ID); found {
 			n.REST, n.WebUI, n.Version = meta.RestUrl, meta.WebuiUrl, meta.Version
 			n.Warning = query.Warning(meta, n.Warning)

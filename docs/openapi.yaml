@@ -1034,6 +1034,40 @@ paths:
         "500": {$ref: "#/components/responses/Error"}
         "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/cluster/verify:
+    post:
+      tags: [cluster]
+      operationId: verify
+      x-role: operate
+      summary: Compare checksums of the nodes' states at one log index.
+      responses:
+        "200":
+          description: The result, whether or not the states are equal.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [index, nodes]
+                properties:
+                  index: {type: integer, format: int64}
+                  nodes:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [id, differs]
+                      properties:
+                        id: {type: string}
+                        checksum: {type: string, description: "The SHA-256 of the node's state, in hex."}
+                        skipped: {type: string, description: Why the node was not compared.}
+                        differs: {type: boolean, description: "A majority has another state, or there are several states and none has a majority."}
+        "400": {$ref: "#/components/responses/Error"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Error"}
+        "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/cluster/transfer:
     post:
       tags: [cluster]
@@ -2402,6 +2436,7 @@ components:
               healthy: {type: boolean}
               lastContact: {type: string, format: date-time}
               problem: {type: string, description: What is wrong with the node.}
+              differs: {type: boolean, description: The node's state was found to differ from that of the others.}
               warning: {type: string, description: "A condition that needs attention even though the node is healthy, such as an incorrect clock or a file that it cannot reload."}
         certificates:
           type: array

@@ -16,16 +16,19 @@ import (
 func openBolt(path string) (*boltStore, error) {
 	var b *raftboltdb.BoltStore
 	_, missing := os.Stat(path)
-	err := guard(func() (err error) {
+	commits := newBoltCommits(path)
+	err := guard(func() error {
 		if err := checkBolt(path); err != nil {
 			return err
 		}
-		b, err = raftboltdb.New(raftboltdb.Options{
-			Path:                    path,
-			BoltOptions:             &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-			MsgpackUseNewTimeFormat: true,
+		return commits.run(func() (err error) { // opening the file commits a transaction
+			b, err = raftboltdb.New(raftboltdb.Options{
+				Path:                    path,
+				BoltOptions:             &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
+				MsgpackUseNewTimeFormat: true,
+			})
+			return err
 		})
-		return err
 	})
 	if err != nil {
 		if errors.Is(missing, fs.ErrNotExist) {
@@ -33,7 +36,7 @@ func openBolt(path string) (*boltStore, error) {
 		}
 		return nil, damage(path, "the file", err)
 	}
-	return &boltStore{b, newBoltCommits(path)}, nil
+	return &boltStore{b, commits}, nil
 }
 
 // boltStore is a raft-boltdb file whose failed writes can be repeated. It has one writer.
@@ -66,7 +69,9 @@ const boltMetaBytes = 2 * 64 << 10
 
 func newBoltCommits(path string) *boltCommits {
 	c := &boltCommits{resync{path: path}}
-	c.meta.start(boltMetaBytes)
+	if info, err := os.Stat(path); err == nil {
+		c.meta.start(min(info.Size(), boltMetaBytes))
+	}
 	return c
 }
 

@@ -146,6 +146,21 @@ type gate struct {
 	n      int
 	closed bool
 	idle   chan struct{}
+	open   context.Context // ends when the gate closes
+	cancel context.CancelFunc
+}
+
+func (g *gate) init() {
+	g.idle = make(chan struct{})
+	g.open, g.cancel = context.WithCancel(context.Background())
+}
+
+// whileOpen returns a context for a call that is too long for a shutdown to wait for. It ends, with the cause
+// ErrClosed, when the gate closes.
+func (g *gate) whileOpen(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(g.open, func() { cancel(ErrClosed) })
+	return ctx, func() { stop(); cancel(nil) }
 }
 
 func (g *gate) enter() bool {
@@ -180,6 +195,7 @@ func (g *gate) close() {
 	defer g.mu.Unlock()
 	if !g.closed {
 		g.closed = true
+		g.cancel()
 		if g.n == 0 {
 			close(g.idle)
 		}

@@ -129,6 +129,9 @@ type Config struct {
 	TrailingLogs uint64
 	// SnapshotRetain is how many snapshots are kept. Default 2.
 	SnapshotRetain int
+	// VerifyInterval is the time between the leader's calls of Store.Verify, if the machine is Deterministic.
+	// For a large state, it grows to 20 times the duration of a call. Default 1 minute; negative means never.
+	VerifyInterval time.Duration
 	// CommitTimeout is how soon followers learn that the latest entries are
 	// committed if no new ones follow. Default 10 ms.
 	CommitTimeout time.Duration
@@ -184,6 +187,7 @@ func (c Config) withDefaults() Config {
 	c.JoinHelp = cmp.Or(c.JoinHelp, "to rejoin, it needs an empty DataDir, no Peers, and a Join")
 	c.MaxCommandBytes = cmp.Or(c.MaxCommandBytes, 1<<20)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 30*time.Second)
+	c.VerifyInterval = cmp.Or(c.VerifyInterval, time.Minute)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 8192)
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 10*time.Millisecond)

@@ -18,7 +18,7 @@
 //     acknowledged before the call. After that, read your own state.
 //   - [Store.RunWhileLeader] runs work that only one node may do, and cancels it when this
 //     node loses leadership.
-//   - [Store.Join], [Store.Remove], [Store.Transfer], [Store.Status], [Store.SaveSnapshot]
+//   - [Store.Join], [Store.Remove], [Store.Transfer], [Store.Status], [Store.Verify], [Store.SaveSnapshot]
 //     and [Store.RestoreSnapshot] are for operators. [Inspect], [ExportSnapshot] and
 //     [RecoverPeers] work on a stopped node.
 //

@@ -109,7 +109,7 @@ func (e *DamagedError) Unwrap() error { return e.Err }
 // damage returns a DamagedError for unreadable data, unless the cause is a system error such as a full disk
 // or missing permissions: then the operator must not be advised to discard the data.
 func damage(path, what string, err error) error {
-	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
+	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
 		if errors.Is(err, cause) {
 			return fmt.Errorf("raftstore: cannot read or write %s: %w", path, err)
 		}

@@ -43,7 +43,7 @@ func TestAFollowerSurvivesAnyHistory(t *testing.T) {
 
 // The same, but system calls fail beneath the log stores, and restarts may lose what was not synced.
 func TestAFollowerSurvivesFailingSystemCalls(t *testing.T) {
-	if !diskfault.Isolated(t) {
+	if !diskfault.RequireOwnProcess(t) {
 		return
 	}
 	for seed := range *followerSeeds {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,12 +44,16 @@ type fsm struct {
 	// unread is the machine's error from the latest failed attempt to restore a snapshot.
 	unread error
 	parts  atomic.Pointer[parts] // nil unless a restore is under way; only changed by Apply and Restore
+
+	inUse     chan struct{} // holds a value while the machine is being used
+	capturing sync.Mutex
+	captures  []*capture
 }
 
 var _ raft.ConfigurationStore = (*fsm)(nil)
 
 func newFSM(m Machine, h Hooks, onConfig func()) *fsm {
-	f := &fsm{machine: m, hooks: h, onConfig: onConfig, onMetadata: func(*metadata) {}}
+	f := &fsm{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*metadata) {}}
 	f.known = func([]byte) error { return nil }
 	f.onHalt = func(error) {}
 	if f.typed, _ = m.(typedExtras); f.typed != nil {
@@ -80,6 +85,8 @@ type notApplied struct{}
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
 func (f *fsm) Apply(l *raft.Log) any {
+	f.exclusive()
+	defer f.release()
 	if f.whyHalted() != nil {
 		return notApplied{}
 	}
@@ -115,6 +122,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 func (f *fsm) advance(term, index uint64) {
 	f.applied.set(index)
 	f.appliedTerm.set(term)
+	f.serveCaptures()
 }
 
 func (f *fsm) command(l *raft.Log, data []byte) []byte {
@@ -146,6 +154,8 @@ func (f *fsm) adopt(c *metadata) {
 
 // StoreConfiguration is called for each committed membership change.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
+	f.exclusive()
+	defer f.release()
 	if f.whyHalted() == nil {
 		f.advance(f.appliedTerm.get(), index) // a leader's first entry is never a configuration
 	}
@@ -153,6 +163,8 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	f.exclusive()
+	defer f.release()
 	if err := f.whyHalted(); err != nil {
 		return nil, err
 	}
@@ -182,6 +194,8 @@ func (f *fsm) whyUnsaved(err error) error {
 // snapshotStore.Open.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
+	f.exclusive()
+	defer f.release()
 	if err := f.whyHalted(); err != nil {
 		return err
 	}

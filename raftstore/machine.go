@@ -36,6 +36,14 @@ type Snapshot interface {
 	Release()
 }
 
+// Deterministic is an optional extension of Machine, with which the nodes notice when their states differ; see
+// Store.Verify. DeterministicSnapshot is like Snapshot, and often just calls it. But equal states must write
+// equal bytes on all nodes with the same Config.Version, whether they came from the log or from Restore. So sort
+// maps, and leave out caches. The bytes are only hashed, and several captures may be in use at once.
+type Deterministic interface {
+	DeterministicSnapshot() (Snapshot, error)
+}
+
 // CommandChecker is an optional extension of Machine for command sets that grow
 // from release to release. CheckCommand returns an error for a command that this
 // release doesn't know. The leader refuses to propose such a command, and a node

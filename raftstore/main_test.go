@@ -37,6 +37,7 @@ type list struct {
 
 var (
 	_ raftstore.CommandChecker  = (*list)(nil)
+	_ raftstore.Deterministic   = (*list)(nil)
 	_ raftstore.RestorePreparer = (*list)(nil)
 )
 
@@ -61,6 +62,8 @@ func (l *list) all() [][]byte {
 }
 
 func (l *list) Snapshot() (raftstore.Snapshot, error) { return listSnapshot(l.all()), nil }
+
+func (l *list) DeterministicSnapshot() (raftstore.Snapshot, error) { return l.Snapshot() }
 
 func (l *list) Restore(r io.Reader) error {
 	cmds, err := readList(r)

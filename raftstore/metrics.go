@@ -16,6 +16,8 @@ type metrics struct {
 	readRounds  prometheus.Counter
 	terms       prometheus.Counter
 	takeovers   prometheus.Counter
+	differs     *prometheus.GaugeVec
+	verified    prometheus.Gauge
 	unregister  func()
 }
 
@@ -44,12 +46,17 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 		readRounds:  counter("read_rounds_total", "Leadership checks for linearizable reads; many reads share one."),
 		terms:       counter("leaderships_total", "Times this node became leader."),
 		takeovers:   counter("crash_takeovers_total", "Elections started because the leader's process was proven dead."),
-		unregister:  func() {},
+		differs: prometheus.NewGaugeVec(prometheus.GaugeOpts(name("state_differs",
+			"1 for a member whose state was found to differ from that of the others.")), []string{"member"}),
+		verified: prometheus.NewGauge(prometheus.GaugeOpts(name("verified_timestamp_seconds",
+			"When the states of all members were last compared; 0 if not since this node started."))),
+		unregister: func() {},
 	}
+	m.differs.WithLabelValues(cfg.NodeID)
 	if cfg.Registerer == nil {
 		return m, nil
 	}
-	all := []prometheus.Collector{m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers,
+	all := []prometheus.Collector{m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.verified,
 		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
 			if st := s.stall.Load(); st != nil {

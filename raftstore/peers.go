@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/rpc"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ func (c *peerClients) call(ctx context.Context, p Peer, method string, q request
 		q.Timeout = max(time.Until(d), time.Millisecond)
 	}
 	q.Call = c.last.Add(1)
-	toLeader := method != "Position" && method != "Able"
+	toLeader := !slices.Contains([]string{"Position", "Able", "Checksum", "Verified"}, method)
 	for range 2 {
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {

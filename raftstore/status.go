@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,6 +25,9 @@ type Member struct {
 	Version uint32
 	// Problem describes what is wrong, if anything.
 	Problem string
+	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
+	// it still stores the log and votes.
+	Differs bool
 }
 
 // Role is a node's role in the current term.
@@ -84,6 +88,9 @@ func (s *Store) Status() Status {
 	}
 	for _, srv := range s.servers() {
 		m := s.member(srv)
+		if finding := s.findings.of(m.ID); finding != "" {
+			m.Differs, m.Problem = true, strings.TrimPrefix(m.Problem+"; "+finding, "; ")
+		}
 		st.Members = append(st.Members, m)
 	}
 	return st

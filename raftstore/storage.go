@@ -128,7 +128,7 @@ func (d *dataDir) openStorage(want LogStore, log *slog.Logger) (*storage, error)
 		}
 	}
 	if d.meta.Log == want {
-		return s, syncDir(d.path)
+		return d.synced(s)
 	}
 	return d.convert(s, want, log)
 }
@@ -158,9 +158,17 @@ func (d *dataDir) openFormat1(want LogStore, log *slog.Logger) (*storage, error)
 		return nil, errors.Join(err, s.close())
 	}
 	if d.meta.Cluster == "" {
-		return s, syncDir(d.path)
+		return d.synced(s)
 	}
 	return d.convert(s, want, log)
+}
+
+// synced makes sure that newly created files stay in the directory. If it fails, it closes them.
+func (d *dataDir) synced(s *storage) (*storage, error) {
+	if err := syncDir(d.path); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
 }
 
 func (d *dataDir) has(name string) bool {

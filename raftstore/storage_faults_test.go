@@ -89,7 +89,7 @@ func working(n int, then ...diskfault.Fault) []diskfault.Fault {
 }
 
 func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
-	if !diskfault.Isolated(t) {
+	if !diskfault.RequireOwnProcess(t) {
 		return
 	}
 	// each runs a test with more and more working calls before the failure, until nothing fails.

@@ -55,6 +55,7 @@ type Store struct {
 	peers      *peerClients
 	mesh       *mesh
 	detector   detector
+	findings   findings
 
 	gate    gate           // running calls; closed first
 	tasks   sync.WaitGroup // RunWhileLeader calls
@@ -98,7 +99,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		leadAgain: make(chan struct{}, 1),
 		closing:   make(chan struct{}), stopped: make(chan struct{}), ended: make(chan struct{}), failed: make(chan struct{}),
 	}
-	s.gate.idle = make(chan struct{})
+	s.gate.init()
 	s.leadership.init()
 	s.detector.store = s
 	s.peers = newPeerClients(s)
@@ -116,6 +117,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if s.metrics, err = newMetrics(cfg, s); err != nil {
 		return nil, err
 	}
+	s.findings.metrics = s.metrics
 	undo = append(undo, func() { s.metrics.unregister() })
 	if err = s.openNetwork(); err != nil {
 		return nil, err
@@ -317,6 +319,7 @@ func (s *Store) start() {
 	s.bg.Go(s.inbox.run)
 	s.bg.Go(s.awaitFutures)
 	s.bg.Go(s.compact)
+	s.bg.Go(s.verifyRegularly)
 	s.bg.Go(s.watchCommits)
 	s.bg.Go(func() { s.watchLeadership(events) })
 	s.bg.Go(s.mesh.run)

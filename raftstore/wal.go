@@ -101,9 +101,8 @@ type walMeta struct {
 }
 
 func (m *walMeta) Load(dir string) (types.PersistentState, error) {
-	state, err := m.BoltMetaDB.Load(dir)
 	m.commits = newBoltCommits(filepath.Join(dir, metadb.FileName))
-	return state, err
+	return m.BoltMetaDB.Load(dir)
 }
 
 func (m *walMeta) CommitState(state types.PersistentState) error {

@@ -22,7 +22,7 @@ import (
 // newCluster returns the commands for operating the nodes.
 func newCluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Inspect and change the cluster"}
-	c.AddCommand(newMembers(), newHealth(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot(), newResetFramework(), newRepair(), newRecover())
+	c.AddCommand(newMembers(), newHealth(), newVerify(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot(), newResetFramework(), newRepair(), newRecover())
 	return c
 }
 

@@ -51,6 +51,16 @@ func (c *Client) ResetFramework(ctx context.Context) (*api.Cluster, error) {
 	return c.clusterChange(ctx, changeReset, api.ClusterChange{})
 }
 
+// Verify compares checksums of the nodes' states. A difference is reported in the result, not as an error.
+func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", harmless: true, extra: api.ClusterChangeLimit})
+	if err != nil {
+		return nil, err
+	}
+	out := new(api.Verification)
+	return out, a.decode(out)
+}
+
 func (c *Client) clusterChange(ctx context.Context, what string, change api.ClusterChange) (*api.Cluster, error) {
 	body, err := json.Marshal(change)
 	if err != nil {

@@ -27,6 +27,27 @@ type Admin interface {
 	Record(e *fsm.ClusterEvent)
 }
 
+// Verifier compares the nodes' states. If a Dispatcher implements it, it serves /v1/cluster/verify.
+type Verifier interface {
+	Verify(ctx context.Context) (api.Verification, error)
+}
+
+func (x *exchange) verify() {
+	v, ok := x.s.backend.(Verifier)
+	if !ok {
+		x.fail(&failure{status: http.StatusNotImplemented, message: "This node cannot compare states.", outcome: notExecuted})
+		return
+	}
+	ctx, cancel := context.WithTimeout(x.r.Context(), api.ClusterChangeLimit)
+	defer cancel()
+	out, err := v.Verify(ctx)
+	if err != nil {
+		x.fail(classify(err, false))
+		return
+	}
+	x.replyJSON(out)
+}
+
 func (x *exchange) join() {
 	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
 		return a.Join(ctx, c.ID, c.Raft, !c.NonVoter)

@@ -55,6 +55,7 @@ func (s *Server) table() []*route {
 		{name: "join", path: "/v1/cluster/join", role: fsm.RoleOperate, methods: onPost((*exchange).join), event: fsm.JournalNodeAdded},
 		{name: "remove", path: "/v1/cluster/remove", role: fsm.RoleOperate, methods: onPost((*exchange).remove), event: fsm.JournalNodeRemoved},
 		{name: "transfer", path: "/v1/cluster/transfer", role: fsm.RoleOperate, methods: onPost((*exchange).transfer), event: fsm.JournalLeadershipHandedOver},
+		{name: "verify", path: "/v1/cluster/verify", role: fsm.RoleOperate, methods: onPost((*exchange).verify)},
 		{name: "reset-framework", path: "/v1/cluster/reset-framework", role: fsm.RoleOperate, methods: onPost((*exchange).resetFramework), event: fsm.JournalFrameworkReset},
 		{name: "snapshot", path: "/v1/cluster/snapshot", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, event: fsm.JournalSnapshotSaved},
 		{name: "restore", path: "/v1/cluster/restore", role: fsm.RoleOperate, methods: onPost((*exchange).restoreSnapshot), event: fsm.JournalSnapshotRestored},

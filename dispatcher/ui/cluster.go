@@ -63,7 +63,7 @@ func (v *visit) cluster() (any, error) {
 		switch {
 		case v.unreachable(&n):
 			m.Health = "unreachable"
-		case !n.Healthy:
+		case !n.Healthy || n.Differs:
 			m.Health = "unhealthy"
 		case n.Problem != "" || len(m.Warnings) > 0:
 			m.Health = "warning"

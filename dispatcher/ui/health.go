@@ -84,7 +84,7 @@ func (v *visit) warnings() (out []alert) {
 		}
 		for _, text := range []string{n.Problem, n.Warning} {
 			if text != "" && text != v.members.Problem {
-				out = append(out, alert{Text: name + ":", Remedy: text + ".", Link: "cluster"})
+				out = append(out, alert{Serious: n.Differs && text == n.Problem, Text: name + ":", Remedy: text + ".", Link: "cluster"})
 			}
 		}
 	}

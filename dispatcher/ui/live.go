@@ -103,7 +103,7 @@ func (p *Pages) healthText(r *http.Request) string {
 	var text strings.Builder
 	fmt.Fprint(&text, c.Leader, c.Framework, c.Deadlocks)
 	for _, n := range c.Nodes {
-		fmt.Fprint(&text, n.ID, n.Healthy)
+		fmt.Fprint(&text, n.ID, n.Healthy, n.Differs)
 	}
 	return text.String()
 }

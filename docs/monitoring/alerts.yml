@@ -17,6 +17,12 @@ groups:
         annotations:
           summary: No node is subscribed to Mesos, so drivers cannot start.
           description: Check the Mesos master. 'ha-dispatcher cluster health' shows the reason.
+      - alert: HaDispatcherStateDiffers
+        expr: max by (job, member) (ha_dispatcher_raftstore_state_differs{job="ha-dispatcher"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The state of node {{ $labels.member }} differs from that of the others.
+          description: It may give wrong answers, and act on them as the leader. Follow the runbook "Repair a node whose state differs".
       - alert: HaDispatcherNodeDown
         expr: up{job="ha-dispatcher"} == 0
         for: 2m

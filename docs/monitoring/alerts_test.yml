@@ -164,3 +164,18 @@ tests:
               summary: Schedule nightly keeps running although its owner's last token was revoked.
               description: "Give it to another user with 'ha-dispatcher schedule give', or pause or delete it."
       - {eval_time: 15m, alertname: HaDispatcherScheduleOwnerRevoked, exp_alerts: []}
+  - name: two nodes report that the state of one differs
+    interval: 15s
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_state_differs{job="ha-dispatcher",instance="n1",member="n1"}', values: 0x8}
+      - {series: 'ha_dispatcher_raftstore_state_differs{job="ha-dispatcher",instance="n1",member="n2"}', values: 0x3 1x4}
+      - {series: 'ha_dispatcher_raftstore_state_differs{job="ha-dispatcher",instance="n2",member="n2"}', values: 0x3 1x4}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: HaDispatcherStateDiffers}
+      - eval_time: 90s
+        alertname: HaDispatcherStateDiffers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ha-dispatcher, member: n2}
+            exp_annotations:
+              summary: The state of node n2 differs from that of the others.
+              description: It may give wrong answers, and act on them as the leader. Follow the runbook "Repair a node whose state differs".

@@ -23,6 +23,7 @@ type Machine struct {
 var (
 	_ raftstore.Machine         = Machine{}
 	_ raftstore.CommandChecker  = Machine{}
+	_ raftstore.Deterministic   = Machine{}
 	_ raftstore.RestorePreparer = Machine{}
 	_ raftstore.Stamper         = Machine{}
 	_ raftstore.Versioner       = Machine{}
@@ -55,6 +56,9 @@ func (m Machine) CheckCommand(data []byte) error { return fsm.CheckCommand(data)
 
 // Snapshot captures the state in O(1).
 func (m Machine) Snapshot() (raftstore.Snapshot, error) { return m.State.View(), nil }
+
+// DeterministicSnapshot is Snapshot: equal states have equal snapshots.
+func (m Machine) DeterministicSnapshot() (raftstore.Snapshot, error) { return m.Snapshot() }
 
 // Restore replaces the state.
 func (m Machine) Restore(r io.Reader) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -160,6 +161,7 @@ var (
 	_ rest.Quotas    = restDispatcher{}
 	_ rest.Schedules = restDispatcher{}
 	_ rest.Tokens    = restDispatcher{}
+	_ rest.Verifier  = restDispatcher{}
 )
 
 func (r restDispatcher) Join(ctx context.Context, id, raftAddr string, voter bool) error {
@@ -180,6 +182,15 @@ func (r restDispatcher) Transfer(ctx context.Context, to string) error {
 		return err
 	}
 	return r.store.WaitLeader(ctx)
+}
+
+func (r restDispatcher) Verify(ctx context.Context) (api.Verification, error) {
+	v, err := r.store.Verify(ctx)
+	out := api.Verification{Index: v.Index}
+	for _, m := range v.Members {
+		out.Nodes = append(out.Nodes, api.NodeChecksum(m))
+	}
+	return out, err
 }
 
 func (r restDispatcher) SaveSnapshot(ctx context.Context, w io.Writer) error {

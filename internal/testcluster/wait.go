@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Do fails the test on an error.
@@ -111,6 +113,13 @@ func (c *Cluster) Runs(key string, n int) (runs []Run) {
 func (c *Cluster) Consistent() {
 	c.t.Helper()
 	c.Same()
+	c.Try("the nodes to compare their states", func(ctx context.Context) error {
+		v, err := c.Running()[0].Store().Verify(ctx)
+		if slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs }) {
+			c.t.Fatal("the nodes found a difference between equal states: ", v)
+		}
+		return err
+	})
 	c.Do(c.Check(c.Running()[0], false))
 }
 

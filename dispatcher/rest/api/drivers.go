@@ -244,6 +244,7 @@ type ClusterNode struct {
 	LastContact time.Time `json:"lastContact,omitzero"`
 	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
 	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
+	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
 }
 
 // Certificate is a file with a certificate.

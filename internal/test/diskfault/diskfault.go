@@ -44,7 +44,7 @@ type change struct {
 
 var disks sync.Map // of *Disk, as keys
 
-// Watch puts a directory under control until the test ends. The test must be Isolated.
+// Watch puts a directory under control until the test ends. It needs RequireOwnProcess.
 func Watch(t testing.TB, dir string) *Disk {
 	d := &Disk{dir: dir + "/", then: Works}
 	disks.Store(d, nil)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestOnlySyncedWritesSurviveAPowerLoss(t *testing.T) {
-	if !Isolated(t) {
+	if !RequireOwnProcess(t) {
 		return
 	}
 	dir := t.TempDir()

@@ -10,18 +10,21 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 const childMark = "DISKFAULT_CHILD"
 
-// Isolated runs a top-level test again in a process of its own, because interception cannot be turned off. It
+// RequireOwnProcess runs a top-level test again in a process of its own, because interception cannot be turned off. It
 // returns true in that process. In the original one it returns false, and the test has nothing left to do.
-func Isolated(t *testing.T) bool {
+func RequireOwnProcess(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(childMark) != "" {
 		if err := intercept(); err != nil {
@@ -44,6 +47,9 @@ func Isolated(t *testing.T) bool {
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	if bytes.Contains(out, []byte("--- SKIP")) {
+		if slices.Contains(strings.Split(os.Getenv(fixture.RequireEnv), ","), "seccomp") {
+			t.Fatalf("%s", out)
+		}
 		t.Skipf("%s", out)
 	}
 	return false

@@ -4,8 +4,8 @@ package diskfault
 
 import "testing"
 
-// Isolated skips the test.
-func Isolated(t *testing.T) bool {
+// RequireOwnProcess skips the test.
+func RequireOwnProcess(t *testing.T) bool {
 	t.Skip("intercepting system calls needs Linux")
 	return false
 }

@@ -249,6 +249,16 @@ func (c *campaign) heals(t *testing.T) {
 		return ""
 	})
 	c.note("healthy after %.1fs", time.Since(began).Seconds())
+	eventually(t, "all states to be compared", func() string {
+		out, err := c.operator(t.Context(), "ha-dispatcher cluster verify")
+		if strings.Contains(out, "differs") {
+			t.Fatal(out)
+		}
+		if err != nil {
+			return fmt.Sprint(err, ": ", out)
+		}
+		return ""
+	})
 	if err := c.complaint(); err != nil {
 		t.Fatal(err)
 	}

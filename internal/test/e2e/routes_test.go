@@ -94,6 +94,7 @@ var exposures = map[string]exposure{
 	"rest GET /v1/cluster/events":                         diagnosis,
 	"rest POST /v1/cluster/join":                          forOperate,
 	"rest POST /v1/cluster/remove":                        forOperate,
+	"rest POST /v1/cluster/verify":                        forOperate,
 	"rest POST /v1/cluster/transfer":                      forOperate,
 	"rest POST /v1/cluster/reset-framework":               forOperate,
 	"rest POST /v1/cluster/restore":                       forOperate,

@@ -100,7 +100,7 @@ var doors = []struct {
 	{bolt, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{looplab, []string{"fsm"}, "lifecycles are defined in fsm"},
 	{zookeeper, []string{"internal/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
-	{"testing", []string{"internal/testcluster"}, "it registers flags in every program that imports it"},
+	{"testing", []string{"internal/testcluster", "internal/test/diskfault"}, "it registers flags in every program that imports it"},
 }
 
 func ours(t *testing.T) []*Package {

@@ -11,12 +11,14 @@ import "time"
 type Request struct {
 	Timeout  time.Duration // time left until the caller's deadline; 0 = none
 	Call     uint64        // identifies the call on its connection, for Cancel; 0 = never cancelled
-	Data     []byte        // Propose: the command; Ask: the question
+	Data     []byte        // Propose: the command; Ask: the question; Verified: the result, as JSON
 	PeerID   string        // Join, Remove, Transfer
 	PeerAddr string        // Join
 	Voter    bool          // Join
 	Cluster  string        // Admit
-	Version  uint32        // Admit
+	Version  uint32        // Admit, Checksum
+	Index    uint64        // Checksum: the index of the state
+	Term     uint64        // Checksum: the callee must have applied an entry of this term first
 }
 
 // Reply is the answer to every call. Code is nonzero if the call failed.
@@ -25,7 +27,7 @@ type Reply struct {
 	Detail     string // error text for humans
 	LeaderID   string // hint if the callee is not the leader
 	LeaderAddr string
-	Data       []byte // Propose: the result of Apply; Ask: the answer
+	Data       []byte // Propose: the result of Apply; Ask: the answer; Checksum
 	Index      uint64 // ReadIndex: the index; Position: last log index
 	Term       uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases

@@ -1,0 +1,243 @@
+package raftstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/rpc"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+)
+
+// Verification is a comparison of the members' states.
+type Verification struct {
+	Index   uint64 // the log index at which the states were compared
+	Members []MemberChecksum
+}
+
+// MemberChecksum is one member's part in a Verification.
+type MemberChecksum struct {
+	ID       string
+	Checksum string // the SHA-256 of its state, in hex; empty if it was skipped
+	Skipped  string // why it was not compared
+	// Differs means that a majority of the members has another state, or that there are several states and
+	// none has a majority.
+	Differs bool
+}
+
+const (
+	// reachLimit is how long a member may take to reach the index. After that, it is skipped.
+	reachLimit = 5 * time.Second
+	// quietLimit is how long to wait for the log to grow to an index that lies ahead.
+	quietLimit = time.Second
+	// verifyLimit bounds a regular comparison.
+	verifyLimit = 10 * time.Minute
+	// recheckEvery is the longest interval between comparisons while a member is known to differ.
+	recheckEvery = 10 * time.Second
+	// verifyRest is how many times as long as a regular comparison took the leader waits before the next.
+	verifyRest = 20
+)
+
+var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement Deterministic: %w", errors.ErrUnsupported)
+
+// Verify compares checksums of the members' states at one log index, which includes everything that was
+// acknowledged before the call. It can be called on any node, writes nothing to the log, and does not hold up
+// commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
+// or have another Config.Version are skipped.
+//
+// A difference is not an error, and stops no node. It is in the result, and all nodes report it in
+// Member.Differs, their Logger and a metric, until a later comparison finds that member in a majority. To
+// repair a member, stop it, call Repair, and start it again.
+//
+// Errors: errors.ErrUnsupported unless the machine is Deterministic, and those of Linearize.
+func (s *Store) Verify(ctx context.Context) (Verification, error) {
+	if _, ok := s.fsm.machine.(Deterministic); !ok {
+		return Verification{}, errNotDeterministic
+	}
+	if !s.gate.enter() {
+		return Verification{}, ErrClosed
+	}
+	defer s.gate.leave()
+	ctx, cancel := s.gate.whileOpen(ctx)
+	defer cancel()
+	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
+	for ahead := uint64(0); ctx.Err() == nil; {
+		index, err := s.Linearize(ctx)
+		if err != nil && ctx.Err() == nil {
+			return Verification{}, err
+		}
+		v, err := s.compareAt(ctx, max(index, s.AppliedIndex())+ahead)
+		switch {
+		case err == nil:
+			v.judge()
+			s.announce(ctx, v)
+			return v, nil
+		case errors.Is(err, errPassed):
+			ahead = 2*ahead + 1
+		default:
+			ahead = 0
+		}
+	}
+	return Verification{}, context.Cause(ctx)
+}
+
+var (
+	errPassed = errors.New("a member has passed the index")
+	errQuiet  = errors.New("the log has not reached the index")
+)
+
+// compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
+func (s *Store) compareAt(ctx context.Context, index uint64) (Verification, error) {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	members := s.servers()
+	v := Verification{Index: index, Members: make([]MemberChecksum, len(members))}
+	var wg sync.WaitGroup
+	q := request{Index: index, Term: s.fsm.appliedTerm.get(), Version: s.cfg.Version}
+	for i, srv := range members {
+		m := &v.Members[i]
+		m.ID = string(srv.ID)
+		wg.Go(func() {
+			switch sum, err := s.askChecksum(ctx, Peer{m.ID, string(srv.Address)}, q); {
+			case err != nil:
+				m.Skipped = err.Error()
+			case len(sum) == 0:
+				abort(errPassed)
+			default:
+				m.Checksum = hex.EncodeToString(sum)
+			}
+		})
+	}
+	growing, cancel := context.WithTimeout(ctx, quietLimit)
+	defer cancel()
+	if s.fsm.applied.wait(growing, index, s.closing) != nil {
+		abort(errQuiet)
+	}
+	wg.Wait()
+	return v, context.Cause(ctx)
+}
+
+// askChecksum calls checksum on a member. A large state takes long, so it waits as long as the member is alive.
+func (s *Store) askChecksum(ctx context.Context, p Peer, q request) ([]byte, error) {
+	if p.ID == s.cfg.NodeID {
+		return s.checksum(ctx, &q)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.bg.Go(func() {
+		for retry.Sleep(ctx, echoEvery) {
+			if m, _ := s.mesh.get(p.ID); time.Since(m.contact) > silentAfter {
+				cancel()
+			}
+		}
+	})
+	r, err := s.peers.call(ctx, p, "Checksum", q)
+	switch {
+	case errors.As(err, new(rpc.ServerError)): // it lacks the method
+		return nil, errOtherRelease
+	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrOutcomeUnknown), errors.Is(err, ErrClosed):
+		return nil, errors.New("it does not respond")
+	case errors.Is(err, ErrNotAdmitted):
+		return nil, errCatchingUp
+	}
+	return r.Data, err
+}
+
+var (
+	errOtherRelease = errors.New("it runs another release")
+	errCatchingUp   = errors.New("it is catching up")
+)
+
+// Checksum returns the checksum of the state at an index, or nothing if this node has passed it.
+func (v *service) Checksum(q *request, r *reply) error {
+	return v.run(q, r, func(ctx context.Context) (err error) {
+		r.Data, err = v.s.checksum(ctx, q)
+		return err
+	})
+}
+
+func (s *Store) checksum(ctx context.Context, q *request) ([]byte, error) {
+	if _, ok := s.fsm.machine.(Deterministic); !ok || q.Version != s.cfg.Version {
+		return nil, errOtherRelease
+	}
+	ctx, cancel := s.gate.whileOpen(ctx)
+	defer cancel()
+	reaching, cancel := context.WithTimeout(ctx, reachLimit)
+	defer cancel()
+	var state Snapshot
+	err := s.fsm.appliedTerm.wait(reaching, q.Term, s.closing) // as in Linearize
+	if err == nil {
+		state, err = s.fsm.captureAt(reaching, q.Index)
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, errCatchingUp
+	case errors.Is(err, context.Canceled):
+		return nil, context.Cause(ctx)
+	case err != nil || state == nil:
+		return nil, err
+	}
+	defer state.Release()
+	sum := sha256.New()
+	if _, err := state.WriteTo(&pacedWriter{w: sum, stopping: ctx.Done(), since: time.Now()}); err != nil {
+		return nil, err
+	}
+	return sum.Sum(nil), nil
+}
+
+// announce tells the result to the members that took part. One that misses it learns the next.
+func (s *Store) announce(ctx context.Context, v Verification) {
+	s.findings.record(v, s.log)
+	data, _ := json.Marshal(v) // can't fail: strings and numbers
+	ctx, cancel := context.WithTimeout(ctx, silentAfter)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, m := range v.Members {
+		if m.ID != s.cfg.NodeID && m.Skipped == "" {
+			wg.Go(func() { _, _ = s.peers.call(ctx, Peer{m.ID, s.addrOf(m.ID)}, "Verified", request{Data: data}) })
+		}
+	}
+	wg.Wait()
+}
+
+// Verified receives the result of another node's comparison.
+func (v *service) Verified(q *request, r *reply) error {
+	return v.run(q, r, func(context.Context) error {
+		var result Verification
+		if err := json.Unmarshal(q.Data, &result); err != nil {
+			return err
+		}
+		v.s.findings.record(result, v.s.log)
+		return nil
+	})
+}
+
+// verifyRegularly compares the states whenever that is due and this node leads.
+func (s *Store) verifyRegularly() {
+	if _, ok := s.fsm.machine.(Deterministic); !ok || s.cfg.VerifyInterval < 0 {
+		return
+	}
+	ctx, cancel := s.gate.whileOpen(context.Background())
+	defer cancel()
+	last, took := time.Now(), time.Duration(0)
+	for retry.Sleep(ctx, min(s.cfg.VerifyInterval, recheckEvery)) {
+		interval := max(s.cfg.VerifyInterval, verifyRest*took)
+		if s.findings.any() { // so that a repair shows soon, and restarted nodes learn of the difference
+			interval = took
+		}
+		if time.Since(last) < interval || !s.IsLeader() {
+			continue
+		}
+		began := time.Now()
+		round, cancel := context.WithTimeout(ctx, verifyLimit)
+		if _, err := s.Verify(round); err == nil { // otherwise, it is still due
+			last, took = time.Now(), time.Since(began)
+		}
+		cancel()
+	}
+}
