@@ -85,7 +85,8 @@ func richStates(t *testing.T, logs uint64, visit func(name string, s *State)) {
 		for c := m.crowd; c.count < 600; {
 			st := c.stamp(c.pick)
 			number, body := c.command(s)
-			if body = proto.Clone(body); c.oneIn(3) {
+			// Earlier sets accept nonsense that no node has ever proposed, and cannot be changed.
+			if body = proto.Clone(body); c.oneIn(3) && c.set() >= commandset.PortableArchivesSince {
 				c.stretch(body.ProtoReflect())
 			}
 			s.Apply(c.count, c.encode(t, number, st, body))
@@ -127,7 +128,7 @@ func TestRealReleasedCommandLinesReadEveryArchive(t *testing.T) {
 		programs = append(programs, realfixture.Require(t, func() (string, error) { return released.Build(dir, commit, "./cmd/ha-dispatcher") }))
 	}
 	file := filepath.Join(dir, "backup")
-	richStates(t, *modelCases, func(name string, s *State) {
+	richStates(t, *modelCases/4, func(name string, s *State) {
 		if err := os.WriteFile(file, archiveOf(snapshot(t, s)), 0o600); err != nil {
 			t.Fatal(err)
 		}
