@@ -37,6 +37,19 @@ func TestARetriedDriverFreesItsQuota(t *testing.T) {
 	})
 }
 
+func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.log.Clocked = true
+		for _, key := range []string{"resume", "pause", "resume"} {
+			must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")}, dispatcher.Request{Key: key}))
+		}
+		v, err := s.svc.View(t.Context(), dispatcher.Linearizable)
+		if must(t, err); !v.Quota("default", "").GetPaused() {
+			t.Error("the queue runs, want it paused")
+		}
+	})
+}
+
 func (s *stage) schedule(name, cron string) {
 	s.t.Helper()
 	sub := launch.Submission{AppResource: "http://h/app.jar", Properties: map[string]string{"spark.app.name": "d", "spark.mesos.dispatcher.command": "true"}}

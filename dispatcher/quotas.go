@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -36,7 +37,8 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		return err
 	}
 	if s.log.Status().MinVersion >= commandset.SharingSince {
-		return s.do(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: next, Keep: keep})
+		what, _ := json.Marshal(c) // another change with the same key is another request
+		return s.change(ctx, fsm.NumberSetQuota, "set quota "+string(what), req, &fsmpb.SetQuota{Quota: next, Keep: keep})
 	}
 	// Older members can only replace the whole quota.
 	old := v.Quota(c.Queue, c.User)

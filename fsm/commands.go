@@ -124,7 +124,7 @@ var commands = map[Number]command{
 	NumberRunSchedule:     {"run schedule", 6, remembered, by(applyRunSchedule)},
 	NumberCancelBackfill:  {"cancel backfill", 7, remembered, by(applyCancelBackfill)},
 	NumberGiveSchedule:    {"give schedule", 7, remembered, by(applyGiveSchedule)},
-	NumberSetQuota:        {"set quota", 6, idempotent, by(applySetQuota)},
+	NumberSetQuota:        {"set quota", 6, remembered, by(applySetQuota)},
 	NumberExpireDrivers:   {"expire drivers", 6, idempotent, by(applyExpireDrivers)},
 	NumberConfirmLaunches: {"confirm launches", 8, idempotent, by(applyConfirmLaunches)},
 

@@ -108,7 +108,7 @@ func (o Origin) request(n Number, subject string) *request {
 
 // remember keeps the outcome of a command that must not be executed twice.
 func (t *txn) remember(c *fsmpb.Command, r *fsmpb.Result) {
-	if !commands[Number(c.Number)].remembered {
+	if n := Number(c.Number); !commands[n].remembered || n == NumberSetQuota && t.set < commandset.QuotaRequestsSince {
 		return
 	}
 	if Code(r.Code) == CodeNotReady || Code(r.Code) == CodeQueueFull {

@@ -57,4 +57,6 @@ const (
 	IgnorePauseSince = 8
 	// AdoptedIdentitySince: an attempt that is adopted after a restore gets its framework id and its secret back.
 	AdoptedIdentitySince = 8
+	// QuotaRequestsSince: a repeated SetQuota is recognized, so that it cannot undo a later one.
+	QuotaRequestsSince = 8
 )
