@@ -1056,9 +1056,10 @@ paths:
                     items:
                       type: object
                       additionalProperties: false
-                      required: [id, differs]
+                      required: [id, voter, differs]
                       properties:
                         id: {type: string}
+                        voter: {type: boolean}
                         checksum: {type: string, description: "The SHA-256 of the node's state, in hex."}
                         skipped: {type: string, description: Why the node was not compared.}
                         differs: {type: boolean, description: "A majority has another state, or there are several states and none has a majority."}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 )
@@ -20,7 +21,7 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.peers.call(ctx, leader, "Ask", request{Data: question})
+	r, err := s.peers.call(ctx, leader, "Ask", request{Data: bytes.Clone(question)})
 	return r.Data, err
 }
 

@@ -6,18 +6,25 @@ import (
 	"sync"
 )
 
-// majority returns the checksum that more than half of the members have, or "", and how many different ones
+// majority returns the checksum that more than half of the voters have, or "", and how many different ones
 // there are.
 func (v *Verification) majority() (checksum string, different int) {
-	count := make(map[string]int)
+	votes, voters := make(map[string]int), 0
 	for _, m := range v.Members {
-		if m.Checksum != "" {
-			if count[m.Checksum]++; count[m.Checksum] > len(v.Members)/2 {
-				checksum = m.Checksum
-			}
+		vote := 0
+		if m.Voter {
+			vote = 1
+		}
+		if voters += vote; m.Checksum != "" {
+			votes[m.Checksum] += vote
 		}
 	}
-	return checksum, len(count)
+	for sum, n := range votes {
+		if n > voters/2 {
+			checksum = sum
+		}
+	}
+	return checksum, len(votes)
 }
 
 // judge sets Differs.
@@ -34,6 +41,8 @@ type findings struct {
 	mu       sync.Mutex
 	index    uint64            // of the latest comparison
 	problems map[string]string // by member
+	agreeing []string          // the majority in the latest comparison
+	complete bool              // that comparison included all members
 	metrics  *metrics
 }
 
@@ -44,7 +53,8 @@ func (f *findings) record(v Verification, log *slog.Logger) {
 		return
 	}
 	agreed, _ := v.majority()
-	problems, complete := make(map[string]string), true
+	problems := make(map[string]string)
+	f.agreeing, f.complete = nil, true
 	for _, m := range v.Members {
 		was := f.problems[m.ID]
 		switch {
@@ -60,7 +70,10 @@ func (f *findings) record(v Verification, log *slog.Logger) {
 		if m.Differs && was == "" {
 			log.Error("raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
 		}
-		complete = complete && m.Checksum != ""
+		if agreed != "" && m.Checksum == agreed {
+			f.agreeing = append(f.agreeing, m.ID)
+		}
+		f.complete = f.complete && m.Checksum != ""
 	}
 	for id := range f.problems {
 		if problems[id] == "" {
@@ -73,7 +86,7 @@ func (f *findings) record(v Verification, log *slog.Logger) {
 		}
 	}
 	f.index, f.problems = v.Index, problems
-	if complete {
+	if f.complete {
 		f.metrics.verified.SetToCurrentTime()
 	}
 }
@@ -85,8 +98,18 @@ func (f *findings) of(id string) string {
 	return f.problems[id]
 }
 
-func (f *findings) any() bool {
+func (f *findings) allAgree() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.problems) > 0
+	return f.complete && len(f.problems) == 0
+}
+
+// betterThan returns the members of the majority, if this one differs from it.
+func (f *findings) betterThan(id string) []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.problems[id] == "" {
+		return nil
+	}
+	return f.agreeing
 }

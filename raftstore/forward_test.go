@@ -151,3 +151,20 @@ func TestACallToADeafLeaderEndsWithItsContext(t *testing.T) {
 	ears[f.ID].now.Store(false)
 	f.Propose([]byte("y"))
 }
+
+func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
+	c := newCluster(t, storetest.Options{})
+	leader := c.Leader()
+	follower := c.Others(leader)[0]
+	follower.Propose([]byte("good"))
+	for i := range 1000 {
+		data := []byte("good")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Microsecond)
+		_, _ = follower.Store().Propose(ctx, data)
+		copy(data, "evil")
+		cancel()
+	}
+	if follower.Propose([]byte("good")); holds(leader.Inside(), "evil") {
+		t.Error("the leader applied a command that nobody proposed")
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -165,10 +166,9 @@ func (h *campaign) recover() {
 		h.disks[n].Break(slices.Repeat([]diskfault.Fault{diskfault.Works}, h.IntN(50))...)
 		_ = raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(h.members))
 		h.stop(n)
-		after, err := raftstore.Inspect(n.Dir, "")
-		if h.must(err); after.Cluster == before.Cluster {
-			h.must(raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(h.members)))
-		}
+		peers := peersOf(h.members)
+		h.Shuffle(len(peers), reflect.Swapper(peers))
+		h.must(raftstore.RecoverPeers(n.Dir, "", &list{}, peers))
 	}
 	h.c.Network.Heal()
 	for _, i := range h.Perm(3)[:2] {

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
@@ -49,10 +50,10 @@ func (c *metadata) votes(id string) bool { return !slices.Contains(c.Voteless, i
 func newClusterID() string { return rand.Text() }
 
 // recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
-// nodes that were left out can't rejoin, and is the same on every node given the same list.
+// nodes that were left out can't rejoin, and is the same on every node given the same peers.
 func recoveredID(old string, peers []Peer) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%q %q", old, peers)
+	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
 	return fmt.Sprintf("%X", h.Sum(nil)[:13])
 }
 

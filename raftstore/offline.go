@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -76,7 +77,11 @@ func Inspect(dataDir, keyFile string) (Info, error) {
 		return Info{}, err
 	}
 	defer o.close()
-	info := Info{NodeID: o.dir.meta.NodeID, Cluster: o.dir.meta.Cluster}
+	return o.inspect()
+}
+
+func (o *offline) inspect() (info Info, err error) {
+	info = Info{NodeID: o.dir.meta.NodeID, Cluster: o.dir.meta.Cluster}
 	if info.FirstIndex, err = o.files.log.FirstIndex(); err != nil {
 		return info, err
 	}
@@ -224,6 +229,16 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 	return meta, nil
 }
 
+// recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
+// then keeps its id, so that it does not matter how often each of them is recovered.
+func (o *offline) recoveredWith(peers []Peer) (bool, error) {
+	info, err := o.inspect()
+	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
+		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
+	})
+	return same && len(peers) > 1 && info.ConfigurationIndex == 1, err // the index that raft.RecoverCluster writes
+}
+
 // recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
 // nodes that elect the first one may have missed elections that another survivor has seen.
 const recoveryTerms = 1_000_000
@@ -254,6 +269,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	if err := dropReplaced(o.files.log, o.snaps); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
+	repeated, err := o.recoveredWith(peers)
+	if err != nil {
+		return err
+	}
 	if term := o.files.votes.rec.term; term > 0 && len(peers) > 1 {
 		if err := o.files.votes.SetUint64([]byte(keyTerm), term+recoveryTerms); err != nil {
 			return fmt.Errorf("raftstore: recover: %w", err)
@@ -263,8 +282,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	f.log = o.files.log
 	id := ""
 	f.onMetadata = func(c *metadata) {
-		next := *c // after an interrupted recovery, c already has the new id, but node.json does not
-		next.Cluster, next.Founders = recoveredID(cmp.Or(o.dir.meta.Cluster, c.Cluster), peers), 0
+		next := *c
+		if !repeated {
+			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
+		}
 		id = next.Cluster
 		f.metadata.Store(&next)
 	}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +84,7 @@ func (s *Store) forward(ctx context.Context, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := s.peers.call(ctx, leader, "Propose", request{Data: data})
+	reply, err := s.peers.call(ctx, leader, "Propose", request{Data: bytes.Clone(data)}) // it may be sent after the call has given up
 	if err != nil {
 		return nil, s.leaderStops(err)
 	}

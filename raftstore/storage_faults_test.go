@@ -107,7 +107,7 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 	for _, kind := range []LogStore{WAL, Bolt} {
 		each("a truncation is repeated", kind, func(l *faultyLog, calls int) {
 			l.dir.patience.start(slog.New(slog.DiscardHandler), nil)
-			l.disk.Plan(working(calls, diskfault.Tears)...)
+			l.disk.Plan(working(calls, diskfault.Tears, diskfault.Fails, diskfault.Fails)...)
 			l.must(l.dir.patience.insist("", func() error { return l.log.DeleteRange(3, 4) }))
 			l.must(l.dir.patience.insist("", func() error { return l.append(2, 3, 3, 10) }))
 			l.powerCycle()

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 )
 
@@ -23,9 +25,10 @@ type Verification struct {
 // MemberChecksum is one member's part in a Verification.
 type MemberChecksum struct {
 	ID       string
+	Voter    bool
 	Checksum string // the SHA-256 of its state, in hex; empty if it was skipped
 	Skipped  string // why it was not compared
-	// Differs means that a majority of the members has another state, or that there are several states and
+	// Differs means that a majority of the voters has another state, or that there are several states and
 	// none has a majority.
 	Differs bool
 }
@@ -37,7 +40,7 @@ const (
 	quietLimit = time.Second
 	// verifyLimit bounds a regular comparison.
 	verifyLimit = 10 * time.Minute
-	// recheckEvery is the longest interval between comparisons while a member is known to differ.
+	// recheckEvery is the longest interval between comparisons until all members are known to agree.
 	recheckEvery = 10 * time.Second
 	// verifyRest is how many times as long as a regular comparison took the leader waits before the next.
 	verifyRest = 20
@@ -51,8 +54,9 @@ var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement 
 // or have another Config.Version are skipped.
 //
 // A difference is not an error, and stops no node. It is in the result, and all nodes report it in
-// Member.Differs, their Logger and a metric, until a later comparison finds that member in a majority. To
-// repair a member, stop it, call Repair, and start it again.
+// Member.Differs, their Logger and a metric, until a later comparison finds that member in a majority. A leader
+// that differs from a majority hands over, so that its snapshots do not spread its state.
+// To repair a member, stop it, call Repair, and start it again.
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic, and those of Linearize.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
@@ -67,11 +71,11 @@ func (s *Store) Verify(ctx context.Context) (Verification, error) {
 	defer cancel()
 	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
 	for ahead := uint64(0); ctx.Err() == nil; {
-		index, err := s.Linearize(ctx)
+		at, err := s.reads.join(ctx, s, false)
 		if err != nil && ctx.Err() == nil {
 			return Verification{}, err
 		}
-		v, err := s.compareAt(ctx, max(index, s.AppliedIndex())+ahead)
+		v, err := s.compareAt(ctx, logPosition{at.Term, at.Index + ahead})
 		switch {
 		case err == nil:
 			v.judge()
@@ -92,16 +96,16 @@ var (
 )
 
 // compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
-func (s *Store) compareAt(ctx context.Context, index uint64) (Verification, error) {
+func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	members := s.servers()
-	v := Verification{Index: index, Members: make([]MemberChecksum, len(members))}
+	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := request{Index: index, Term: s.fsm.appliedTerm.get(), Version: s.cfg.Version}
+	q := request{Index: at.Index, Term: at.Term, Version: s.cfg.Version}
 	for i, srv := range members {
 		m := &v.Members[i]
-		m.ID = string(srv.ID)
+		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
 		wg.Go(func() {
 			switch sum, err := s.askChecksum(ctx, Peer{m.ID, string(srv.Address)}, q); {
 			case err != nil:
@@ -113,11 +117,13 @@ func (s *Store) compareAt(ctx context.Context, index uint64) (Verification, erro
 			}
 		})
 	}
-	growing, cancel := context.WithTimeout(ctx, quietLimit)
-	defer cancel()
-	if s.fsm.applied.wait(growing, index, s.closing) != nil {
-		abort(errQuiet)
-	}
+	s.bg.Go(func() {
+		if retry.Sleep(ctx, quietLimit) { // ask the leader, because this node may lag
+			if committed, err := s.reads.join(ctx, s, false); err == nil && committed.Index < at.Index {
+				abort(errQuiet)
+			}
+		}
+	})
 	wg.Wait()
 	return v, context.Cause(ctx)
 }
@@ -217,27 +223,37 @@ func (v *service) Verified(q *request, r *reply) error {
 	})
 }
 
-// verifyRegularly compares the states whenever that is due and this node leads.
+// verifyRegularly compares the states whenever this node leads.
 func (s *Store) verifyRegularly() {
 	if _, ok := s.fsm.machine.(Deterministic); !ok || s.cfg.VerifyInterval < 0 {
 		return
 	}
-	ctx, cancel := s.gate.whileOpen(context.Background())
-	defer cancel()
-	last, took := time.Now(), time.Duration(0)
-	for retry.Sleep(ctx, min(s.cfg.VerifyInterval, recheckEvery)) {
-		interval := max(s.cfg.VerifyInterval, verifyRest*took)
-		if s.findings.any() { // so that a repair shows soon, and restarted nodes learn of the difference
-			interval = took
+	_ = s.RunWhileLeader(s.gate.open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
+		var last time.Time
+		var took time.Duration
+		for retry.Sleep(ctx, min(s.cfg.VerifyInterval, time.Second)) {
+			interval := s.cfg.VerifyInterval
+			if !s.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
+				interval = min(interval, recheckEvery)
+			}
+			if began := time.Now(); began.Sub(last) >= max(interval, verifyRest*took) {
+				round, cancel := context.WithTimeout(ctx, verifyLimit)
+				_, _ = s.Verify(round) // a metric shows if it keeps failing
+				cancel()
+				last, took = time.Now(), time.Since(began)
+			}
+			s.handOverIfDifferent(ctx)
 		}
-		if time.Since(last) < interval || !s.IsLeader() {
-			continue
+		return nil
+	})
+}
+
+// handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
+func (s *Store) handOverIfDifferent(ctx context.Context) {
+	for _, id := range s.findings.betterThan(s.cfg.NodeID) {
+		if s.askAble(ctx, Peer{id, s.addrOf(id)}) == nil && s.transferLocal(ctx, id) == nil {
+			s.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
+			return
 		}
-		began := time.Now()
-		round, cancel := context.WithTimeout(ctx, verifyLimit)
-		if _, err := s.Verify(round); err == nil { // otherwise, it is still due
-			last, took = time.Now(), time.Since(began)
-		}
-		cancel()
 	}
 }

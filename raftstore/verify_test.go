@@ -69,6 +69,7 @@ func TestANodeThatDiffersIsNamedUntilItIsRepaired(t *testing.T) {
 	if got := metrics.sum(t, "ha_dispatcher_raftstore_state_differs"); got != 3 {
 		t.Errorf("the metric adds up to %v, want 1 on each node", got)
 	}
+	c.NextLeader(bad)
 	bad.Propose([]byte("it still works"))
 
 	bad.Crash()
@@ -161,7 +162,8 @@ func TestCommandsGoOnAndTheLeaderDiesDuringAComparison(t *testing.T) {
 	t.Parallel()
 	var began atomic.Int32
 	finish := make(chan struct{})
-	c := storetest.New(t, func() *slowHash { return &slowHash{began: &began, finish: finish} }, steady(storetest.Options{}))
+	c := storetest.New(t, func() *slowHash { return &slowHash{began: &began, finish: finish} },
+		steady(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.VerifyInterval = -1 }}))
 	leader := c.Leader()
 	c.Applied()
 	var v raftstore.Verification
@@ -187,9 +189,10 @@ func TestCommandsGoOnAndTheLeaderDiesDuringAComparison(t *testing.T) {
 func TestVerifySkipsANodeThatLags(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	c.Nodes[0].Lead()
+	c.Applied()
 	c.Nodes[2].Disk.Hang()
 	c.Nodes[0].Propose([]byte("x"))
-	wantVerified(t, c, c.Nodes[0], "ok, ok, it is catching up")
+	wantVerified(t, c, c.Nodes[2], "ok, ok, it is catching up")
 }
 
 func TestVerifyNeedsADeterministicMachine(t *testing.T) {
@@ -197,4 +200,18 @@ func TestVerifyNeedsADeterministicMachine(t *testing.T) {
 	if _, err := c.Leader().Store().Verify(c.Ctx()); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %v, want ErrUnsupported", err)
 	}
+}
+
+func TestNonVotersDoNotCountTowardTheMajority(t *testing.T) {
+	c := newCluster(t, storetest.Options{Nodes: 1})
+	leader := c.Leader()
+	for range 2 {
+		n := c.Add()
+		if err := leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Applied()
+	corrupt(leader)
+	wantVerified(t, c, leader, "ok, differs, differs")
 }

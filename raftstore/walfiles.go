@@ -24,6 +24,9 @@ type walFiles struct {
 }
 
 func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
+	}
 	var f *segmentFile
 	err := w.steps.run("start the next file of the log", func() (err error) {
 		if f, err = w.create(dir, name, size); err != nil {
@@ -37,19 +40,19 @@ func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, err
 	return f, nil
 }
 
-// create leaves no file behind if it fails.
+// create replaces what a failed attempt has left.
 func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
+	if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
 	f, err := w.FS.Create(dir, name, size)
-	if err == nil {
-		if err = f.Sync(); err == nil { // also syncs the directory, but only the first time
-			return &segmentFile{WritableFile: f, file: &f.(*walfs.File).File, steps: w.steps, size: int64(size)}, nil
-		}
-		f.Close()
+	if err != nil {
+		return nil, err
 	}
-	if !errors.Is(err, fs.ErrExist) {
-		_ = os.Remove(filepath.Join(dir, name)) // it may not exist
+	if err := f.Sync(); err != nil { // also syncs the directory, but only the first time
+		return nil, errors.Join(err, f.Close())
 	}
-	return nil, err
+	return &segmentFile{WritableFile: f, file: &f.(*walfs.File).File, steps: w.steps, size: int64(size)}, nil
 }
 
 func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
@@ -62,7 +65,7 @@ func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 		return nil, errors.Join(err, file.Close())
 	}
 	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, unsure: resync{path: file.Name()}}
-	f.unsure.start(used)
+	f.unsure.start(max(used, 1)) // even an empty file may not be in its directory for good
 	return f, nil
 }
 

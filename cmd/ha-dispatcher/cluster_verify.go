@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +19,13 @@ import (
 func newVerify() *cobra.Command {
 	c := appVerb("verify", "Check that all nodes have the same state", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
+			if _, err := cl.Cluster(ctx); err != nil { // finds a server that responds; Verify would wait minutes for each
+				return err
+			}
 			v, err := cl.Verify(ctx)
+			if errors.Is(err, client.ErrNotOffered) {
+				return &exitError{exitUnavailable, err}
+			}
 			if err != nil {
 				return err
 			}
@@ -43,6 +51,8 @@ func printVerification(w io.Writer, v *api.Verification) {
 			result = "differs"
 		case n.Skipped != "":
 			result = "skipped: " + plain(n.Skipped)
+		case len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, func(o api.NodeChecksum) bool { return o.ID != n.ID && o.Checksum != "" }):
+			result = "nothing to compare with"
 		}
 		fmt.Fprintf(w, "%s\t%d\t%.16s\t%s\n", n.ID, v.Index, cmp.Or(n.Checksum, "-"), result)
 	}

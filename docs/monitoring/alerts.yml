@@ -23,6 +23,16 @@ groups:
         annotations:
           summary: The state of node {{ $labels.member }} differs from that of the others.
           description: It may give wrong answers, and act on them as the leader. Follow the runbook "Repair a node whose state differs".
+      - alert: HaDispatcherStatesNotCompared
+        # It stays silent while a node is down or too old to have the metric.
+        expr: |
+          time() - max by (job) (ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher"}) > 3600
+            and count by (job) (ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher"}) == count by (job) (up{job="ha-dispatcher"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The states of all nodes have not been compared for over an hour.
+          description: Run 'ha-dispatcher cluster verify' to see which node is skipped, and why.
       - alert: HaDispatcherNodeDown
         expr: up{job="ha-dispatcher"} == 0
         for: 2m

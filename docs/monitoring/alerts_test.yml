@@ -179,3 +179,17 @@ tests:
             exp_annotations:
               summary: The state of node n2 differs from that of the others.
               description: It may give wrong answers, and act on them as the leader. Follow the runbook "Repair a node whose state differs".
+  - name: comparisons stop
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ha-dispatcher",instance="n1"}', values: 1x130}
+      - {series: 'ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher",instance="n1"}', values: 60x130}
+    alert_rule_test:
+      - {eval_time: 1h, alertname: HaDispatcherStatesNotCompared}
+      - eval_time: 125m
+        alertname: HaDispatcherStatesNotCompared
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: The states of all nodes have not been compared for over an hour.
+              description: Run 'ha-dispatcher cluster verify' to see which node is skipped, and why.

@@ -9,6 +9,7 @@ type Verification struct {
 // NodeChecksum is one node's part in a Verification.
 type NodeChecksum struct {
 	ID       string `json:"id"`
+	Voter    bool   `json:"voter"`
 	Checksum string `json:"checksum,omitempty"` // the SHA-256 of its state, in hex
 	Skipped  string `json:"skipped,omitempty"`  // why it was not compared
 	// Differs means that a majority has another state, or that there are several states and none has a majority.

@@ -57,7 +57,7 @@ func RequireOwnProcess(t *testing.T) bool {
 
 var intercepted = map[uint32]string{
 	unix.SYS_PWRITE64: "write", unix.SYS_FSYNC: "sync", unix.SYS_FDATASYNC: "sync",
-	unix.SYS_FALLOCATE: "allocation", unix.SYS_FTRUNCATE: "resizing",
+	unix.SYS_FALLOCATE: "allocation", unix.SYS_FTRUNCATE: "resizing", unix.SYS_UNLINKAT: "removal", unix.SYS_RENAMEAT: "renaming",
 }
 
 // intercept makes the kernel ask a goroutine of this process about each such call; see seccomp_unotify(2).
@@ -128,6 +128,11 @@ func supervise(listener uintptr, memory *os.File) {
 func (n *notification) allowed(memory *os.File) bool {
 	c := call{name: intercepted[n.number], handle: fmt.Sprint("/proc/self/fd/", n.args[0])}
 	c.path, _ = os.Readlink(c.handle)
+	if int32(n.args[0]) == unix.AT_FDCWD { // the call has a path instead of a file
+		path := make([]byte, unix.PathMax)
+		_, _ = memory.ReadAt(path, int64(n.args[1])) // the memory may end after the path
+		c.path = unix.ByteSliceToString(path)
+	}
 	d := diskOf(c.path)
 	if d == nil {
 		return true
