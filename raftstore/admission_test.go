@@ -41,35 +41,37 @@ func votes(t *testing.T, c *cluster, id string, want bool) {
 // One follower is down, another loses its disk, and then the leader dies. The two
 // survivors could elect a leader that lacks everything written since.
 func TestANodeThatLostItsDiskHelpsElectNobody(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
-	leader := c.Leader()
-	away, empty := c.Others(leader)[0], c.Others(leader)[1]
-	away.Crash()
-	for i := range 20 {
-		leader.Propose(fmt.Append(nil, i))
-	}
-	empty.Crash()
-	lose(t, empty)
-	empty.Start()
-	leader.Crash()
-	away.Start()
-	for end := time.Now().Add(5 * raftstore.LAN.Election); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		for _, n := range c.Running() {
-			if n.Store().Status().Role == raftstore.Leader {
-				t.Fatalf("%s leads without the last commands", n.ID)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
+		leader := c.Leader()
+		away, empty := c.Others(leader)[0], c.Others(leader)[1]
+		away.Crash()
+		for i := range 20 {
+			leader.Propose(fmt.Append(nil, i))
+		}
+		empty.Crash()
+		lose(t, empty)
+		empty.Start()
+		leader.Crash()
+		away.Start()
+		for end := time.Now().Add(5 * raftstore.LAN.Election); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			for _, n := range c.Running() {
+				if n.Store().Status().Role == raftstore.Leader {
+					t.Fatalf("%s leads without the last commands", n.ID)
+				}
 			}
 		}
-	}
-	if why := empty.Store().Status().Waiting; !strings.Contains(why, "empty") {
-		t.Errorf("it says %q", why)
-	}
-	leader.Start()
-	c.Leader()
-	votes(t, c, empty.ID, true)
-	c.Same()
-	if n := len(empty.Inside().all()); n < 20 {
-		t.Errorf("%d of 20 acknowledged commands are left", n)
-	}
+		if why := empty.Store().Status().Waiting; !strings.Contains(why, "empty") {
+			t.Errorf("it says %q", why)
+		}
+		leader.Start()
+		c.Leader()
+		votes(t, c, empty.ID, true)
+		c.Same()
+		if n := len(empty.Inside().all()); n < 20 {
+			t.Errorf("%d of 20 acknowledged commands are left", n)
+		}
+	})
 }
 
 // The leader joined later, so it isn't in the peer list of a node that has lost

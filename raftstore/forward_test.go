@@ -60,33 +60,35 @@ func begun(c *cluster, leader *node, call func(ctx context.Context) error) (canc
 
 // A caller gives up without a deadline that the leader could know about.
 func TestAForwardedCallEndsWithItsContext(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.DiskDeadline = time.Hour }})
-	l := c.Leader()
-	f := c.Others(l)[0]
-	c.Applied()
-	joiner := c.Add()
-	joiner.Disk.Hang() // it never catches up
-	end := func(what string, cancel func(), ended <-chan error) {
-		t.Helper()
-		cancel()
-		if err := <-ended; !errors.Is(err, context.Canceled) || !errors.Is(err, raftstore.ErrOutcomeUnknown) {
-			t.Errorf("%s: %v", what, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.DiskDeadline = time.Hour }})
+		l := c.Leader()
+		f := c.Others(l)[0]
+		c.Applied()
+		joiner := c.Add()
+		joiner.Disk.Hang() // it never catches up
+		end := func(what string, cancel func(), ended <-chan error) {
+			t.Helper()
+			cancel()
+			if err := <-ended; !errors.Is(err, context.Canceled) || !errors.Is(err, raftstore.ErrOutcomeUnknown) {
+				t.Errorf("%s: %v", what, err)
+			}
+			for _, n := range []*node{l, f} {
+				c.Until(n.ID+" to have forgotten the "+what, func() bool { return n.Store().Calls() == 0 })
+			}
 		}
-		for _, n := range []*node{l, f} {
-			c.Until(n.ID+" to have forgotten the "+what, func() bool { return n.Store().Calls() == 0 })
-		}
-	}
-	cancel, ended := begun(c, l, func(ctx context.Context) error {
-		return f.Store().Join(ctx, raftstore.Peer{ID: joiner.ID, Addr: joiner.Addr}, true)
+		cancel, ended := begun(c, l, func(ctx context.Context) error {
+			return f.Store().Join(ctx, raftstore.Peer{ID: joiner.ID, Addr: joiner.Addr}, true)
+		})
+		c.Until("the node to be a member", func() bool { return len(l.Store().Status().Members) == 4 })
+		end("join", cancel, ended)
+		l.Disk.Hang()
+		cancel, ended = begun(c, l, func(ctx context.Context) error {
+			_, err := f.Store().Propose(ctx, []byte("x"))
+			return err
+		})
+		end("command", cancel, ended)
 	})
-	c.Until("the node to be a member", func() bool { return len(l.Store().Status().Members) == 4 })
-	end("join", cancel, ended)
-	l.Disk.Hang()
-	cancel, ended = begun(c, l, func(ctx context.Context) error {
-		_, err := f.Store().Propose(ctx, []byte("x"))
-		return err
-	})
-	end("command", cancel, ended)
 }
 
 // deaf is a network in which a node's connections stop accepting data, as if the

@@ -19,25 +19,27 @@ func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
 		"it does not reach one":     {func(n *storetest.Network, leader, a, _ string) { n.Shut(leader, a) }, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cl := newCluster(t, storetest.Options{})
-			old := cl.Leader()
-			connected(t, cl)
-			a, b := cl.Others(old)[0], cl.Others(old)[1]
-			c.shut(cl.Network, old.Addr, a.Addr, b.Addr)
-			next := cl.NextLeader(old)
-			if c.next == "b" && next != b {
-				t.Errorf("%s leads, which has the same problem", next.ID)
-			}
-			a.Propose([]byte("a"))
-			b.Propose([]byte("b"))
-			term := next.Store().Status().Term
-			for end := time.Now().Add(6 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				if st := next.Store().Status(); st.Term != term || !st.Ready {
-					t.Fatalf("%s led in term %d, and is %s in term %d", next.ID, term, st.Role, st.Term)
+			inVirtualTime(t, func(t *testing.T) {
+				cl := virtualCluster(t, storetest.Options{})
+				old := cl.Leader()
+				connected(t, cl)
+				a, b := cl.Others(old)[0], cl.Others(old)[1]
+				c.shut(cl.Network, old.Addr, a.Addr, b.Addr)
+				next := cl.NextLeader(old)
+				if c.next == "b" && next != b {
+					t.Errorf("%s leads, which has the same problem", next.ID)
 				}
-			}
-			cl.Network.Heal()
-			cl.Same()
+				a.Propose([]byte("a"))
+				b.Propose([]byte("b"))
+				term := next.Store().Status().Term
+				for end := time.Now().Add(6 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+					if st := next.Store().Status(); st.Term != term || !st.Ready {
+						t.Fatalf("%s led in term %d, and is %s in term %d", next.ID, term, st.Role, st.Term)
+					}
+				}
+				cl.Network.Heal()
+				cl.Same()
+			})
 		})
 	}
 }

@@ -1,0 +1,27 @@
+package raftstore_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// inVirtualTime runs a test with a clock that advances only while all its goroutines wait. Timeouts then take no
+// time, and a busy machine causes no election. The test cannot use TCP. The clock also stands still while a goroutine
+// waits for a mutex, so nothing may sleep while it holds one.
+func inVirtualTime(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // raft's goroutines finish their backoff after a shutdown
+		test(t)
+	})
+}
+
+// virtualCluster is newCluster for use within inVirtualTime. Its nodes have the WAN timers.
+func virtualCluster(t *testing.T, opts storetest.Options) *cluster {
+	t.Helper()
+	return storetest.New(t, func() *list { return &list{} }, opts)
+}
