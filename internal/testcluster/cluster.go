@@ -59,6 +59,7 @@ type Cluster struct {
 	nodes []*Node
 	http  *http.Client
 	traps traps
+	log   tail
 }
 
 // New starts Mesos and all nodes, and stops them at the end of the test. It does
@@ -102,6 +103,7 @@ func New(t storetest.TB, opts Options) *Cluster {
 		byID[n.ID].Node = n
 		c.nodes = append(c.nodes, byID[n.ID])
 	}
+	t.Cleanup(c.explainFailure)
 	t.Cleanup(c.DisarmAll)
 	return c
 }

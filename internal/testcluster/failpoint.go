@@ -101,6 +101,7 @@ func (ts *traps) pass(ctx context.Context, n *Node, name string) error {
 	if t == nil {
 		return nil
 	}
+	n.c.Logger().Info("test: caught at a failpoint", "node", n.ID, "failpoint", name)
 	close(t.caught)
 	if t.action == CrashThere {
 		go func() {

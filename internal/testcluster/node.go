@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"time"
 
@@ -47,6 +48,7 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 		"spark.mesos.retainedDrivers":         "100000",
 	}
 	maps.Copy(conf, n.c.opts.Conf)
+	cfg.Logger = slog.New(slog.NewMultiHandler(cfg.Logger.Handler(), n.c.Logger().Handler()))
 	return node.Config{
 		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
 		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test",

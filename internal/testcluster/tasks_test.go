@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -100,6 +101,7 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 		return
 	}
 	defer res.Body.Close()
+	d.Logger().Info("driver: connected", "url", url, "status", res.Status, "running", c.Running)
 	// A heartbeat is an empty line. It is answered too, because jobs may have come back since the last answer.
 	for in := bufio.NewScanner(res.Body); res.StatusCode == http.StatusOK && in.Scan(); {
 		var m api.TaskMessage
@@ -120,7 +122,13 @@ func (d *taskDriver) answer(ctx context.Context, url string, answer api.TaskAnsw
 		err = json.NewDecoder(res.Body).Decode(&receipt)
 		res.Body.Close()
 	}
-	if err != nil || res.StatusCode != http.StatusOK {
+	if err == nil && res.StatusCode != http.StatusOK {
+		err = errors.New(res.Status)
+	}
+	if err != nil || receipt.Expired {
+		d.Logger().Info("driver: answer not accepted", "error", err, "expired", receipt.Expired, "tasks", len(answer.Tasks), "next", d.next)
+	}
+	if err != nil {
 		return false
 	}
 	if receipt.Expired {
@@ -183,6 +191,7 @@ func (d *taskDriver) end(id int64, state string, data []byte) {
 	switch {
 	case !runs: // told again by the next leader
 	case state != "FINISHED" || data == nil:
+		d.Logger().Info("driver: repeating a job", "task", id, "state", state)
 		d.todo = append(d.todo, job)
 	case string(data) != job:
 		d.tb.Errorf("the result of %s is %q", job, data)
@@ -198,6 +207,11 @@ func (d *taskDriver) logUnfinished() {
 	for _, n := range d.Running() {
 		a, _ := n.State().App("a")
 		d.tb.Logf("%s: term %d, leads %t, framework %+v, executors %v, exclusions %v", n.ID, n.Inside().Store().Status().Term, n.Leads(), a.Framework, a.AgentExecutors, a.Exclusions)
+	}
+	for _, task := range d.Mesos.Tasks() {
+		if task.State != "TASK_FINISHED" || task.Unacked > 0 {
+			d.tb.Logf("in Mesos: %+v", task)
+		}
 	}
 	for _, job := range d.todo {
 		d.tb.Logf("%s is not launched", job)
