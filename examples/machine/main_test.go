@@ -87,7 +87,13 @@ func (n *node) ask(t *testing.T, command, want string) {
 
 // Each node in turn is killed and upgraded, and then each goes back. All give the same answers throughout.
 func TestRealReleaseWorksInTheSameCluster(t *testing.T) {
-	old := fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), "87dd0c1", "./examples/machine") })
+	for _, r := range released.Since("87dd0c1") {
+		t.Run(r.Commit, func(t *testing.T) { upgradeAndGoBack(t, r.Commit) })
+	}
+}
+
+func upgradeAndGoBack(t *testing.T, commit string) {
+	old := fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), commit, "./examples/machine") })
 	start := starter(t)
 	nodes, sum := []*node{start(old, "n1"), start(old, "n2"), start(old, "n3")}, 0
 	for _, program := range []string{old, os.Args[0], old} {

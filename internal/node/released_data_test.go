@@ -12,175 +12,206 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Each release and the addresses of its nodes, which its data contains.
-var releases = map[string][]string{
-	"34241c1": {"127.0.0.1:39451", "127.0.0.1:35531", "127.0.0.1:44777"},
-	"6c9dbbc": {"127.0.0.1:47959", "127.0.0.1:38269", "127.0.0.1:47535"},
-	"87dd0c1": {"127.0.0.1:47185", "127.0.0.1:60953", "127.0.0.1:58345"},
-}
-
-// dataRecorded is when the data of the latest release was complete.
-var dataRecorded = time.Date(2026, 12, 25, 23, 30, 0, 0, time.UTC)
-
 // The data of a stopped cluster opens on all its nodes, and a backup of it in a new
-// cluster. Mesos is away, so everything is as it was.
-func TestDataOfEarlierReleasesOpens(t *testing.T) {
-	for commit, addrs := range releases {
-		t.Run(commit, func(t *testing.T) {
-			dir := released.Data(t, commit)
-			opened := cluster(t, dir, addrs)
-			stored := inventory(t, opened)
-			checkSchedulesAndQuotas(t, dir, opened)
-			if want := recorded(t, dir); want != "" && stored.drivers != want {
-				t.Errorf("drivers\n%s\nwant\n%s", stored.drivers, want)
+// cluster. Mesos is away and no time has passed, so everything is as it was.
+func TestReleasedDataOpens(t *testing.T) {
+	t.Parallel()
+	for _, r := range released.All {
+		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
+			data := releasedData{r, t, released.Data(t, r.Commit)}
+			restored := data.restore()
+			want := inventory(t, restored)
+			if strings.Count(want, "application ") != 2 || strings.Count(want, "driver ") < 12 {
+				t.Errorf("the backup has only\n%s", want)
 			}
-			if strings.Count(stored.apps, "\n") != 2 || strings.Count(stored.drivers, "\n") < 12 {
-				t.Errorf("applications\n%s\ndrivers\n%s", stored.apps, stored.drivers)
-			}
-			backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
-			must(t, err)
-			cfg := single(t)
-			cfg.Backends, cfg.EncryptionKeyFile = true, keys(dir)
-			n := start(t, cfg)
-			wait.Until(t, "the backup to be restored", func() bool {
-				req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.RESTURL()+"/v1/cluster/restore", bytes.NewReader(backup))
-				must(t, err)
-				req.Close = true
-				resp, err := http.DefaultClient.Do(req)
-				must(t, err)
-				resp.Body.Close()
-				return resp.StatusCode == http.StatusOK
-			})
-			if restored := inventory(t, n); restored != stored {
-				t.Errorf("the backup has %+v\nthe cluster %+v", restored, stored)
+			data.checkDrivers(restored)
+			data.checkSettings(restored)
+			for i, n := range data.open() {
+				if got := inventory(t, n); got != want {
+					t.Errorf("n%d has\n%s\nthe backup has\n%s", i+1, got, want)
+				}
+				data.checkDrivers(n)
+				data.checkSettings(n)
+				data.checkProgress(n)
 			}
 		})
 	}
 }
 
-// cluster starts the nodes whose data is in dir, and returns one of them.
-func cluster(t *testing.T, dir string, addrs []string) (n *node.Node) {
+// releasedData is the data of a release, unpacked in dir.
+type releasedData struct {
+	released.Release
+	t   *testing.T
+	dir string
+}
+
+func (d releasedData) config() node.Config {
+	cfg, conf := single(d.t), map[string]string{}
+	for name, priority := range d.Queues {
+		conf["spark.mesos.dispatcher.queue."+name] = fmt.Sprint(priority)
+	}
+	cfg.Backends, cfg.Spark = true, sparkconf.New(conf)
+	if !d.Stopped.IsZero() {
+		since := time.Since(d.Stopped)
+		cfg.Tune = func(c *dispatcher.Config, _ *raftstore.Config) {
+			c.Clock = func() time.Time { return time.Now().Add(-since) }
+		}
+	}
+	return cfg
+}
+
+// open starts the three nodes.
+func (d releasedData) open() (nodes []*node.Node) {
 	network := &raftstore.MemNetwork{}
 	var peers []node.Peer
-	for i, addr := range addrs {
-		peers = append(peers, node.Peer{ID: fmt.Sprint("n", i+1), Raft: addr})
+	for i, port := range d.RaftPorts {
+		peers = append(peers, node.Peer{ID: fmt.Sprint("n", i+1), Raft: fmt.Sprint("127.0.0.1:", port)})
 	}
 	for _, p := range peers {
-		cfg := single(t)
-		cfg.Backends = true
-		cfg.ID, cfg.RaftAddr, cfg.Peers, cfg.Transport, cfg.DataDir = p.ID, p.Raft, peers, network, filepath.Join(dir, p.ID)
+		cfg := d.config()
+		cfg.ID, cfg.RaftAddr, cfg.Peers, cfg.Transport, cfg.DataDir = p.ID, p.Raft, peers, network, d.file(p.ID)
 		if p.ID == "n3" {
-			cfg.EncryptionKeyFile = keys(dir)
+			cfg.EncryptionKeyFile = d.file("encryption-keys")
 		}
-		if exists(filepath.Join(cfg.DataDir, "log.db")) {
+		if d.file(p.ID+"/log.db") != "" {
 			cfg.LogStore = raftstore.Bolt
 		}
-		n = start(t, cfg)
+		nodes = append(nodes, start(d.t, cfg))
 	}
+	return nodes
+}
+
+// restore starts a new node with the backup.
+func (d releasedData) restore() *node.Node {
+	backup, err := os.ReadFile(d.file("backup.snap"))
+	must(d.t, err)
+	cfg := d.config()
+	cfg.EncryptionKeyFile = d.file("encryption-keys")
+	n := start(d.t, cfg)
+	wait.Until(d.t, "the backup to be restored", func() bool {
+		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodPost, n.RESTURL()+"/v1/cluster/restore", bytes.NewReader(backup))
+		must(d.t, err)
+		req.Close = true
+		resp, err := http.DefaultClient.Do(req)
+		must(d.t, err)
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
 	return n
 }
 
-func keys(dir string) string {
-	if path := filepath.Join(dir, "encryption-keys"); exists(path) {
-		return path
-	}
-	return ""
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
-type contents struct {
-	drivers string // a line for each: id, name, state, number of attempts
-	apps    string // a line for each: id and state
-}
-
-func inventory(t *testing.T, n *node.Node) contents {
-	t.Helper()
-	var lines []string
-	var list api.DriverList
-	wait.Until(t, "a linearizable answer", func() bool {
-		status, body := get(t, n.RESTURL()+"/v1/drivers?limit=1000")
-		return status == http.StatusOK && json.Unmarshal([]byte(body), &list) == nil
-	})
-	for _, d := range list.Drivers {
-		if d.ScheduledFor == nil || d.ScheduledFor.Before(dataRecorded) { // stored schedules start further runs at once
-			lines = append(lines, line(d.ID, d.Name, d.State, d.AttemptCount))
-		}
-	}
-	slices.Sort(lines)
-	var apps api.AppList
-	_, body := get(t, n.RESTURL()+"/v1/apps")
-	must(t, json.Unmarshal([]byte(body), &apps))
-	var hosted []string
-	for _, a := range apps.Applications {
-		hosted = append(hosted, fmt.Sprintln(a.ID, a.State))
-	}
-	slices.Sort(hosted)
-	return contents{strings.Join(lines, ""), strings.Join(hosted, "")}
-}
-
-func line(id, name, state string, attempts int) string {
-	return fmt.Sprintf("%s %s %s after %d attempts\n", id, name, state, attempts)
-}
-
-// recorded returns what the release itself said about its drivers, or "".
-func recorded(t *testing.T, dir string) string {
-	raw, err := os.ReadFile(filepath.Join(dir, "drivers.json"))
-	if os.IsNotExist(err) {
+// file returns the path of a file, or "" if this release has none.
+func (d releasedData) file(name string) string {
+	path := filepath.Join(d.dir, name)
+	if _, err := os.Stat(path); err != nil {
 		return ""
 	}
-	must(t, err)
-	var drivers map[string]struct {
-		Name, State string
-		Attempts    int
+	return path
+}
+
+// recorded decodes a file with the release's own output, and reports whether there is one.
+func (d releasedData) recorded(name string, into any) bool {
+	if d.file(name) == "" {
+		return false
 	}
-	must(t, json.Unmarshal(raw, &drivers))
+	raw, err := os.ReadFile(d.file(name))
+	must(d.t, err)
+	must(d.t, json.Unmarshal(raw, into))
+	return true
+}
+
+type object = map[string]any
+
+func (d releasedData) compare(what string, recorded, today any) {
+	d.t.Helper()
+	for _, change := range released.Changes(what, recorded, today) {
+		d.t.Error(change)
+	}
+}
+
+func (d releasedData) checkDrivers(n *node.Node) {
+	d.t.Helper()
+	var want object
+	if !d.recorded("drivers.json", &want) {
+		return
+	}
+	got := object{}
+	for _, driver := range answer[struct{ Drivers []object }](d.t, n, "/v1/drivers?limit=1000").Drivers {
+		driver["attempts"] = driver["attemptCount"]
+		got[driver["id"].(string)] = driver
+	}
+	d.compare("drivers", want, got)
+	if len(got) != len(want) {
+		d.t.Errorf("got %d drivers, want %d", len(got), len(want))
+	}
+}
+
+// checkSettings compares the limits and the definitions of schedules.
+func (d releasedData) checkSettings(n *node.Node) {
+	d.t.Helper()
+	var shown struct {
+		Quotas []api.Quota                  `json:"user list"`
+		Export struct{ Schedules []object } `json:"schedule export"`
+	}
+	if !d.recorded("shown.json", &shown) {
+		return
+	}
+	want := slices.DeleteFunc(shown.Quotas, func(q api.Quota) bool { return q == api.Quota{User: q.User} }) // users without limits
+	if got := answer[struct{ Quotas []api.Quota }](d.t, n, "/v1/quotas").Quotas; !slices.Equal(got, want) {
+		d.t.Errorf("got the limits\n%+v\nwant\n%+v", got, want)
+	}
+	for _, s := range shown.Export.Schedules {
+		path := fmt.Sprint("/v1/schedules/", s["name"])
+		d.compare(path, object{"cron": s["cron"], "timezone": s["timezone"], "properties": s["sparkProperties"]}, answer[any](d.t, n, path))
+	}
+}
+
+// checkProgress compares queues, and the runs and backfills of schedules, which a restore would stop.
+func (d releasedData) checkProgress(n *node.Node) {
+	d.t.Helper()
+	var shown object
+	if d.recorded("shown.json", &shown) {
+		d.compare("schedules", shown["schedule list"], answer[object](d.t, n, "/v1/schedules")["schedules"])
+		d.compare("queues", shown["queue list"], answer[object](d.t, n, "/v1/queues")["queues"])
+	}
+}
+
+// answer waits for a linearizable answer, and decodes it.
+func answer[T any](t *testing.T, n *node.Node, path string) (value T) {
+	t.Helper()
+	wait.Until(t, "an answer to "+path, func() bool {
+		status, body := get(t, n.RESTURL()+path)
+		if status >= http.StatusInternalServerError {
+			return false
+		}
+		if err := json.Unmarshal([]byte(body), &value); err != nil || status != http.StatusOK {
+			t.Fatalf("%s: HTTP %d, %v: %s", path, status, err, body)
+		}
+		return true
+	})
+	return value
+}
+
+// inventory has a line for each driver and application.
+func inventory(t *testing.T, n *node.Node) string {
+	t.Helper()
 	var lines []string
-	for id, d := range drivers {
-		lines = append(lines, line(id, d.Name, d.State, d.Attempts))
+	for _, d := range answer[api.DriverList](t, n, "/v1/drivers?limit=1000").Drivers {
+		lines = append(lines, fmt.Sprintln("driver", d.ID, d.Name, d.State, d.AttemptCount))
+	}
+	for _, a := range answer[api.AppList](t, n, "/v1/apps").Applications {
+		lines = append(lines, fmt.Sprintln("application", a.ID, a.State))
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")
-}
-
-// checkSchedulesAndQuotas compares them with what the release itself showed, if it had any.
-func checkSchedulesAndQuotas(t *testing.T, dir string, n *node.Node) {
-	t.Helper()
-	raw, err := os.ReadFile(filepath.Join(dir, "shown.json"))
-	if os.IsNotExist(err) {
-		return
-	}
-	must(t, err)
-	type schedule struct { // what the passing of time does not change
-		Name, AppName, Cron, Timezone, Overlap, User, Note string
-		CatchUpMs, JitterMs, Keep                          int64
-		Paused                                             bool
-		Waiting                                            [4]time.Time
-	}
-	var shown struct {
-		Schedules []schedule  `json:"schedule list"`
-		Quotas    []api.Quota `json:"user list"`
-	}
-	var served struct {
-		Schedules []schedule
-		Quotas    []api.Quota
-	}
-	must(t, json.Unmarshal(raw, &shown))
-	for _, path := range []string{"/v1/schedules", "/v1/quotas"} {
-		_, body := get(t, n.RESTURL()+path)
-		must(t, json.Unmarshal([]byte(body), &served))
-	}
-	if len(shown.Schedules) == 0 || !slices.Equal(served.Schedules, shown.Schedules) || !slices.Equal(served.Quotas, shown.Quotas) {
-		t.Errorf("the node serves\n%+v\nthe release showed\n%+v", served, shown)
-	}
 }

@@ -13,6 +13,7 @@ import (
 // An operator drains an agent. Mesos reports its tasks as killed, though nobody wanted the
 // drivers to end.
 func TestSupervisedDriversLeaveADrainedAgentOnEachMesos(t *testing.T) {
+	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)
 		c.ready(t)
@@ -59,6 +60,7 @@ func TestSupervisedDriversLeaveADrainedAgentOnEachMesos(t *testing.T) {
 // A backup is restored in which a driver waits that has been launched since. Its agent is the
 // last to register with the restarted Mesos master.
 func TestNoDriverFromABackupRunsTwiceOnARealMesos(t *testing.T) {
+	t.Parallel()
 	m := realmesos.Require(t, realmesos.Options{Separate: true, Agents: 2, Resources: agentResources})
 	c := start(t, devcluster.Options{MesosURL: m.URL()})
 	c.ready(t)

@@ -115,6 +115,7 @@ func (h *hosted) killLeader() (was int) {
 // nothing, and checks that none of them is started twice. Its driver has only the secret from
 // the registration.
 func TestHostedApplicationOutlivesTheLeaderOnEachMesos(t *testing.T) {
+	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		opts.NodeArgs = withTokens(t)
 		c := start(t, opts)

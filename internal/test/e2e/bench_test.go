@@ -10,6 +10,7 @@ import (
 )
 
 func TestBenchVerb(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Resources: "cpus:0.1;mem:16"}) // too small for any driver
 	servers := strings.Join([]string{c.rest(0), c.rest(1), c.rest(2)}, ",")
 	code, output := run(t, "bench", "--server", servers, "--clients", "6", "--count", "300", "--mode", "mixed", "--json")

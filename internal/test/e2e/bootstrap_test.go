@@ -16,8 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -107,6 +105,7 @@ func (r *pluginRig) finished(t *testing.T, id string) (attempts []api.Attempt, d
 
 // The leader is killed while agents still fetch the applications of drivers that it has launched.
 func TestDriversStartWithoutTheirLeaderOnEachMesos(t *testing.T) {
+	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		r := startPluginRig(t, opts)
 		var ids []string
@@ -125,7 +124,7 @@ func TestDriversStartWithoutTheirLeaderOnEachMesos(t *testing.T) {
 
 // All nodes are away for longer than the bootstrap waits. The driver is not supervised.
 func TestADriverOutlastsAnOutageOnRealMesos(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r := startPluginRig(t, requireRealMesos(t))
 	id := r.launch(t, "d")
 	for i := range r.nodes() {
@@ -150,8 +149,8 @@ func TestADriverOutlastsAnOutageOnRealMesos(t *testing.T) {
 
 // Nodes of that release serve another jar, and do not say which.
 func TestDriversStartDuringAnUpgradeFromARealRelease(t *testing.T) {
-	old := fixture.Require(t, func() (string, error) { return released.Build(binaryDir(), "87dd0c1", "./cmd/ha-dispatcher") })
-	r := startPluginRig(t, devcluster.Options{Binary: old})
+	t.Parallel()
+	r := startPluginRig(t, devcluster.Options{Binary: releasedBinary(t, "87dd0c1")})
 	upgrade := func(i int) {
 		check(t, r.Kill(i))
 		r.Use(i, binary(t))

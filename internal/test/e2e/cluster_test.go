@@ -50,7 +50,7 @@ func start(t *testing.T, opts devcluster.Options) *cluster {
 	}
 	// A killed process that has found a race can still log it, but not exit
 	// with this code.
-	opts.Env = append(opts.Env, "GORACE=exitcode=66")
+	opts.Env = append(opts.Env, "GORACE=exitcode=66 "+os.Getenv("GORACE"))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	c, err := devcluster.Start(ctx, opts)

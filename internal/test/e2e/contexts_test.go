@@ -32,6 +32,7 @@ type contextNote struct {
 
 // The nodes, the agent and the driver have only an IPv6 address.
 func TestRealDriverCreatesOneContextAfterTheOtherOverIPv6(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require(t)
 	host := "::1"
 	if ln, err := net.Listen("tcp", "[::1]:0"); err != nil {
@@ -49,8 +50,15 @@ func TestRealDriverCreatesOneContextAfterTheOtherOverIPv6(t *testing.T) {
 
 // People have copied the plug-in to Spark's jars/. There, it hides the one that comes with the driver's task.
 func TestRealReleasedPluginInSparksJars(t *testing.T) {
+	t.Parallel()
+	for _, r := range released.Since("87dd0c1") {
+		t.Run(r.Commit, func(t *testing.T) { pluginInSparksJars(t, r.Commit) })
+	}
+}
+
+func pluginInSparksJars(t *testing.T, commit string) {
 	spark := sparkfixture.Require(t)
-	plugin := fixture.Require(t, func() ([]byte, error) { return released.Plugin("87dd0c1") })
+	plugin := fixture.Require(t, func() ([]byte, error) { return released.Plugin(commit) })
 	home := shortDir(t)
 	jar := filepath.Join(home, "jars", "released.jar")
 	err := errors.Join(os.CopyFS(filepath.Join(home, "bin"), os.DirFS(filepath.Join(spark.Home(), "bin"))),

@@ -60,6 +60,7 @@ func startDev(t *testing.T) (cmd *exec.Cmd, info devcluster.Info, dir string) {
 
 // However dev ends, no node, Mesos or driver is left running.
 func TestDevLeavesNothingRunning(t *testing.T) {
+	t.Parallel()
 	for name, sig := range map[string]syscall.Signal{"stopped": syscall.SIGTERM, "interrupted": syscall.SIGINT, "killed": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
 			cmd, info, dir := startDev(t)
@@ -92,6 +93,7 @@ func TestDevLeavesNothingRunning(t *testing.T) {
 
 // The command that dev prints after the end of a node starts the node again.
 func TestDevStartsAKilledNodeAgain(t *testing.T) {
+	t.Parallel()
 	cmd, info, dir := startDev(t)
 	written := cmd.Stderr.(*logbuffer.Buffer)
 	if err := syscall.Kill(info.Nodes[1].PID, syscall.SIGKILL); err != nil {
@@ -133,6 +135,7 @@ func TestDevStartsAKilledNodeAgain(t *testing.T) {
 // If a port is in use, the start fails, even if the program on that port is a
 // cluster that responds.
 func TestDevTellsOfAPortInUse(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	_, port, err := net.SplitHostPort(address(c.rest(0)))
 	if err != nil {
@@ -158,6 +161,7 @@ func TestRealSparkSubmitToDev(t *testing.T) {
 // A driver registers its application with the secret that it was launched with. Only
 // spark-submit's network is let in without a token, and only to submit.
 func TestRealDriverNeedsNoTokenFile(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require(t)
 	c := start(t, devcluster.Options{
 		NodeArgs: append(withTokens(t), "--trust-from", "127.0.0.1/32"),

@@ -23,6 +23,7 @@ import (
 // Tasks succeed, fail and are killed; the agent dies while they are running; an
 // executor is killed. With the embedded Mesos and the real one.
 func TestExecutorAsAProcessOnEachMesos(t *testing.T) {
+	t.Parallel()
 	t.Run("local", func(t *testing.T) {
 		m := localmesos.ForTest(t, localmesos.Options{ExecutorReregistrationTimeout: patience})
 		agent := m.Agents()[0].ID

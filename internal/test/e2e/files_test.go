@@ -78,6 +78,7 @@ func repository(t *testing.T, jar []byte) string {
 // Python applications in both forms of request: that of spark-submit, and the call of SparkSubmit
 // that people send by hand. Mesos' own fetcher and Spark's class path have the last word.
 func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
+	t.Parallel()
 	versions := []*sparkfixture.Spark{sparkfixture.Require(t), sparkfixture.Require4(t)}
 	app, err := os.ReadFile("testdata/findfiles.py")
 	if err != nil {

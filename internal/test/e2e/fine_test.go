@@ -53,6 +53,7 @@ func finishedTasks(t *testing.T, master string) int {
 // Each task of Spark 3 and 4 is a task of Mesos. The leader and an executor die in the middle of a job, and
 // its user does not notice. Executors end with their driver.
 func TestRealPySparkInFineGrainedModeOnEachMesos(t *testing.T) {
+	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		embedded, require := opts.MesosURL == "", sparkfixture.Require4
 		if embedded {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
@@ -16,6 +17,11 @@ import (
 
 // sparkPort is that of docs/installation.md.
 const sparkPort = "6066"
+
+var subnets atomic.Int32
+
+// loopbackSubnet returns the first three parts of addresses that no parallel test uses, with a final dot.
+func loopbackSubnet() string { return fmt.Sprintf("127.%d.%d.", 1+os.Getpid()%250, subnets.Add(1)%250) }
 
 // byTheDocuments installs nodes as docs/installation.md describes: TLS between the nodes and for
 // clients, tokens, and a port for spark-submit, which may be in the network trusted. As
@@ -26,7 +32,8 @@ func byTheDocuments(t *testing.T, opts devcluster.Options, trusted string) devcl
 	var pairs []string
 	place := opts.Place
 	if place == nil { // each host needs its own address, because all have the same port for spark-submit
-		place = func(k int) (string, []string) { return fmt.Sprintf("127.77.%d.%d", os.Getpid()%250, k+1), nil }
+		subnet := loopbackSubnet()
+		place = func(k int) (string, []string) { return fmt.Sprint(subnet, k+1), nil }
 	}
 	for k := range 3 + opts.Reserve {
 		host, _ := place(k)

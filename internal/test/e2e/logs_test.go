@@ -12,6 +12,7 @@ import (
 // A driver writes text that is not UTF-8, fails, and starts again. Whoever reads its output gets
 // every byte, from any node. Whoever follows it misses nothing, although the leader dies.
 func TestLogsAreExactOnEachMesos(t *testing.T) {
+	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)
 		leader := c.ready(t)

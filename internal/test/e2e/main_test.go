@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,6 +23,10 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		os.Exit(0)
+	}
+	// Most tests wait more than they compute. Those that need the processors, or set PATH, don't call Parallel.
+	if err := flag.Set("test.parallel", "3"); err != nil {
+		panic(err)
 	}
 	goleak.VerifyTestMain(m,
 		// This goroutine starts children for as long as the process exists.

@@ -72,6 +72,7 @@ func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
 // Spark's dispatcher. Check its output, its exit codes, that it can be
 // repeated, and that no password is visible.
 func TestMigrateCommandOnARealZooKeeper(t *testing.T) {
+	t.Parallel()
 	zk := zkfixture.Require(t)
 	storeTree(t, zk, "/spark/old")
 	const password = "s3cretpass"

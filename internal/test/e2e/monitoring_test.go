@@ -43,6 +43,7 @@ func queries(t *testing.T) (all []string) {
 
 // A dashboard or an alert for a metric that no node has would be silent for ever.
 func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
+	t.Parallel()
 	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t)}, "127.0.0.0/8"))
 	c.ready(t)
 	c.onHost(t, 0, "ha-dispatcher schedule set nightly --cron '0 2 * * *' -- --command true") // some metrics are about schedules
@@ -69,6 +70,7 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 }
 
 func TestRealPrometheusAcceptsDashboardAndAlerts(t *testing.T) {
+	t.Parallel()
 	promtool := fixture.Require(t, func() (string, error) {
 		path, err := exec.LookPath("promtool")
 		if err != nil {

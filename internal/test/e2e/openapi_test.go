@@ -20,6 +20,7 @@ var openAPITools = []string{schemathesis, "hypothesis==6.178.0", "jsonschema-rs=
 
 // Standard tools read the API description, and a node responds to generated requests as described.
 func TestRealSchemathesis(t *testing.T) {
+	t.Parallel()
 	python := fixture.Require(t, func() (string, error) { return pythonWith(t.Context(), "schemathesis", schemathesis, openAPITools) })
 	document, config := must(filepath.Abs("../../../docs/openapi.yaml")), must(filepath.Abs("testdata/schemathesis.toml"))
 	// No task fits on this agent, so no generated command runs, and no generated URL is fetched.

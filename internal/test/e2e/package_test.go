@@ -32,6 +32,7 @@ func release(t *testing.T, version string) string {
 	t.Helper()
 	dir := t.TempDir()
 	run := exec.Command("make", "-C", "../../..", "release", "DIST="+dir, "VERSION="+version, "ARCHS="+runtime.GOARCH)
+	run.Env = append(os.Environ(), "GOFLAGS=", "MAKEFLAGS=", "GOTESTFLAGS=") // not those of the tests, such as -race
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Fatalf("make release: %v\n%s", err, out)
 	}
@@ -61,6 +62,7 @@ func bootWithReleaseIn(t *testing.T, dir string) {
 // Somebody installs the package, starts the node with the configuration in it, upgrades and
 // removes it.
 func TestRealPackage(t *testing.T) {
+	t.Parallel()
 	fixture.Require(t, packageTools)
 	dir := release(t, "1.2.3")
 	deb := filepath.Join(dir, "ha-dispatcher_1.2.3_"+runtime.GOARCH+".deb")

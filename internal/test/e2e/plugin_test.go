@@ -222,6 +222,7 @@ func (p *pySpark) logs(ui string) {
 // A job of PySpark 3.5 loses all executors to a maintenance, the leader of the cluster,
 // whose jar it was started with, and an executor, and its user does not notice. Where the agents have no Spark, it says so.
 func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require(t)
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)
@@ -267,6 +268,7 @@ func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
 // PySpark 4 asks for executors when it has work, and lets them go. When its driver dies,
 // its application ends.
 func TestRealPySpark4ScalesAndDies(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	c := start(t, devcluster.Options{})
 	c.ready(t)

@@ -16,6 +16,7 @@ import (
 )
 
 func TestCommandsBehindAProxyWithAPathPrefix(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{NodeArgs: withTokens(t)})
 	c.ready(t)
 	var turn, transfers atomic.Int64

@@ -198,6 +198,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 }
 
 func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
+	t.Parallel()
 	for name, anonymous := range map[string]audience{"default": readers, "auth-reads": everyone} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -20,7 +20,10 @@ import (
 // All disks are lost, and three new nodes get the last backup. Drivers that the
 // backup contains keep running, including one that was still waiting at the time,
 // and the others are killed.
-func TestABackupIsRestoredByTheBookOnEachMesos(t *testing.T) { onEachMesos(t, restoreByTheBook) }
+func TestABackupIsRestoredByTheBookOnEachMesos(t *testing.T) {
+	t.Parallel()
+	onEachMesos(t, restoreByTheBook)
+}
 
 func restoreByTheBook(t *testing.T, opts devcluster.Options) {
 	c := start(t, opts)
@@ -97,6 +100,7 @@ func restoreByTheBook(t *testing.T, opts devcluster.Options) {
 // A byte of a node's log changes on disk. The node reports that and exits, and one
 // command repairs it.
 func TestADamagedNodeIsRepairedByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
@@ -145,6 +149,7 @@ func TestADamagedNodeIsRepairedByTheBook(t *testing.T) {
 // Two of three nodes and their disks are lost. The third one has everything that was
 // acknowledged, because it belonged to the majority.
 func TestALostMajorityIsReplacedByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
@@ -194,6 +199,7 @@ func TestALostMajorityIsReplacedByTheBook(t *testing.T) {
 // founded its own cluster, it is refused, and the error explains how to proceed.
 // When it is removed again, it reports that.
 func TestANodeIsAddedAndRemovedByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	raft := port.Addr(t)
@@ -231,6 +237,7 @@ func TestANodeIsAddedAndRemovedByTheBook(t *testing.T) {
 // The node with the new disk gets its vote back, so the cluster can tolerate another
 // failure.
 func TestADiskIsReplacedByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	if err := c.Kill(1); err != nil {
@@ -251,6 +258,7 @@ func TestADiskIsReplacedByTheBook(t *testing.T) {
 // The nodes get new certificates and then a new CA, while clients submit without
 // interruption.
 func TestCertificatesAreRenewedByTheBook(t *testing.T) {
+	t.Parallel()
 	dir := shortDir(t)
 	hosts := func(id string) string { return filepath.Join(dir, "etc", id) }
 	// create runs the command for certificates, and gives each node its files.
@@ -301,6 +309,7 @@ func TestCertificatesAreRenewedByTheBook(t *testing.T) {
 }
 
 func TestANodeMovesByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	if err := c.Signal(1, syscall.SIGTERM, true); err != nil {

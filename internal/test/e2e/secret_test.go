@@ -17,6 +17,7 @@ import (
 // A driver finds its secret in its environment. Neither Mesos' pages nor command lines, which
 // every user of an agent can read, show it.
 func TestRealMesosDoesNotShowTheSecretOfADriver(t *testing.T) {
+	t.Parallel()
 	opts := requireRealMesos(t)
 	opts.Nodes = 1
 	home := t.TempDir()

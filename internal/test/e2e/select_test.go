@@ -11,6 +11,7 @@ import (
 // Drivers can be selected by flags. Nothing is killed without a confirmation, or by a
 // command that selects nothing.
 func TestDriversAreSelectedByFlags(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
 	c.shell(t, `ha-dispatcher submit --command 'sleep 1000' --name batch-1
@@ -75,6 +76,7 @@ ha-dispatcher submit --command 'sleep 1000' --name other
 
 // Repeating a selection waits for the resubmission, and doesn't run it again once it has succeeded.
 func TestARepeatedSelectionReportsTheResubmission(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
 	out := c.shell(t, `ha-dispatcher submit --wait --name job --conf spark.mesos.driver.labels=night:1 \
@@ -92,6 +94,7 @@ echo "awaited $(cat second third | grep -cx $id), runs $(grep -c ran runs)"`, tr
 
 // Whoever follows the output of a supervised driver sees all of its attempts.
 func TestLogsFollowADriverThroughItsRetries(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
 	out := c.shell(t, `id=$(ha-dispatcher submit --supervise --conf spark.mesos.driver.supervise.maxRetries=2 \
@@ -109,6 +112,7 @@ cat followed`, true)
 // Somebody submits, sees the output, and learns from the exit code how it ended. Later, the
 // name stands for the driver.
 func TestSubmitFollowsTheDriver(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
 	if out := c.shell(t, "ha-dispatcher submit --follow --command 'echo out-$((1+1))' --name good", true); !strings.Contains(out, "out-2\n") {

@@ -14,6 +14,7 @@ import (
 // Whoever may read sees all about a driver but its passwords: on pages, over HTTP, on the command line,
 // in the logs of the nodes, and in Mesos.
 func TestPasswordsAreShownNowhere(t *testing.T) {
+	t.Parallel()
 	const hush = "xyzzy-17"
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)

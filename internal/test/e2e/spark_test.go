@@ -121,6 +121,7 @@ func (c *cluster) waitState(t *testing.T, u *user, id string, states ...string) 
 // driver, submitted with a spark:// URL, is queried and killed. The output must
 // be the same as with Spark's own dispatcher.
 func TestRealSparkSubmit3OnEachMesos(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require(t)
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		opts.Conf = sparkConf(spark)
@@ -168,6 +169,7 @@ func TestRealSparkSubmit3OnEachMesos(t *testing.T) {
 // The client of Spark 4 knows only spark:// URLs. But it accepts several
 // masters, which it tries in turn: here, the first node is dead.
 func TestRealSparkSubmit4FailsOverByItself(t *testing.T) {
+	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	c := start(t, devcluster.Options{Conf: sparkConf(spark)})
 	client, u := newSparkClient(t, spark), newUser(t)

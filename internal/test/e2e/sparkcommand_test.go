@@ -37,6 +37,7 @@ chmod +x jdk/bin/java venv/bin/python3
 // With `ha-dispatcher spark` in front, Spark's scripts and launcher build the same command and environment as
 // without, apart from the master and the plug-in.
 func TestRealSparkCommandChangesNothingElse(t *testing.T) {
+	t.Parallel()
 	const (
 		nodes    = "spark+mesos://127.0.0.1:1,127.0.0.1:2"
 		submit   = "spark/bin/spark-submit app.py"

@@ -20,6 +20,7 @@ func (c *cluster) migrateArgs(w *oldWorld, more ...string) []string {
 // cluster, which uses HTTP with Mesos. The tasks keep running, and the cluster
 // controls them.
 func TestRealSparkDispatcherIsTakenOverWithItsRunningDrivers(t *testing.T) {
+	t.Parallel()
 	opts := requireRealMesos(t)
 	w := startOldWorld(t, opts.MesosURL)
 	u := newUser(t)

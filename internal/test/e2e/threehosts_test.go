@@ -19,11 +19,14 @@ import (
 )
 
 func TestTheInstallationOfThreeHosts(t *testing.T) {
-	installThreeHosts(t, func(k int) (string, []string) { return fmt.Sprintf("127.78.%d.%d", os.Getpid()%250, k+1), nil })
+	t.Parallel()
+	subnet := loopbackSubnet()
+	installThreeHosts(t, func(k int) (string, []string) { return fmt.Sprint(subnet, k+1), nil })
 }
 
 // Here, Mesos and the nodes have addresses that other machines could reach.
 func TestRealInstallationOfThreeHosts(t *testing.T) {
+	t.Parallel()
 	net := netns.Require(t, 4)
 	installThreeHosts(t, func(k int) (string, []string) { return net.Addr(k), net.Command(k) })
 }

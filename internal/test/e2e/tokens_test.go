@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 // An operator creates a token with the one in the file. It works on all nodes, outlives
 // them, and ends everywhere when it is revoked.
 func TestTokensByTheBook(t *testing.T) {
+	t.Parallel()
 	dir := shortDir(t)
 	const first = "first-token-0123456789"
 	files := filepath.Join(dir, "etc", "n1")
@@ -52,6 +54,11 @@ func TestTokensByTheBook(t *testing.T) {
 		c.shell(t, "ha-dispatcher cluster snapshot save --token-file "+file+" backup.snap", true)
 	})
 	submits("revoked", false)
-	c.shell(t, "ha-dispatcher cluster snapshot restore --token-file "+file+" backup.snap --yes", true)
+	eventually(t, "a restore that no election interrupts", func() string {
+		if out, err := c.operate(t.Context(), binary(t), "ha-dispatcher cluster snapshot restore --token-file "+file+" backup.snap --yes"); err != nil {
+			return fmt.Sprint(out, err)
+		}
+		return ""
+	})
 	submits("restored", true)
 }

@@ -19,8 +19,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
-// releases are the commits from which rolling upgrades start, with their command sets. Add each release.
-var releases = map[string]uint32{"34241c1": 2, "6c9dbbc": 5, "87dd0c1": 6}
+// releasedBinary returns the program of the release at commit.
+func releasedBinary(t *testing.T, commit string) string {
+	t.Helper()
+	return fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), commit, "./cmd/ha-dispatcher") })
+}
 
 // release installs a program where the runbooks expect it on the host of node
 // i.
@@ -36,13 +39,14 @@ func (c *cluster) release(t *testing.T, i int, program string) {
 // the cluster has an id. From then on, it refuses a release with an older command
 // set, which would ignore unknown entries.
 func TestRollingUpgradeFromRealReleases(t *testing.T) {
-	for commit := range releases {
-		t.Run(commit, func(t *testing.T) { rollingUpgrade(t, commit) })
+	t.Parallel()
+	for _, r := range released.All {
+		t.Run(r.Commit, func(t *testing.T) { rollingUpgrade(t, r) })
 	}
 }
 
-func rollingUpgrade(t *testing.T, commit string) {
-	old := fixture.Require(t, func() (string, error) { return released.Build(binaryDir(), commit, "./cmd/ha-dispatcher") })
+func rollingUpgrade(t *testing.T, from released.Release) {
+	old := releasedBinary(t, from.Commit)
 	c := start(t, devcluster.Options{Binary: old})
 	s := &story{cluster: c, journal: newJournal(c.dir), think: 60 * time.Millisecond}
 	leader := c.ready(t)
@@ -82,7 +86,7 @@ func rollingUpgrade(t *testing.T, commit string) {
 		}
 		return ""
 	})
-	if releases[commit] == fsm.CommandVersion {
+	if from.CommandSet == fsm.CommandVersion {
 		return
 	}
 	if err := c.Signal(2, syscall.SIGTERM, true); err != nil {

@@ -1,5 +1,5 @@
-// Package released holds the interfaces and stored data of earlier releases. Tests check that the current code
-// still offers those interfaces and can open that data.
+// Package released holds the interfaces, output and stored data of earlier releases. Tests check that the current code
+// still offers those interfaces, prints that output and can open that data.
 package released
 
 import (
@@ -24,6 +24,9 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
+// Updating reports whether UPDATE_RELEASED is set, which makes tests record what they otherwise compare with.
+func Updating() bool { return os.Getenv("UPDATE_RELEASED") != "" }
+
 // Keeps fails the test for each line in testdata/NAME that is missing from today, because scripts and dashboards
 // outside this repository rely on these names. With UPDATE_RELEASED=1 in the environment, it rewrites the file
 // instead; do that after each release.
@@ -31,7 +34,7 @@ func Keeps(t TB, name string, today []string) {
 	t.Helper()
 	path := testdata(t, name)
 	slices.Sort(today)
-	if os.Getenv("UPDATE_RELEASED") != "" {
+	if Updating() {
 		if err := os.WriteFile(path, []byte(strings.Join(slices.Compact(today), "\n")+"\n"), 0o644); err != nil {
 			t.Fatalf("%v", err)
 		}
@@ -51,7 +54,7 @@ func Keeps(t TB, name string, today []string) {
 // cluster, and its backup, backup.snap. The cluster has drivers in every state, one running application and one
 // that has ended. The data from 0.1.0 also covers a shuffle service. Later releases have a directory for each log
 // store, and an encrypted one, n3. Release 0.3.0 adds schedules and limits, and three nodes of examples/machine in
-// replicate/.
+// replicate/. Release 0.4.0 adds resubmissions, backfills, and a state with shared pointers and times in replicate-jobs/.
 func Data(t TB, commit string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -68,7 +71,7 @@ func Build(dir, commit, pkg string) (string, error) {
 		return "", err
 	}
 	script := fmt.Sprintf(`set -e; mkdir -p %[1]q; cd "$(git rev-parse --show-toplevel)"; git archive %[2]s | tar -x -C %[1]q
-cd %[1]q; go build -tags hashicorpmetrics -ldflags='-s -w' -o %[3]q %[4]q`, source, commit, path, pkg)
+cd %[1]q; go build -ldflags='-s -w' -o %[3]q %[4]q`, source, commit, path, pkg)
 	if out, err := exec.Command("bash", "-c", script).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", commit, err, out)
 	}
