@@ -8,9 +8,9 @@ DECLARED    := $(shell sed -n 's/^const declaredVersion = "\(.*\)"$$/\1/p' cmd/h
 COMMIT      := $(shell git describe --always --abbrev=7 --exclude '*' --dirty=' dirty' 2>/dev/null)
 VERSION     ?= $(DECLARED)$(if $(filter %~dev,$(DECLARED)),$(addprefix +,$(firstword $(COMMIT))))$(addprefix +,$(word 2,$(COMMIT)))
 LDFLAGS     := -s -w -X main.version=$(VERSION)
-# The CPU profile that guides the compiler. It is not called default.pgo, because tests would then compile everything twice.
+# The CPU profile that guides the compiler. It is not called default.pgo, because a plain `go test` would then compile everything twice.
 PGO         := $(CURDIR)/cmd/ha-dispatcher/cpu.pgo
-GOLANGCI    := go tool -modfile=tools/go.mod golangci-lint
+GOLANGCI    := go run -modfile=tools/go.mod github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
 PARALLEL    ?= 2
 TESTTIMEOUT ?= 10m
@@ -25,10 +25,19 @@ TIME        ?=
 BENCHFLAGS  ?=
 DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
-RELEASE     := ef7ea87
+RELEASE     := $(lastword $(shell sed -n 's/.*Commit: "\([0-9a-f]*\)".*/\1/p' internal/test/released/releases.go))
 ARCHS       ?= amd64 arm64
 # A module of its own, which cannot import internal packages.
 EXAMPLES    := examples/library
+
+# Go compiles every dependency again for each set of flags. So all targets, and the programs that tests build, use those
+# of a release. Tools are started with `go run`, because `go tool` ignores them.
+USERFLAGS   := $(shell go env GOFLAGS)
+RACE        := $(filter -race,$(USERFLAGS) $(GOTESTFLAGS))
+export GOFLAGS     := -trimpath -gcflags=all=-dwarf=false $(if $(RACE),-race,'-pgo=$(PGO)') $(USERFLAGS)
+export CGO_ENABLED := $(if $(RACE),1,0)
+# By default, a program with the race detector sleeps for a second before it exits.
+export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
@@ -39,7 +48,7 @@ help: ## list the targets
 
 build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in to bin/
 	@echo 'building bin/ha-dispatcher; the first time, this compiles several hundred packages, which takes minutes'
-	CGO_ENABLED=0 go build -v -trimpath -pgo '$(PGO)' -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
+	go build -v -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
 	cp $(PLUGIN)/ha-dispatcher-spark.jar bin/
 
 release: build ## static binaries, Debian and RPM packages and a container image's files, in dist/
@@ -59,7 +68,8 @@ test-plugin: ## the plug-in's unit tests (needs Maven and a JDK 17); RUN=NodesTe
 # Package fixture holds tests that use foreign programs to this pattern.
 REAL := Real|OnEachMesos
 
-GOTEST = go test -p $(PARALLEL) -timeout $(TESTTIMEOUT) $(GOTESTFLAGS)
+# `make vet` has all the checks that go test would run.
+GOTEST = go test -vet=off -p $(PARALLEL) -timeout $(TESTTIMEOUT) $(GOTESTFLAGS)
 
 # run_tests runs a command and names the slowest packages at its end.
 define run_tests
@@ -68,21 +78,24 @@ define run_tests
   sort -rn | head -5; exit $$status
 endef
 
-# Tests wait more than they compute.
+# packages_with lists the packages with a test whose name starts with Test and a pattern, so that the others are not compiled.
+packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n1 dirname | sort -u)
+
+# These packages start first, so that the others compile while their tests wait.
+SLOW := ./raftstore ./internal/testcluster ./internal/test/e2e
 test: PARALLEL = 4
 test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
-	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(PKG))
+	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(if $(filter ./...,$(PKG)),$(SLOW)) $(PKG))
 	$(if $(filter ./...,$(PKG)),cd $(EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
-	$(call run_tests,HA_DISPATCHER_REAL=1 $(GOTEST) -run '$(or $(RUN),$(REAL))' \
-	  $$(grep -rlE '^func Test\w*($(REAL))' --include='*_test.go' . | xargs -n1 dirname | sort -u))
+	$(call run_tests,HA_DISPATCHER_REAL=1 $(GOTEST) -run '$(or $(RUN),$(REAL))' ./internal/test/e2e $(call packages_with,\w*($(REAL))))
 
 # The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
 test-portable: ## on Linux, test the code that macOS uses instead of Linux's
-	GOFLAGS=-tags=portable $(GOTEST) ./backend/executor ./internal/mesos/localmesos ./internal/util/port \
+	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) ./backend/executor ./internal/mesos/localmesos ./internal/util/port \
 	  ./internal/test/procs ./raftstore/storetest ./shuffle
-	GOFLAGS=-tags=portable $(GOTEST) -run '^TestDev' ./internal/test/e2e
+	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) -run '^TestDev' ./internal/test/e2e
 
 test-often: ## N=20 times make test, in random order, while other processes keep the CPUs busy
 	@for _ in $$(seq $$(getconf _NPROCESSORS_ONLN)); do \
@@ -100,16 +113,19 @@ fmt: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); [ -z "$$unformatted" ] || \
 	  { echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 
+# Nothing that is compiled for macOS runs, so it is not optimized.
+VET_MACOS := GOOS=darwin GOARCH=arm64 go vet -pgo=off -gcflags='all=-N -l -dwarf=false' ./...
 vet: ## go vet, also for macOS
 	go vet ./...
-	GOOS=darwin GOARCH=arm64 go vet ./...
-	cd $(EXAMPLES) && go vet ./... && GOOS=darwin GOARCH=arm64 go vet ./...
+	$(VET_MACOS)
+	cd $(EXAMPLES) && go vet ./... && $(VET_MACOS)
 
 lint: ## golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...
 
-compatible: ## fail if the last release offered something in Go or over HTTP that is gone
+compatible: ## fail if the last release offered, printed or stored something that no longer works
 	tools/compatible/run.sh $(RELEASE)
+	HA_DISPATCHER_REAL=1 $(GOTEST) -run '^TestReleased' $(call packages_with,Released)
 
 fuzz: ## every fuzz test for FUZZTIME (10s)
 	@grep -rlE '^func Fuzz' --include='*_test.go' . | while read -r file; do \
@@ -123,10 +139,10 @@ TABLES := Requests Failover Scale LargeCluster Executors Tasks Shuffle
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
 	HA_DISPATCHER_REAL=1 go test -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \
-	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -node-flags '' -pgo '$(PGO)' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
+	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -node-flags '' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
 
 profile: ## record a new CPU profile for profile-guided builds
-	HA_DISPATCHER_REAL=1 go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'
+	HA_DISPATCHER_REAL=1 GOFLAGS="$$GOFLAGS -pgo=off" go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'
 
 gobench: ## Go benchmarks; BENCH=regexp PKG=./fsm narrow
 	go test -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)

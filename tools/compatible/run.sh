@@ -9,12 +9,13 @@ tmp=$(mktemp -d) && trap 'rm -rf "$tmp"' EXIT
 
 # CommandVersion is meant to grow.
 quiet() { sed '/^Ignoring internal package/d; /^- .*fsm.CommandVersion: value changed/d'; }
-tool() { go tool -modfile="$here/go.mod" "$@"; }
+go build -modfile="$here/go.mod" -ldflags='-s -w' -o "$tmp/bin/" tool
+PATH=$tmp/bin:$PATH
 
 mkdir "$tmp/old"
 git archive "$release" | tar -x -C "$tmp/old" || { echo "no commit $release: clone the repository with its history" >&2; exit 1; }
 module=$(go list -m)
-(cd "$tmp/old" && tool apidiff -m -w "$tmp/api" "$module") 2>&1 | quiet
-tool apidiff -m -incompatible "$tmp/api" "$module" 2>&1 | quiet | tee "$tmp/changes"
-tool oasdiff breaking --severity-levels "$here/severity.txt" --fail-on ERR "$tmp/old/docs/openapi.yaml" docs/openapi.yaml
+(cd "$tmp/old" && apidiff -m -w "$tmp/api" "$module") 2>&1 | quiet
+apidiff -m -incompatible "$tmp/api" "$module" 2>&1 | quiet | tee "$tmp/changes"
+oasdiff breaking --severity-levels "$here/severity.txt" --fail-on ERR "$tmp/old/docs/openapi.yaml" docs/openapi.yaml
 [ ! -s "$tmp/changes" ]

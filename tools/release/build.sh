@@ -4,7 +4,7 @@
 set -eu
 export DIST=$1 VERSION=$2 ldflags=$3 CGO_ENABLED=0
 export SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || echo 0)
-nfpm="go tool -modfile=tools/release/go.mod nfpm"
+nfpm="go run -modfile=tools/release/go.mod github.com/goreleaser/nfpm/v2/cmd/nfpm"
 
 # The help texts show these as defaults.
 unset HA_DISPATCHER_SERVERS HA_DISPATCHER_TOKEN_FILE HA_DISPATCHER_CA

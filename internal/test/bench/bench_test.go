@@ -28,7 +28,6 @@ var (
 	drivers = flag.Int("drivers", 1200, "the largest number of drivers in TestRealScale")
 	others  = flag.Float64("others", 10, "the largest share of the processors, in percent, that other work may take if a table is to be written")
 	write   = flag.String("write", "", "Markdown file in which to replace the tables")
-	pgo     = flag.String("pgo", "off", "CPU profile with which to build the program")
 	program string
 )
 
@@ -48,10 +47,10 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		program = filepath.Join(dir, "ha-dispatcher")
-		build := exec.Command("go", "build", "-pgo", *pgo, "-o", program, "../../../cmd/ha-dispatcher")
-		if *pgo != "off" || *profileFile != "" { // as `make build` does; a profile must not contain this machine's paths
-			build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
+		if os.Getenv(fixture.RealEnv) == "" {
+			return m.Run() // the tests that need the program are skipped
 		}
+		build := exec.Command("go", "build", "-o", program, "../../../cmd/ha-dispatcher") // with the Makefile's GOFLAGS
 		if out, err := build.CombinedOutput(); err != nil {
 			panic(string(out))
 		}

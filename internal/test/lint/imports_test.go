@@ -1,10 +1,12 @@
 package lint
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -103,9 +105,11 @@ var doors = []struct {
 	{"testing", []string{"internal/testcluster", "internal/test/diskfault"}, "it registers flags in every program that imports it"},
 }
 
+var listOurs = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "./...") })
+
 func ours(t *testing.T) []*Package {
 	t.Helper()
-	packages, err := List(t.Context(), "./...")
+	packages, err := listOurs()
 	if err != nil {
 		t.Fatal(err)
 	}
