@@ -3,7 +3,6 @@ package backend
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -61,18 +60,10 @@ func TestReleasedExecutorsCanStillBeDescribed(t *testing.T) {
 	released.Keeps(t, "executors.txt", today)
 }
 
-func TestTheReleasedExecutorJarIsKept(t *testing.T) {
-	makefile, err := os.ReadFile("../Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	release := regexp.MustCompile(`(?m)^RELEASE\s*:= (\S+)`).FindSubmatch(makefile)
-	if release == nil {
-		t.Fatal("the Makefile names no RELEASE")
-	}
-	file := fmt.Sprintf("released/%s.jar.gz", release[1])
-	_, err = os.Stat(file)
-	if err != nil && os.Getenv("UPDATE_RELEASED") != "" {
+func TestReleasedExecutorJarIsKept(t *testing.T) {
+	file := fmt.Sprintf("released/%s.jar.gz", released.Last.Commit)
+	_, err := os.Stat(file)
+	if err != nil && released.Updating() {
 		var jar []byte
 		if jar, err = sparkplugin.TaskExecutor(); err == nil {
 			err = os.WriteFile(file, jar, 0o644)

@@ -51,6 +51,7 @@ func replayWithABug(t *testing.T, dir, word string) {
 }
 
 func TestANodeWhoseStateDiffersIsRepairedByTheBook(t *testing.T) {
+	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	c.allWell(t)
