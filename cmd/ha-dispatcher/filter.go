@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -71,17 +72,28 @@ func (f *filter) empty() bool {
 	return len(f.States) == 0 && f.Queue == "" && f.User == "" && len(f.Labels) == 0 && f.Cause == "" && !f.failed && f.since == 0 && f.Text == ""
 }
 
-// resubmittedColumn matches the count that may follow the cause in a line of 'list --group'.
-var resubmittedColumn = regexp.MustCompile(`\s+\d+$`)
+// resubmittedColumn matches a cause, a gap and the count that may end a line of 'list --group'.
+var resubmittedColumn = regexp.MustCompile(`^(.*\S)(\s+)(\d{1,9})$`)
 
 // drivers returns the selected drivers, latest first; limit 0 means all. The cause may be the rest of a line of
 // 'list --group'. Its last number is taken for a count only if no driver matches with it.
 func (f *filter) drivers(ctx context.Context, c *client.Client, limit int) ([]api.Summary, error) {
 	drivers, err := f.withCause(ctx, c, f.Cause, limit)
-	if cause := resubmittedColumn.ReplaceAllString(f.Cause, ""); err == nil && len(drivers) == 0 && cause != f.Cause && cause != "" {
-		return f.withCause(ctx, c, cause, limit)
+	m := resubmittedColumn.FindStringSubmatch(f.Cause)
+	if err != nil || len(drivers) > 0 || m == nil {
+		return drivers, err
 	}
-	return drivers, err
+	cause, gap := m[1], m[2]
+	count, _ := strconv.Atoi(m[3]) // the pattern has checked it
+	// A single space is either a gap that the script has squeezed, or part of another cause, as in "failed 404".
+	if gap == " " && count > 0 {
+		all, err := new(filter).withCause(ctx, c, cause, 0)
+		resubmitted := slices.DeleteFunc(all, func(d api.Summary) bool { return d.ResubmittedAs == "" })
+		if err != nil || len(resubmitted) < count {
+			return drivers, err
+		}
+	}
+	return f.withCause(ctx, c, cause, limit)
 }
 
 func (f *filter) withCause(ctx context.Context, c *client.Client, cause string, limit int) ([]api.Summary, error) {

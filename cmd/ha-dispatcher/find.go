@@ -32,7 +32,11 @@ var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
 // schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
 func vague(prefix string, d api.Summary) bool {
 	at := idTime.FindStringIndex(d.ID)
-	return at != nil && len(prefix) <= at[0]+1 && prefix != d.Schedule && (d.ScheduledFor == nil || len(prefix) <= at[0])
+	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
+		return false
+	}
+	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T") // other ids have only digits in their time
+	return !namedAfterSchedule || len(prefix) <= at[0]
 }
 
 func (f *finder) register(fl *pflag.FlagSet) {

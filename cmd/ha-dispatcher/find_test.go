@@ -138,7 +138,8 @@ func TestColorsOnATerminalOnly(t *testing.T) {
 
 func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
 	at := new(time.Now())
-	url := fewDrivers(t, api.Summary{ID: "driver-20261217093000-0003"},
+	url := fewDrivers(t, api.Summary{ID: "driver-20261217093000-0004"},
+		api.Summary{ID: "driver-20261217093000-0003", ScheduledFor: at}, // a resubmitted run of a deleted schedule
 		api.Summary{ID: "nightly-eu-20261217T020000Z-0002", Schedule: "nightly-eu", ScheduledFor: at},
 		api.Summary{ID: "nightly-20261217T020000Z-0001", Schedule: "nightly", ScheduledFor: at})
 	for prefix, want := range map[string]string{"nightly-": "0001: Killing", "nightly-eu-": "0002: Killing", "night": "too short", "driver-": "too short"} {
@@ -149,10 +150,12 @@ func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
 }
 
 func TestACauseMayBeTheRestOfALineOfGroups(t *testing.T) {
-	url := fewDrivers(t, api.Summary{ID: "a", Cause: "exited with status 3"}, api.Summary{ID: "b", Cause: "full"}, api.Summary{ID: "c", Cause: "full …"})
+	url := fewDrivers(t, api.Summary{ID: "a", Cause: "exited with status 3", ResubmittedAs: "d"},
+		api.Summary{ID: "b", Cause: "full"}, api.Summary{ID: "c", Cause: "full …"})
 	for cause, want := range map[string]string{
 		"exited with status 3": "a", "exited with status 3  1": "a", "exited with status 3 1": "a", "exited with status 4": "",
 		"full     0": "b", "full 17": "c", "full …  2": "c", " 1": "",
+		"full … 0": "c", "full … 404": "", "exited with status 3 2": "",
 	} {
 		if _, out := command(t, "list", "-q", "--server", url, "--cause", cause); strings.TrimSpace(out) != want {
 			t.Errorf("--cause %q selects %q, want %q", cause, out, want)
