@@ -139,10 +139,32 @@ func membersOf(c raft.Configuration) (out []Member) {
 	return out
 }
 
+// fsmFor returns an fsm that replays the node's data into m. If that data is too new for m, it fails, or else the
+// fsm halts: the snapshot or the log may have a version that the node has not recorded yet.
+func (o *offline) fsmFor(m Machine) (*fsm, error) {
+	f := newFSM(m, Hooks{}, func() {})
+	f.log = o.files.log
+	f.onMetadata = func(c *metadata) {
+		if err := checkSupports(m, c.Version); err != nil {
+			f.halt(err)
+		}
+	}
+	return f, checkSupports(m, o.dir.meta.Version)
+}
+
+// checkSupports returns ErrTooOld if m is a Versioner that lacks a command version.
+func checkSupports(m Machine, version uint32) error {
+	if v, ok := m.(Versioner); ok && version > max(v.CommandVersion(), 1) {
+		return fmt.Errorf("%w: the data directory needs command version %d, but this release has %d; use the release that the cluster runs",
+			ErrTooOld, version, v.CommandVersion())
+	}
+	return nil
+}
+
 // ExportSnapshot writes the state of a stopped node as an archive: its newest snapshot plus every entry in
 // its log. The last entries may never have been acknowledged. m must be empty and can't be used afterwards.
 // For a Replicated, get m from MachineOf. keyFile is the node's Config.EncryptionKeyFile, or empty; the
-// archive is encrypted with it, too.
+// archive is encrypted with it, too. It returns ErrTooOld if m is a Versioner and the data has a newer version.
 func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
@@ -160,8 +182,10 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 }
 
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
+	f, err := o.fsmFor(m)
+	if err != nil {
+		return err
+	}
 	meta, err := o.replay(f)
 	if err != nil {
 		return err
@@ -204,7 +228,7 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 		if err != nil {
 			return meta, fmt.Errorf("raftstore: open snapshot: %w", err)
 		}
-		if err := f.Restore(rc); err != nil {
+		if err := cmp.Or(f.Restore(rc), f.whyHalted()); err != nil {
 			return meta, fmt.Errorf("raftstore: restore snapshot: %w", err)
 		}
 		meta.Index, meta.Term = m.Index, m.Term
@@ -249,10 +273,11 @@ const recoveryTerms = 1_000_000
 // up-to-date one and let fresh nodes join later. The result is a different cluster with a new id, so
 // nodes that were left out are refused when they come back. m must be empty and can't be used
 // afterwards; open the store with a new one. For a Replicated, get m from MachineOf. keyFile is the
-// node's Config.EncryptionKeyFile, or empty.
+// node's Config.EncryptionKeyFile, or empty. It returns ErrTooOld if m is a Versioner and the data has a newer version.
 //
 // Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
+// Repeating such a recovery keeps the id, unless the members have changed since.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
@@ -261,6 +286,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	defer o.close()
 	cfg := Config{NodeID: o.dir.meta.NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
+		return err
+	}
+	f, err := o.fsmFor(m)
+	if err != nil {
 		return err
 	}
 	if err := o.files.check(); err != nil {
@@ -278,10 +307,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 			return fmt.Errorf("raftstore: recover: %w", err)
 		}
 	}
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
-	id := ""
+	id, checkVersion := "", f.onMetadata
 	f.onMetadata = func(c *metadata) {
+		checkVersion(c)
 		next := *c
 		if !repeated {
 			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
