@@ -17,22 +17,46 @@ const expireAtOnce = 1000
 func (l *Leader) expireDrivers(ctx context.Context, w *framework.Writer) {
 	feed := l.svc.state.Feed()
 	for ctx.Err() == nil {
-		seen, now, wait := feed.Next(), l.svc.cfg.LogTime().UnixMilli(), time.Hour
+		seen := feed.Next()
+		if wait, err := l.expireDue(ctx, w); err != nil {
+			retry.Sleep(ctx, 100*time.Millisecond)
+		} else {
+			awaitChange(ctx, feed, seen, wait, func(c *fsm.Change) bool { return c.Driver != nil && c.Driver.Deadline() != 0 })
+		}
+	}
+}
+
+// expireDue expires the drivers whose deadline has passed, and returns the time until the next deadline. It leaves
+// out those from a backup until Mesos has reported its tasks, because they may have started in time.
+func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Duration, error) {
+	for {
+		now, unreconciled, wait := l.svc.cfg.LogTime().UnixMilli(), l.unreconciled.Load(), time.Hour
 		due := &fsmpb.ExpireDrivers{}
 		l.svc.state.View().Expiring(func(d *fsm.Driver) bool {
 			if d.Deadline() > now {
 				wait = time.Duration(d.Deadline()-now) * time.Millisecond
 				return false
 			}
-			due.DriverIds = append(due.DriverIds, d.ID)
+			if d.Seq > unreconciled || !mayHaveMovedOn(d) {
+				due.DriverIds = append(due.DriverIds, d.ID)
+			}
 			return len(due.DriverIds) < expireAtOnce
 		})
 		if len(due.DriverIds) == 0 {
-			awaitChange(ctx, feed, seen, wait, func(c *fsm.Change) bool { return c.Driver != nil && c.Driver.Deadline() != 0 })
-		} else if _, err := w.Write(ctx, fsm.NumberExpireDrivers, due); err != nil {
-			retry.Sleep(ctx, 100*time.Millisecond)
+			return wait, nil
+		}
+		if _, err := w.Write(ctx, fsm.NumberExpireDrivers, due); err != nil {
+			return 0, err
 		}
 	}
+}
+
+// mayHaveMovedOn reports whether a driver comes from a backup, and has neither been launched nor ended since the restore.
+func mayHaveMovedOn(d *fsm.Driver) bool {
+	if d.State.Active() {
+		return d.Current().Restored
+	}
+	return d.Unconfirmed && !d.State.Terminal()
 }
 
 // awaitChange waits for a change after seen that matches concerns, or until wait has elapsed.

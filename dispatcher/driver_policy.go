@@ -166,7 +166,12 @@ func (p *driverPolicy) now() time.Time { return p.leader.svc.cfg.LogTime() }
 // they do not delay status updates and kills.
 func (p *driverPolicy) Place(ctx context.Context) (framework.Demand, error) {
 	p.lost.record(p.leader.svc)
-	if p.session.Reported() && p.leader.unreconciled.Swap(0) != 0 {
+	if p.session.Reported() && p.leader.unreconciled.Load() != 0 {
+		seq := p.leader.unreconciled.Swap(0)
+		if _, err := p.leader.expireDue(ctx, p.session.Writer()); err != nil { // before a plan can launch them
+			p.leader.unreconciled.Store(seq)
+			return framework.DemandNone, err
+		}
 		p.last.stale = true
 		p.revive()
 	}

@@ -2,13 +2,16 @@ package testcluster_test
 
 import (
 	"bytes"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // The driver is launched between two restores, so both its secret and its framework id are random. The leader
@@ -51,5 +54,40 @@ func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 		t.Errorf("the attempt is %+v, and was %+v", got, want)
 	}
 	c.Runs("job", 1)
+	c.Consistent()
+}
+
+// Two drivers wait in a backup that is older than their maximum queue time, and one of them has been launched since.
+// The leader dies before Mesos has told it so.
+func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
+	var passed atomic.Int64
+	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
+		d.Clock = func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
+	}})
+	leader, cl := c.Ready(), clientOf(t, c)
+	_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)})
+	c.Do(err)
+	submit := func(key string) string {
+		return c.Submit(leader, testcluster.Submission{Key: key, Conf: map[string]string{sparkconf.MaxQueueTime.Name: "1h"}})
+	}
+	launched, waiting := submit("launched"), submit("waiting")
+	var backup bytes.Buffer
+	c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
+	_, err = cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(false), Running: new(uint32(1))})
+	c.Do(err)
+	c.In(launched, fsm.DriverRunning)
+	passed.Store(int64(2 * time.Hour))
+	trap := c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
+	c.Until("the restore", func() bool {
+		_ = cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) // the crash may cut off the response
+		return c.Ready().State().Framework().Restored
+	})
+	c.Snap(trap)
+
+	c.In(waiting, fsm.DriverKilled)
+	if d := c.Driver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {
+		t.Fatalf("the launched driver is %s (%s), want it to keep running", d.State, d.Reason)
+	}
+	c.Runs("launched", 1)
 	c.Consistent()
 }
