@@ -89,7 +89,8 @@ test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-
 	$(if $(filter ./...,$(PKG)),cd $(EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
-	$(call run_tests,HA_DISPATCHER_REAL=1 $(GOTEST) -run '$(or $(RUN),$(REAL))' ./internal/test/e2e $(call packages_with,\w*($(REAL))))
+	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \
+	  $(GOTEST) -run '$(or $(RUN),$(REAL))' ./internal/test/e2e $(call packages_with,\w*($(REAL))))
 
 # The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
 test-portable: ## on Linux, test the code that macOS uses instead of Linux's

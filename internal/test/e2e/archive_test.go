@@ -14,9 +14,8 @@ import (
 )
 
 // With the first driver, an archive of Spark's classes is written. The next driver and its executors load classes from it,
-// and start without it if it is damaged.
+// and start without it if it is damaged. The test runs alone, because others write archives to the same directory.
 func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
-	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	_, info, _ := startDev(t)
 	home := filepath.Join(t.TempDir(), "spark") // archives belong to a path
