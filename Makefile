@@ -27,8 +27,8 @@ DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
 RELEASE     := $(lastword $(shell sed -n 's/.*Commit: "\([0-9a-f]*\)".*/\1/p' internal/test/released/releases.go))
 ARCHS       ?= amd64 arm64
-# A module of its own, which cannot import internal packages.
-EXAMPLES    := examples/library
+# A module of its own, which cannot import internal packages. `go list` checks its go.mod and go.sum without the workspace.
+IN_EXAMPLES := cd examples/library && go list -deps -test ./... >/dev/null && export GOWORK='$(CURDIR)/tools/examples.work'
 
 # Go compiles every dependency again for each set of flags. So all targets, and the programs that tests build, use those
 # of a release. Tools are started with `go run`, because `go tool` ignores them.
@@ -86,7 +86,7 @@ SLOW := ./raftstore ./internal/testcluster ./internal/test/e2e
 test: PARALLEL = 4
 test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
 	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(if $(filter ./...,$(PKG)),$(SLOW)) $(PKG))
-	$(if $(filter ./...,$(PKG)),cd $(EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
+	$(if $(filter ./...,$(PKG)),$(IN_EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \
@@ -119,7 +119,7 @@ VET_MACOS := GOOS=darwin GOARCH=arm64 go vet -pgo=off -gcflags='all=-N -l -dwarf
 vet: ## go vet, also for macOS
 	go vet ./...
 	$(VET_MACOS)
-	cd $(EXAMPLES) && go vet ./... && $(VET_MACOS)
+	$(IN_EXAMPLES) && go vet ./... && $(VET_MACOS)
 
 lint: ## golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...
