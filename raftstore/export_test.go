@@ -77,13 +77,3 @@ func AppendOffline(dir, command string, n int) error {
 	}
 	return o.files.log.StoreLogs(entries)
 }
-
-// RecordVersion sets the command version in the node.json of a stopped node.
-func RecordVersion(dataDir string, version uint32) error {
-	o, err := openOffline(dataDir, "", nil)
-	if err != nil {
-		return err
-	}
-	defer o.close()
-	return o.dir.update(func(m *nodeMeta) { m.Version = version })
-}

@@ -24,6 +24,8 @@ type Info struct {
 	ConfigurationIndex   uint64
 	Members              []Member // ID, Addr and Voter only
 	UncommittedUncertain bool     // entries after the snapshot may or may not be committed
+	// Version is the command version that the node needs. The machine of an older release would lose data.
+	Version uint32
 }
 
 // offline is the open data directory of a stopped node.
@@ -81,7 +83,7 @@ func Inspect(dataDir, keyFile string) (Info, error) {
 }
 
 func (o *offline) inspect() (info Info, err error) {
-	info = Info{NodeID: o.dir.meta.NodeID, Cluster: o.dir.meta.Cluster}
+	info = Info{NodeID: o.dir.meta.NodeID, Cluster: o.dir.meta.Cluster, Version: o.dir.meta.Version}
 	if info.FirstIndex, err = o.files.log.FirstIndex(); err != nil {
 		return info, err
 	}
@@ -139,32 +141,10 @@ func membersOf(c raft.Configuration) (out []Member) {
 	return out
 }
 
-// fsmFor returns an fsm that replays the node's data into m. If that data is too new for m, it fails, or else the
-// fsm halts: the snapshot or the log may have a version that the node has not recorded yet.
-func (o *offline) fsmFor(m Machine) (*fsm, error) {
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
-	f.onMetadata = func(c *metadata) {
-		if err := checkSupports(m, c.Version); err != nil {
-			f.halt(err)
-		}
-	}
-	return f, checkSupports(m, o.dir.meta.Version)
-}
-
-// checkSupports returns ErrTooOld if m is a Versioner that lacks a command version.
-func checkSupports(m Machine, version uint32) error {
-	if v, ok := m.(Versioner); ok && version > max(v.CommandVersion(), 1) {
-		return fmt.Errorf("%w: the data directory needs command version %d, but this release has %d; use the release that the cluster runs",
-			ErrTooOld, version, v.CommandVersion())
-	}
-	return nil
-}
-
 // ExportSnapshot writes the state of a stopped node as an archive: its newest snapshot plus every entry in
 // its log. The last entries may never have been acknowledged. m must be empty and can't be used afterwards.
 // For a Replicated, get m from MachineOf. keyFile is the node's Config.EncryptionKeyFile, or empty; the
-// archive is encrypted with it, too. It returns ErrTooOld if m is a Versioner and the data has a newer version.
+// archive is encrypted with it, too.
 func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer) error {
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
@@ -182,10 +162,8 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 }
 
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
-	f, err := o.fsmFor(m)
-	if err != nil {
-		return err
-	}
+	f := newFSM(m, Hooks{}, func() {})
+	f.log = o.files.log
 	meta, err := o.replay(f)
 	if err != nil {
 		return err
@@ -228,7 +206,7 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 		if err != nil {
 			return meta, fmt.Errorf("raftstore: open snapshot: %w", err)
 		}
-		if err := cmp.Or(f.Restore(rc), f.whyHalted()); err != nil {
+		if err := f.Restore(rc); err != nil {
 			return meta, fmt.Errorf("raftstore: restore snapshot: %w", err)
 		}
 		meta.Index, meta.Term = m.Index, m.Term
@@ -273,7 +251,7 @@ const recoveryTerms = 1_000_000
 // up-to-date one and let fresh nodes join later. The result is a different cluster with a new id, so
 // nodes that were left out are refused when they come back. m must be empty and can't be used
 // afterwards; open the store with a new one. For a Replicated, get m from MachineOf. keyFile is the
-// node's Config.EncryptionKeyFile, or empty. It returns ErrTooOld if m is a Versioner and the data has a newer version.
+// node's Config.EncryptionKeyFile, or empty.
 //
 // Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
@@ -286,10 +264,6 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	defer o.close()
 	cfg := Config{NodeID: o.dir.meta.NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
-		return err
-	}
-	f, err := o.fsmFor(m)
-	if err != nil {
 		return err
 	}
 	if err := o.files.check(); err != nil {
@@ -307,9 +281,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 			return fmt.Errorf("raftstore: recover: %w", err)
 		}
 	}
-	id, checkVersion := "", f.onMetadata
+	f := newFSM(m, Hooks{}, func() {})
+	f.log = o.files.log
+	id := ""
 	f.onMetadata = func(c *metadata) {
-		checkVersion(c)
 		next := *c
 		if !repeated {
 			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0

@@ -55,8 +55,20 @@ func inspectOffline(dataDir, keyFile string, asJSON bool) error {
 	return nil
 }
 
+// refuseNewerData fails if this release would drop fields of a node's state. Other errors are left to the caller's
+// next step, which may not need the damaged part.
+func refuseNewerData(dataDir, keyFile string) error {
+	if info, _ := raftstore.Inspect(dataDir, keyFile); info.Version > fsm.CommandVersion {
+		return fmt.Errorf("%s needs command set %d, but this release has %d; use the release that the node runs", dataDir, info.Version, fsm.CommandVersion)
+	}
+	return nil
+}
+
 // exportOffline saves the state of a stopped node.
 func exportOffline(dataDir, keyFile, file string) error {
+	if err := refuseNewerData(dataDir, keyFile); err != nil {
+		return err
+	}
 	return withKeyAdvice(writeBackup(file, func(f *os.File) error {
 		return raftstore.ExportSnapshot(dataDir, keyFile, node.MachineName, replica.Machine{State: fsm.New()}, f)
 	}))
@@ -123,6 +135,9 @@ were never acknowledged may take effect.`,
 			var members []raftstore.Peer
 			for _, p := range list {
 				members = append(members, raftstore.Peer{ID: p.ID, Addr: p.Raft})
+			}
+			if err := refuseNewerData(dataDir, keyFile); err != nil {
+				return err
 			}
 			if err := raftstore.RecoverPeers(dataDir, keyFile, replica.Machine{State: fsm.New()}, members); err != nil {
 				return withKeyAdvice(err)
