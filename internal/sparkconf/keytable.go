@@ -44,7 +44,7 @@ var (
 	DriverPorts = list(Key{Name: "spark.mesos.dispatcher.driver.ports", Since: "ext", Readers: Submission,
 		Doc: "ports that an agent must offer to run the driver"})
 	DriverDefaults = family(Key{Name: "spark.mesos.dispatcher.driverDefault.", Type: TypeText, Since: "2.1.0", Readers: Dispatcher,
-		Doc: "default value of the property named after the prefix, for drivers that do not set it. This includes the time limits, the retry limit and the queue. A node refuses to start with a default that would have no effect, such as the size, constraints or environment of drivers"})
+		Doc: "default value of the property named after the prefix, for drivers that do not set it. This includes the time limits, the retry limit and the queue. A node warns at startup about a default that has no effect, such as the size, constraints or environment of drivers"})
 	DriverMaster = text(Key{Name: "spark.mesos.dispatcher.driverMaster", Since: "ext", Readers: Submission | Dispatcher,
 		Doc: "--master for drivers, instead of the dispatcher's own Mesos master. spark+mesos:// without hosts means the dispatcher's nodes, and does not need libmesos"})
 	DispatcherFailoverTimeout = duration(Key{Name: "spark.mesos.dispatcher.failoverTimeout", Unit: "s", Default: "2147483647", Since: "ext", Readers: Dispatcher,
