@@ -16,8 +16,11 @@ func TestTheManualShowsTheseExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(page), "```go\n"+string(code)+"```\n") {
-			t.Errorf("docs/library.md does not show %s as it is", name)
+		_, rest, _ := strings.Cut(string(page), "(../examples/library/"+name+")")
+		_, rest, _ = strings.Cut(rest, "```go\n")
+		excerpt, _, _ := strings.Cut(rest, "```\n")
+		if excerpt == "" || !strings.Contains(string(code), excerpt) {
+			t.Errorf("after its link to %s, docs/library.md shows %q, want an excerpt of that file", name, excerpt)
 		}
 	}
 }
