@@ -27,8 +27,14 @@ func TestPlansReachMesos(t *testing.T) {
 	wantEqual(t, "refusal", s.refused("o1"), unset)
 	s.offer(offerOf("2", 2*execMem, 8))
 	tasks := s.launched("o2")
-	if len(tasks) != 2 || tasks[0].TaskID.Value != "1" || tasks[1].TaskID.Value != "0" || sum(tasks[1], "cpus") != 4 {
-		t.Errorf("%v", tasks)
+	if len(tasks) != 2 {
+		t.Fatalf("launched %d tasks, want 2: %v", len(tasks), tasks)
+	}
+	if tasks[0].TaskID.Value != "1" || tasks[1].TaskID.Value != "0" {
+		t.Errorf("task IDs = %s and %s, want 1 and 0", tasks[0].TaskID.Value, tasks[1].TaskID.Value)
+	}
+	if sum(tasks[1], "cpus") != 4 {
+		t.Errorf("the second task has %v cpus, want 4", sum(tasks[1], "cpus"))
 	}
 	s.offer(offerOf("3", execMem, 4))
 	wantEqual(t, "refusal at the maximum", s.refused("o3"), 2*time.Minute)
@@ -37,9 +43,20 @@ func TestPlansReachMesos(t *testing.T) {
 
 func TestTheFrameworkIsSparks(t *testing.T) {
 	f := newSuite(t, "spark.mesos.role", "eng", "spark.mesos.driver.frameworkId", "preset", "spark.mesos.driver.failoverTimeout", "3600.0").mesos.Framework
-	if f.Name != "test-mesos-dynamic-alloc" || f.User != "u" || f.Hostname != "dhost" || f.ID != "preset" || f.Roles[0] != "eng" || f.Checkpoint || f.GPUs ||
-		f.WebUIURL != "http://webui" || f.FailoverTimeout != time.Hour {
-		t.Errorf("%+v", f)
+	if f.Name != "test-mesos-dynamic-alloc" || f.User != "u" || f.Hostname != "dhost" {
+		t.Errorf("name, user and host = %q, %q, %q, want test-mesos-dynamic-alloc, u, dhost", f.Name, f.User, f.Hostname)
+	}
+	if f.ID != "preset" || f.Roles[0] != "eng" {
+		t.Errorf("ID and roles = %q, %q, want preset, eng", f.ID, f.Roles)
+	}
+	if f.Checkpoint || f.GPUs {
+		t.Errorf("Checkpoint = %t and GPUs = %t, want neither", f.Checkpoint, f.GPUs)
+	}
+	if f.WebUIURL != "http://webui" {
+		t.Errorf("web UI URL = %q, want http://webui", f.WebUIURL)
+	}
+	if f.FailoverTimeout != time.Hour {
+		t.Errorf("failover timeout = %v, want 1h", f.FailoverTimeout)
 	}
 	f = newSuite(t, "spark.mesos.driver.webui.url", "http://other").mesos.Framework
 	wantEqual(t, "URL", f.WebUIURL, "http://other")
@@ -135,7 +152,7 @@ func TestAnAgentWithTwoFailuresGetsNoMoreExecutors(t *testing.T) {
 	st := s.Status()
 	wantEqual(t, "count", st.HeldBack[ReasonExcluded], 1)
 	if len(st.Exclusions) != 1 || st.Exclusions[0].AgentId != "s1" || st.Exclusions[0].Failures != 2 {
-		t.Errorf("%v", st.Exclusions)
+		t.Errorf("exclusions = %v, want only agent s1, with 2 failures", st.Exclusions)
 	}
 	if a, _ := s.app(); a.Excluded("s1", "", now.Add(10*time.Minute).UnixMilli()) != nil {
 		t.Error("it does not expire")
@@ -156,20 +173,20 @@ func TestImpossibleRequestsAreRefused(t *testing.T) {
 		{Profiles: []Profile{{ID: 1, Cores: -2}}}, {Profiles: []Profile{{ID: 1}, {ID: 1}}},
 	} {
 		if err := s.RequestTotalExecutors(t.Context(), want); !errors.As(err, &wrong) {
-			t.Errorf("%+v: %v", want, err)
+			t.Errorf("RequestTotalExecutors(%+v) = %v, want a %T", want, err, wrong)
 		}
 	}
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 1, Cores: 5}}})) // Spark repeats what it no longer wants
 	for _, id := range []string{"0", "x", "", "-1"} {
 		if err := s.KillExecutors(t.Context(), id); !errors.Is(err, ErrUnknownExecutor) {
-			t.Errorf("%q: %v", id, err)
+			t.Errorf("KillExecutors(%q) = %v, want ErrUnknownExecutor", id, err)
 		}
 	}
 	if err := s.ExecutorRegistered("0", -1); !errors.As(err, &wrong) {
-		t.Errorf("%v", err)
+		t.Errorf("ExecutorRegistered with -1 cores = %v, want a %T", err, wrong)
 	}
 	if err := s.ExcludeHost(t.Context(), "h", -1, ""); !errors.As(err, &wrong) {
-		t.Errorf("%v", err)
+		t.Errorf("ExcludeHost with a negative duration = %v, want a %T", err, wrong)
 	}
 }
 
@@ -180,13 +197,13 @@ func TestBeforeStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.KillExecutors(t.Context(), "0"); !errors.Is(err, ErrNotStarted) {
-		t.Errorf("%v", err)
+		t.Errorf("KillExecutors = %v, want ErrNotStarted", err)
 	}
 	if err := c.RequestTotalExecutors(t.Context(), Totals{}); !errors.Is(err, ErrNotStarted) {
-		t.Errorf("%v", err)
+		t.Errorf("RequestTotalExecutors = %v, want ErrNotStarted", err)
 	}
 	if id := c.ApplicationID(); len(id) <= len("spark-application-") {
-		t.Errorf("%s", id)
+		t.Errorf("ApplicationID = %q, want spark-application- and a suffix", id)
 	}
 	if !c.SufficientResourcesRegistered() {
 		t.Error("without spark.cores.max anything is enough")
@@ -220,10 +237,10 @@ func TestStopKillsAndTearsDown(t *testing.T) {
 	s.called("TEARDOWN", 1)
 	s.do(s.Stop(t.Context())) // ignored
 	if st := s.Status(); st.Framework != fsm.FrameworkTornDown || st.Live != 0 {
-		t.Errorf("%+v", st)
+		t.Errorf("after Stop, the framework is %v with %d live executors, want it torn down with none", st.Framework, st.Live)
 	}
 	if err := s.RequestTotalExecutors(t.Context(), Totals{Executors: 1}); !errors.Is(err, ErrStopped) {
-		t.Errorf("%v", err)
+		t.Errorf("RequestTotalExecutors after Stop = %v, want ErrStopped", err)
 	}
 }
 
@@ -282,8 +299,11 @@ func TestAStageWithGPUsChangesTheSubscription(t *testing.T) {
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 1, Total: 1, GPUs: 2}}}))
 	select {
 	case second := <-subscriptions:
-		if first.Framework.GPUs || !second.Framework.GPUs || second.Framework.ID == "" || second.Framework.ID != first.Framework.ID {
-			t.Errorf("%+v\n%+v", first.Framework, second.Framework)
+		if first.Framework.GPUs || !second.Framework.GPUs {
+			t.Errorf("GPU capability = %t, then %t, want it only in the second subscription", first.Framework.GPUs, second.Framework.GPUs)
+		}
+		if second.Framework.ID == "" || second.Framework.ID != first.Framework.ID {
+			t.Errorf("framework ID = %q, then %q, want the same non-empty ID", first.Framework.ID, second.Framework.ID)
 		}
 	case <-time.After(patience):
 		t.Fatal("the subscription goes on without GPUs")
@@ -301,10 +321,10 @@ func TestProfilesHaveResourcesOfTheirOwn(t *testing.T) {
 	s.offer(offerOf("2", 8192, 8, gpusOf(2)))
 	tasks := s.launched("o2")
 	if len(tasks) != 1 || sum(tasks[0], "cpus") != 3 || sum(tasks[0], "mem") != 2432 || sum(tasks[0], "gpus") != 1 {
-		t.Errorf("%v", tasks)
+		t.Errorf("launched %v, want one task with 3 cpus, 2432 MiB and 1 GPU", tasks)
 	}
 	if heap, _ := variable(tasks[0].Command, "SPARK_EXECUTOR_MEMORY"); heap != "2048m" || !strings.Contains(commandOf(tasks[0]), "--resourceProfileId 2") {
-		t.Errorf("heap %s: %s", heap, commandOf(tasks[0]))
+		t.Errorf("heap = %s and command = %s, want 2048m and --resourceProfileId 2", heap, commandOf(tasks[0]))
 	}
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 3, Total: 1, HeapMiB: 2048, OverheadMiB: 1000}}}))
 	s.offer(offerOf("3", 8192, 8))
@@ -331,8 +351,11 @@ func TestStatusSaysThatAnExecutorFitsNoAgent(t *testing.T) {
 	s.refused("o1")
 	var large *OversizedError
 	wait.Until(t, "the problem", func() bool { return errors.As(s.Status().Problem, &large) })
-	if large.Cores != 16 || large.LargestCores != 4 || s.Status().HeldBack[ReasonCores] != 1 {
-		t.Errorf("%v, %v", large, s.Status().HeldBack)
+	if large.Cores != 16 || large.LargestCores != 4 {
+		t.Errorf("the problem reports %v cores needed and %v on the largest agent, want 16 and 4", large.Cores, large.LargestCores)
+	}
+	if s.Status().HeldBack[ReasonCores] != 1 {
+		t.Errorf("held back = %v, want 1 offer for lack of cores", s.Status().HeldBack)
 	}
 	s.offer(offerOf("2", execMem, 16))
 	s.launched("o2")
@@ -370,19 +393,19 @@ func TestWatch(t *testing.T) {
 		done <- s.Watch(ctx, func(e ExecutorEvent) error { events <- e; return nil })
 	}()
 	if e := <-events; e.Event != "" || e.Executor.TaskID() != "0" {
-		t.Errorf("%+v", e)
+		t.Errorf("first event = %+v, want the existing executor 0 without a transition", e)
 	}
 	s.mesos.Update("0", "s1", mesos.TASK_RUNNING)
 	if e := <-events; e.Event != fsm.EventRunning || e.From != fsm.ExecutorLaunching || e.Executor.State != fsm.ExecutorRunning {
-		t.Errorf("%+v", e)
+		t.Errorf("second event = %+v, want the transition from launching to running", e)
 	}
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Error(err)
+		t.Errorf("canceled Watch = %v, want context.Canceled", err)
 	}
 	enough := errors.New("enough")
 	if err := s.Watch(t.Context(), func(ExecutorEvent) error { return enough }); !errors.Is(err, enough) {
-		t.Error(err)
+		t.Errorf("Watch = %v, want the callback's error %q", err, enough)
 	}
 }
 

@@ -167,7 +167,7 @@ func TestSettingsThatCannotBeUsedAreNamed(t *testing.T) {
 				return
 			}
 			if !errors.As(err, &wrong) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%v", err)
+				t.Errorf("got error %v, want an InvalidError containing %q", err, c.says)
 			}
 		})
 	}
@@ -182,7 +182,7 @@ func TestSettingsThatCannotBeUsedAreNamed(t *testing.T) {
 	t.Run("no home", func(t *testing.T) {
 		_, err := ParseSettings(Context{AppName: "a", Conf: props()})
 		if err == nil || !strings.Contains(err.Error(), "Executor Spark home `spark.mesos.executor.home` is not set!") {
-			t.Errorf("%v", err)
+			t.Errorf("ParseSettings = %v, want an error that spark.mesos.executor.home is not set", err)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func firstFineTask(t *testing.T, pairs ...string) mesos.TaskInfo {
 	set := fineSettings(t, Context{SparkHome: "/opt/spark", TaskExecutor: []byte("jar")}, pairs...)
 	p := sortOffers(&fsm.App{}, set, []mesos.Offer{offerOf("1", 2000, 2, portsOf(31000, 31999))}, time.UnixMilli(1), func(string) bool { return false })
 	if refused := p.assign(set, []TaskDescription{{ExecutorID: "s1"}}, 0); len(refused) > 0 {
-		t.Fatal(refused[0].err)
+		t.Fatalf("the task was refused: %v", refused[0].err)
 	}
 	executor, _, err := set.agentExecutor(set.AgentExecutor, AgentExecutorSpec{AppID: "app", ExecutorID: "s1"}, p.usable[0].started)
 	if err != nil {
@@ -55,13 +55,13 @@ func TestRealDockerCreatesTheContainersOfExecutors(t *testing.T) {
 		c, err := agent.Create(task(t, append(slices.Clone(published), mesosutil.DockerVolumesKey, "/scratch,/empty:ro,/srv:/data:ro",
 			secretValues, "swordfish", "spark.mesos.executor.secret.envkeys", "DB_PASSWORD")...))
 		if err != nil {
-			t.Fatalf("%s: %v", mode, err)
+			t.Fatalf("creating the container in %s mode: %v", mode, err)
 		}
 		wantEqual(t, mode+": network", c.HostConfig.NetworkMode, "overlay1")
 		wantEqual(t, mode+": ports", fmt.Sprint(c.HostConfig.PortBindings), "map[4040/tcp:[{31005}] 53/udp:[{31005}] 80/tcp:[{}]]")
 		wantEqual(t, mode+": anonymous volumes", fmt.Sprint(c.Volumes), "map[/scratch:{}]")
 		if binds := fmt.Sprint(c.HostConfig.Binds); !strings.Contains(binds, "/.volume-1:/empty:ro") || !strings.Contains(binds, "/srv:/data:ro") {
-			t.Errorf("%s: volumes %s", mode, binds)
+			t.Errorf("%s: volumes = %s, want /.volume-1:/empty:ro and /srv:/data:ro among them", mode, binds)
 		}
 		if !slices.Contains(c.Env, "DB_PASSWORD=swordfish") {
 			t.Errorf("%s: no secret in %q", mode, c.Env)
@@ -70,7 +70,7 @@ func TestRealDockerCreatesTheContainersOfExecutors(t *testing.T) {
 	for parameter, network := range map[string]string{"net=host": "host", "network=bridge": "bridge", "net=none": "none", "network=overlay1": "overlay1"} {
 		c, err := agent.Create(coarseTask(t, mesosutil.DockerImageKey, "image:1", mesosutil.DockerParamsKey, parameter))
 		if err != nil {
-			t.Fatalf("%s: %v", parameter, err)
+			t.Fatalf("creating a container with the parameter %s: %v", parameter, err)
 		}
 		wantEqual(t, parameter, c.HostConfig.NetworkMode, network)
 		wantEqual(t, parameter+": binds to the agent's address", strings.Contains(c.Cmd[1], "--hostname"), network == "host")
@@ -88,7 +88,7 @@ func TestExecutorsWaitForThePortsThatTheyPublish(t *testing.T) {
 	offers := []mesos.Offer{offerOf("1", 2000, 2, portsOf(31006, 31999)), offerOf("2", 2000, 2), offerOf("3", 2000, 2, portsOf(31005, 31005))}
 	p := sortOffers(running, set, offers, time.UnixMilli(1), func(string) bool { return false })
 	if len(p.declines) != 1 || p.declines[0].OfferID != "o1" || p.declines[0].Reason != ReasonPorts {
-		t.Errorf("declined: %+v", p.declines)
+		t.Errorf("declines = %+v, want only o1, for lack of ports", p.declines)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestAContainerThatCannotWorkIsRefusedUnlessItsApplicationRuns(t *testing.T)
 	_, unparsed := ParseSettings(cfg.Context)
 	for _, err := range []error{refused, unparsed} {
 		if invalid := (*InvalidError)(nil); !errors.As(err, &invalid) || invalid.Key != secretFiles {
-			t.Errorf("got %v", err)
+			t.Errorf("got error %v, want an InvalidError for %s", err, secretFiles)
 		}
 	}
 }
@@ -138,6 +138,6 @@ func TestAMissingSecretFileStopsTheExecutor(t *testing.T) {
 	cmd := exec.Command("/bin/sh", "-c", commandOf(coarseTask(t, secretValues, "x", secretFiles, "key")))
 	cmd.Env = []string{"MESOS_SANDBOX=" + t.TempDir()}
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "The secret file key is missing") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the command ended with %v and printed %q, want it to fail and name the missing secret file", err, out)
 	}
 }

@@ -114,6 +114,6 @@ func TestAllocationsOfParseSettings(t *testing.T) {
 		}
 	})
 	if t.Logf("%g allocations", n); n > 90 {
-		t.Errorf("%g allocations", n)
+		t.Errorf("ParseSettings made %g allocations, want at most 90", n)
 	}
 }

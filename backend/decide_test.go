@@ -170,7 +170,7 @@ func TestPlansStayWithinTheirLimits(t *testing.T) {
 					used[name] += mesosutil.ScalarSum(l.Resources, name)
 				}
 				if float64(l.Cores) != mesosutil.ScalarSum(l.Resources, "cpus") || float64(l.MemMiB) != mesosutil.ScalarSum(l.Resources, "mem") {
-					rt.Fatalf("%+v", l)
+					rt.Fatalf("the launch records %v cores and %v MiB, want the sums of its resources %v", l.Cores, l.MemMiB, l.Resources)
 				}
 			}
 			for name, amount := range used {
@@ -181,7 +181,7 @@ func TestPlansStayWithinTheirLimits(t *testing.T) {
 		}
 		for n := range uint64(len(seen)) {
 			if !seen[7+n] {
-				rt.Fatalf("numbers %v", seen)
+				rt.Fatalf("executor numbers = %v, want %d among them", seen, 7+n)
 			}
 		}
 		launched := len(seen) > 0

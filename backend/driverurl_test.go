@@ -29,11 +29,11 @@ func TestTheURLOfTheDriverAsGiven(t *testing.T) {
 		var invalid *InvalidError
 		switch {
 		case host == "" && (!errors.As(err, &invalid) || invalid.Key != "DriverURL"):
-			t.Errorf("%.60s: %v", text, err)
+			t.Errorf("driver URL %.60q: got error %v, want an InvalidError for DriverURL", text, err)
 		case host != "" && err != nil:
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("the valid driver URL %q was refused: %v", text, err)
 		case host != "" && (s.DriverURL != text || s.Framework.Hostname != host):
-			t.Errorf("%s: %s, %s", text, s.DriverURL, s.Framework.Hostname)
+			t.Errorf("driver URL %q became %q with host %q, want it unchanged with host %q", text, s.DriverURL, s.Framework.Hostname, host)
 		}
 	}
 	state := fsm.New()
@@ -43,6 +43,6 @@ func TestTheURLOfTheDriverAsGiven(t *testing.T) {
 	}
 	cmd, err := c.Settings().Command(ExecutorSpec{ExecutorID: "0", Host: "agent", Cores: 1})
 	if err != nil || !strings.Contains(cmd.GetValue(), "--driver-url spark://x@h:1 ") {
-		t.Errorf("%v %v", cmd, err)
+		t.Errorf("Command = %v, %v, want it to contain --driver-url spark://x@h:1", cmd, err)
 	}
 }

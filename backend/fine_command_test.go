@@ -37,17 +37,17 @@ func TestTheExecutorWithoutLibmesos(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	lines := strings.Split(string(out), "\n")
 	if err != nil || len(lines) != 4 {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the executor's command ended with %v, want success and 4 lines of output:\n%s", err, out)
 	}
 	wantEqual(t, "the class for the script", lines[0], executorClass)
 	if !strings.HasSuffix(lines[1], " -XX:MaxHeapSize=700m "+TaskExecutorClass) {
-		t.Errorf("options %s", lines[1])
+		t.Errorf("options = %s, want them to end in -XX:MaxHeapSize=700m %s", lines[1], TaskExecutorClass)
 	}
 	if !strings.HasSuffix(lines[2], "/ha-dispatcher-executor.jar:/my.jar") {
 		t.Errorf("class path %s", lines[2])
 	}
 	wantEqual(t, "the jar", lines[3], "the jar")
 	if len(info.Data) > 0 { // it would be part of each task
-		t.Errorf("data %s", info.Data)
+		t.Errorf("executor data = %q, want none", info.Data)
 	}
 }

@@ -61,7 +61,7 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 				}
 			}
 			if starts := g.executor == nil && len(g.tasks) > 0; starts != (mesosutil.ScalarSum(g.started, "mem") == float64(set.MemoryMiB)) {
-				t.Fatalf("%+v", g)
+				t.Fatalf("agent %s starts an executor: %t, with resources %v; want %v MiB if and only if it starts one", g.agentID, starts, g.started, set.MemoryMiB)
 			}
 			if g.agentID == "s3" || given[i].Cores < 2 {
 				t.Fatalf("%+v is offered", given[i])

@@ -117,7 +117,7 @@ var _ FineScheduler = (*jobScheduler)(nil)
 func (*jobScheduler) Initialize(SchedulerBackend)       {}
 func (*jobScheduler) ExecutorAdded(string, string, int) {}
 func (*jobScheduler) ExecutorLost(string, string)       {}
-func (s *jobScheduler) Error(m string)                  { s.t.Error(m) }
+func (s *jobScheduler) Error(m string)                  { s.t.Errorf("the backend reported an error: %s", m) }
 
 func (s *jobScheduler) Adopt(a Adoption) {
 	s.mu.Lock()
@@ -187,7 +187,9 @@ func (s *jobScheduler) StatusUpdate(u TaskUpdate) {
 	}
 }
 
-func (s *jobScheduler) TaskRefused(t TaskDescription, err error) { s.t.Errorf("%+v: %v", t, err) }
+func (s *jobScheduler) TaskRefused(t TaskDescription, err error) {
+	s.t.Errorf("task %+v was refused: %v", t, err)
+}
 
 func (j *jobs) count() int {
 	j.mu.Lock()

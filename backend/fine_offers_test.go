@@ -67,13 +67,13 @@ func TestTasksHaveLabelsAndTheirExecutorHasSecrets(t *testing.T) {
 	s := newFineSuite(t, nil, "spark.mesos.task.labels", "team:red", secret+"names", "vault", secret+"envkeys", "PASSWORD", secret+"filenames", "pw.txt")
 	task := s.run(0, "1")
 	if l := task.Labels.GetLabels(); len(l) != 1 || l[0].Key != "team" || l[0].GetValue() != "red" {
-		t.Errorf("labels %v", l)
+		t.Errorf("labels = %v, want only team=red", l)
 	}
 	if v := task.Executor.Command.Environment.Variables; v[len(v)-1].Name != "PASSWORD" || v[len(v)-1].Secret.GetReference().GetName() != "vault" {
-		t.Errorf("variables %v", v)
+		t.Errorf("variables = %v, want PASSWORD last, with a reference to vault", v)
 	}
 	if v := task.Executor.Container.Volumes; len(v) != 1 || v[0].ContainerPath != "pw.txt" || v[0].Source.Secret.GetReference().GetName() != "vault" {
-		t.Errorf("volumes %v", v)
+		t.Errorf("volumes = %v, want only pw.txt, with a reference to vault", v)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestATaskThatCannotBeLaunchedIsRefused(t *testing.T) {
 		p := sortOffers(app, set, []mesos.Offer{offerOf("1", execMem, 4)}, time.Now(), func(string) bool { return false })
 		refused := p.assign(set, []TaskDescription{c.task}, app.NextNumber)
 		if len(refused) != 1 || !strings.Contains(refused[0].err.Error(), c.why) || refused[0].err.TaskID != c.task.ID {
-			t.Errorf("%s: %+v", c.name, refused)
+			t.Errorf("%s: refused %+v, want only task %d with a reason containing %q", c.name, refused, c.task.ID, c.why)
 		}
 	}
 	s.tasks.note(func() {
@@ -129,7 +129,7 @@ func TestATaskThatCannotBeLaunchedIsRefused(t *testing.T) {
 	defer s.tasks.mu.Unlock()
 	var why *TaskError
 	if len(s.tasks.refused) != 2 || !errors.As(s.tasks.refused[0], &why) || why.TaskID != 5 {
-		t.Errorf("%v", s.tasks.refused)
+		t.Errorf("refusals = %v, want 2, starting with a TaskError for task 5", s.tasks.refused)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestTheExecutorIsAddedOnce(t *testing.T) {
 	s.run(3, "2")
 	s.told("executors added", addedTo, "s1 hosts1 7", "s2 hosts2 7")
 	if st := s.Status(); len(st.AgentExecutors) != 2 || st.CPUs != 5 || st.Live != 3 {
-		t.Errorf("%+v", st)
+		t.Errorf("status has %d executors, %v cpus and %d live tasks, want 2, 5 and 3", len(st.AgentExecutors), st.CPUs, st.Live)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestAStatusIsToldBeforeItIsAcknowledged(t *testing.T) {
 	s.mesos.Stream <- scheduler.EventUpdate{Status: st} // its acknowledgement got lost
 	s.called("ACKNOWLEDGE", 3)
 	if got := s.tasks.ends()[1]; len(got) != 1 {
-		t.Errorf("told %v", got)
+		t.Errorf("reported ends of task 1 = %v, want exactly one", got)
 	}
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
@@ -96,7 +96,7 @@ func TestATaskIDThatIsNoNumberIsNoEnd(t *testing.T) {
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
 	if len(s.tasks.updates) != 0 {
-		t.Errorf("%v", s.tasks.updates)
+		t.Errorf("the scheduler got the updates %v, want none", s.tasks.updates)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestTheSettingsOfFineGrainedMode(t *testing.T) {
 	} {
 		var bad *InvalidError
 		if _, err := parseSettings(Context{AppName: "a", SparkHome: "/p", Conf: props(key, value)}, fineGrained); !errors.As(err, &bad) || bad.Key != key {
-			t.Errorf("%s=%s: %v", key, value, err)
+			t.Errorf("%s=%s: got error %v, want an InvalidError for that key", key, value, err)
 		}
 	}
 	var bad *InvalidError
@@ -346,7 +346,7 @@ func TestAnExecutorOfOtherSettingsIsReplaced(t *testing.T) {
 	s.offer(s.offerAgain("1", "o8"))
 	wantEqual(t, "refusal", s.refused("o8"), unset)
 	if err := s.Status().Problem; err == nil || !strings.Contains(err.Error(), "other settings") {
-		t.Errorf("%v", err)
+		t.Errorf(`problem = %v, want one that mentions "other settings"`, err)
 	}
 	s.status(1, "1", mesos.TASK_FINISHED)
 	s.ended(1, mesosutil.TaskFinished)
@@ -381,7 +381,7 @@ func TestTheModesAreNotMixed(t *testing.T) {
 	s.do(err)
 	defer f.Close()
 	if err := f.Start(ctx); !errors.Is(err, ErrOtherMode) {
-		t.Errorf("%v", err)
+		t.Errorf("Start = %v, want ErrOtherMode", err)
 	}
 }
 
@@ -393,7 +393,8 @@ func TestTheEndOfAFineGrainedApplication(t *testing.T) {
 	s.do(s.Stop(ctx))
 	st := s.Status()
 	if st.Framework != fsm.FrameworkTornDown || st.Live != 0 || len(st.AgentExecutors) != 0 {
-		t.Errorf("%+v", st)
+		t.Errorf("after Stop, the framework is %v with %d live tasks and %d executors, want it torn down with none",
+			st.Framework, st.Live, len(st.AgentExecutors))
 	}
 	if err := s.KillTask(ctx, 1); err != nil {
 		t.Errorf("a kill of what is over: %v", err)
@@ -428,7 +429,7 @@ func TestAResultThatNobodyHadIsWaitedFor(t *testing.T) {
 			s.mesos.Stream <- scheduler.EventUpdate{Status: st}
 			wantEqual(t, "data", string(s.ended(1, mesosutil.TaskFinished).Data), "result")
 		} else if up := s.ended(1, mesosutil.TaskFinished); up.Data != nil {
-			t.Errorf("%+v", up)
+			t.Errorf("result = %q, want none, because Mesos did not repeat the status", up.Data)
 		}
 	}
 }
@@ -457,9 +458,17 @@ func TestATakeOverAdoptsWhatThereIs(t *testing.T) {
 	s.tasks.mu.Unlock()
 	live := AdoptedTask{4, "task", "s2", "hosts2", 1, mesosutil.TaskLaunching}
 	ended := AdoptedTask{1, "task", "s1", "hosts1", 1, mesosutil.TaskFinished}
-	if a.NextTaskID != 5 || !slices.Equal(a.Live, []AdoptedTask{live}) || !slices.Equal(a.Ended, []AdoptedTask{ended}) ||
-		!slices.Equal(a.Executors, []AdoptedExecutor{{"s1", "hosts1"}, {"s2", "hosts2"}}) {
-		t.Errorf("%+v", a)
+	if a.NextTaskID != 5 {
+		t.Errorf("next task ID = %d, want 5", a.NextTaskID)
+	}
+	if !slices.Equal(a.Live, []AdoptedTask{live}) {
+		t.Errorf("adopted live tasks = %+v, want only %+v", a.Live, live)
+	}
+	if !slices.Equal(a.Ended, []AdoptedTask{ended}) {
+		t.Errorf("adopted ended tasks = %+v, want only %+v", a.Ended, ended)
+	}
+	if !slices.Equal(a.Executors, []AdoptedExecutor{{"s1", "hosts1"}, {"s2", "hosts2"}}) {
+		t.Errorf("adopted executors = %+v, want s1 on hosts1 and s2 on hosts2", a.Executors)
 	}
 	s.status(4, "2", mesos.TASK_FAILED)
 	s.ended(4, mesosutil.TaskFailed)

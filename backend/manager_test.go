@@ -42,19 +42,19 @@ func TestMesosClusterManagerSuite(t *testing.T) {
 				t.Fatal(err)
 			}
 			if fine, isFine := b.(*Fine); isFine != c.fine {
-				t.Errorf("backend %T", b)
+				t.Errorf("the backend is a %T, want fine-grained: %t", b, c.fine)
 			} else if isFine && fine.cfg.Master != c.master {
-				t.Errorf("master %s", fine.cfg.Master)
+				t.Errorf("master = %s, want %s", fine.cfg.Master, c.master)
 			}
 			if coarse, isCoarse := b.(*Coarse); isCoarse && coarse.cfg.Master != c.master {
-				t.Errorf("master %s", coarse.cfg.Master)
+				t.Errorf("master = %s, want %s", coarse.cfg.Master, c.master)
 			}
 		})
 	}
 	t.Run("no I/O encryption in fine-grained mode", func(t *testing.T) {
 		_, err := manager().CreateSchedulerBackend(contextWith("spark.io.encryption.enabled", "true", "spark.mesos.coarse", "false"), "mesos", nil)
 		if !errors.Is(err, ErrIOEncryption) {
-			t.Errorf("%v", err)
+			t.Errorf("CreateSchedulerBackend = %v, want ErrIOEncryption", err)
 		}
 	})
 }
@@ -70,7 +70,7 @@ func TestURLsOfTheClusterManager(t *testing.T) {
 	}
 	for _, url := range []string{"mesos", "mesos:/h:5050", "mesosx"} {
 		if _, err := m.CreateSchedulerBackend(contextWith(), url, nil); !errors.Is(err, ErrNoMasterInURL) {
-			t.Errorf("%q: %v", url, err)
+			t.Errorf("CreateSchedulerBackend(%q) = %v, want ErrNoMasterInURL", url, err)
 		}
 	}
 	b, err := m.CreateSchedulerBackend(contextWith(), "mesosx://mesos://h:5050", nil)
@@ -82,7 +82,7 @@ func TestURLsOfTheClusterManager(t *testing.T) {
 	}
 	for _, ts := range []TaskScheduler{nil, noScheduler{}} {
 		if _, err := m.CreateSchedulerBackend(contextWith("spark.mesos.coarse", "false"), "mesos://h", ts); !errors.Is(err, ErrNoFineScheduler) {
-			t.Errorf("%v", err)
+			t.Errorf("CreateSchedulerBackend with the task scheduler %T = %v, want ErrNoFineScheduler", ts, err)
 		}
 	}
 }
@@ -90,19 +90,19 @@ func TestURLsOfTheClusterManager(t *testing.T) {
 func TestManagersFindTheOneThatFits(t *testing.T) {
 	var all Managers
 	if _, err := all.For("mesos://h"); !errors.Is(err, ErrNoManager) {
-		t.Errorf("%v", err)
+		t.Errorf("For without managers = %v, want ErrNoManager", err)
 	}
 	m := manager()
 	all.Register(m)
 	if cm, err := all.For("mesos://h"); err != nil || cm != m {
-		t.Errorf("%v", err)
+		t.Errorf("For(mesos://h) = %v, %v, want the registered manager", cm, err)
 	}
 	if _, err := all.For("yarn"); !errors.Is(err, ErrNoManager) {
-		t.Errorf("%v", err)
+		t.Errorf("For(yarn) = %v, want ErrNoManager", err)
 	}
 	all.Register(manager())
 	if _, err := all.For("mesos://h"); !errors.Is(err, ErrManyManagers) {
-		t.Errorf("%v", err)
+		t.Errorf("For with two matching managers = %v, want ErrManyManagers", err)
 	}
 }
 
@@ -113,13 +113,13 @@ func TestInitializeBindsTheTwo(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := m.Initialize(ts, b); err != nil || ts.initiated != b {
-		t.Errorf("%v", err)
+		t.Errorf("Initialize = %v and gave the scheduler the backend %p, want nil and %p", err, ts.initiated, b)
 	}
 	if m.Initialize(nil, b) == nil || m.Initialize(ts, nil) == nil {
 		t.Error("nothing is bound to something")
 	}
 	if other, err := m.CreateTaskScheduler(contextWith(), "anything"); err != nil || other == nil {
-		t.Errorf("%v", err)
+		t.Errorf("CreateTaskScheduler = %v, %v, want a scheduler", other, err)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestExecutorsGetWhatTheyNeedToReachTheirDriver(t *testing.T) {
 	options, _ := variable(command, "SPARK_EXECUTOR_OPTS")
 	read, err := sparkconf.JavaProperties(options)
 	if err != nil || read["spark.ssl.rpc.keyStore"] != `/a "b"\c` {
-		t.Errorf("%v: %v", read, err)
+		t.Errorf("properties in SPARK_EXECUTOR_OPTS = %v, %v, want spark.ssl.rpc.keyStore=%s", read, err, `/a "b"\c`)
 	}
 	want := "-Dspark.authenticate=true -Dspark.network.crypto.enabled=true -Dspark.rpc.askTimeout=9s -Dspark.ssl.rpc.enabled=true "
 	if !strings.HasSuffix(options, " -Da") || !strings.Contains(options, want[:len(want)-1]) || strings.Contains(options, "hadoop") {

@@ -141,7 +141,7 @@ func TestOnlyItsOwnTaskWaitsForAnAgentToConfirmAFailedBootstrap(t *testing.T) {
 			t.Fatalf("the driver is %s already", d.State)
 		}
 		if a := s.in(id, fsm.DriverQueued).Current(); !a.Dropped {
-			t.Errorf("%+v", a)
+			t.Errorf("attempt after the failed bootstrap = %+v, want it dropped", a)
 		}
 	})
 }

@@ -72,8 +72,15 @@ func TestADriversOwnValuesOverrideTheDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d, _ := log.State.Driver(r.DriverID); d.TimeLimits.RunMs != 0 || d.TimeLimits.KeepMs != 1000 || d.Queue != "default" || d.MaxRetries != 9 {
-		t.Errorf("%+v", d)
+	d, _ := log.State.Driver(r.DriverID)
+	if d.TimeLimits.RunMs != 0 || d.TimeLimits.KeepMs != 1000 {
+		t.Errorf("time limits = %v, want no run limit and a keep limit of 1000 ms", d.TimeLimits)
+	}
+	if d.Queue != "default" {
+		t.Errorf("queue = %q, want default", d.Queue)
+	}
+	if d.MaxRetries != 9 {
+		t.Errorf("maximum retries = %d, want 9", d.MaxRetries)
 	}
 }
 
@@ -85,7 +92,7 @@ func TestARepeatedSubmissionIsRecognizedWithOtherDefaults(t *testing.T) {
 	}
 	s.defaults = nil
 	if again, err := s.Submit(t.Context(), commandWith(), Request{Key: "k"}); err != nil || again.DriverID != first.DriverID {
-		t.Errorf("%+v, %v", again, err)
+		t.Errorf("repeated Submit = %+v, %v, want driver %s", again, err, first.DriverID)
 	}
 }
 
@@ -97,7 +104,7 @@ func TestDefaultTimeLimitsWaitForTheUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, _ := log.State.Driver(r.DriverID); d.TimeLimits != nil || !slices.Contains(r.Warnings, defaultLimitsIgnored.String()) {
-		t.Errorf("%v, %q", d.TimeLimits, r.Warnings)
+		t.Errorf("time limits = %v with warnings %q, want no limits and the warning %q", d.TimeLimits, r.Warnings, defaultLimitsIgnored.String())
 	}
 	if _, err := s.Submit(t.Context(), commandWith(maxRunTime, "1h"), Request{}); !errors.As(err, new(*fsm.RefusedError)) {
 		t.Errorf("with its own limit: %v", err)
@@ -114,7 +121,7 @@ func TestTheSmallestExecutorFollowsTheDefaults(t *testing.T) {
 		return launch.Requirements{}, true
 	}
 	if _, err := s.needOf(&launch.Description{Properties: []launch.KV{{Key: "spark.executor.memory", Value: "2g"}}}); err != nil || got != "4 2g" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf(`executor cores and memory = %q, %v, want "4 2g"`, got, err)
 	}
 }
 
@@ -127,7 +134,7 @@ func TestARunningDriverIsAdoptedWithoutItsInvalidLimits(t *testing.T) {
 		in.Submission.Properties[key] = value
 		c, warnings, err := s.importCommand("fw", *in)
 		if err != nil || c.Driver.TimeLimits == nil || !strings.Contains(strings.Join(warnings, "\n"), "adopted without this limit: "+key) {
-			t.Errorf("%s: %v, %q, %v", key, c, warnings, err)
+			t.Errorf("import with an invalid %s = %v, %q, %v, want the other time limits and a warning that names the key", key, c, warnings, err)
 		}
 		in.State = fsm.DriverQueued
 		if _, _, err := s.importCommand("fw", *in); !errors.As(err, new(*launch.InvalidError)) {

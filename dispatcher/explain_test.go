@@ -44,7 +44,7 @@ func TestWhatADriverWaitsFor(t *testing.T) {
 		}
 
 		if never := s.svc.Reasons(t.Context(), nil); len(never) != 1 || !strings.Contains(never[first], "have had 8 cpus") {
-			t.Errorf("impossible: %q", never)
+			t.Errorf("drivers that can never launch = %q, want only %s, for lack of 8 cpus", never, first)
 		}
 
 		small := s.submit(map[string]string{"spark.driver.supervise": "true"})
@@ -53,8 +53,14 @@ func TestWhatADriverWaitsFor(t *testing.T) {
 		later := s.submit(map[string]string{"spark.driver.cores": "4"})
 		want(later, "0 of 1 agents have 4 cpus free; largest free: 3 cpus, 7708 MiB; 1 driver ahead in queue 'default'")
 		reasons := s.svc.Reasons(t.Context(), []string{first, later, "unknown"})
-		if len(reasons) != 2 || reasons[later] != "0 of 1 agents have 4 cpus free; largest free: 3 cpus, 7708 MiB" || !strings.Contains(reasons[first], "8 cpus") {
-			t.Errorf("%q", reasons)
+		if len(reasons) != 2 {
+			t.Errorf("Reasons = %q, want only the 2 known drivers", reasons)
+		}
+		if reasons[later] != "0 of 1 agents have 4 cpus free; largest free: 3 cpus, 7708 MiB" {
+			t.Errorf("reason of the later driver = %q, want the lack of 4 cpus without the queue position", reasons[later])
+		}
+		if !strings.Contains(reasons[first], "8 cpus") {
+			t.Errorf("reason of the first driver = %q, want it to mention 8 cpus", reasons[first])
 		}
 		if p := s.svc.Waiting(t.Context(), s.in(small, fsm.DriverLaunching)); p != nil {
 			t.Errorf("a launched driver waits: %+v", p)
@@ -91,8 +97,11 @@ func TestSubmissionsThatNoAgentCouldRun(t *testing.T) {
 			"spark.app.name": "d", "spark.mesos.dispatcher.command": "true", "spark.mesos.driver.constraints": "rack:z",
 		}}
 		dry, err := s.svc.DryRun(t.Context(), sub)
-		if err != nil || !dry.Placement.Never || dry.Placement.Reason != "0 of 1 agents have rack:z; largest free: 4 cpus, 8 GiB" {
-			t.Errorf("%+v, %v", dry, err)
+		if err != nil {
+			t.Fatalf("DryRun failed: %v", err)
+		}
+		if !dry.Placement.Never || dry.Placement.Reason != "0 of 1 agents have rack:z; largest free: 4 cpus, 8 GiB" {
+			t.Errorf("placement = %+v, want Never, because 0 of 1 agents have rack:z", dry.Placement)
 		}
 		if n := s.state.View().Len(); n != 0 {
 			t.Errorf("a dry run submitted %d drivers", n)
@@ -100,7 +109,7 @@ func TestSubmissionsThatNoAgentCouldRun(t *testing.T) {
 		for range 3 {
 			r, err := s.svc.Submit(t.Context(), sub, dispatcher.Request{})
 			if err != nil || !slices.Contains(r.Warnings, warning) {
-				t.Errorf("%+v, %v", r, err)
+				t.Errorf("Submit = %+v, %v, want the warning %q", r, err, warning)
 			}
 		}
 		if asked != 2 {
@@ -108,7 +117,7 @@ func TestSubmissionsThatNoAgentCouldRun(t *testing.T) {
 		}
 		sub.Properties["spark.mesos.driver.constraints"] = ""
 		if r, err := s.svc.Submit(t.Context(), sub, dispatcher.Request{}); err != nil || slices.Contains(r.Warnings, warning) {
-			t.Errorf("%+v, %v", r, err)
+			t.Errorf("Submit without constraints = %+v, %v, want success without the warning %q", r, err, warning)
 		}
 	})
 }
@@ -126,7 +135,7 @@ func TestADryRunAppliesTheLimitOfItsUser(t *testing.T) {
 			dry, err := s.svc.DryRunAs(t.Context(), sub, user)
 			warned := strings.Contains(strings.Join(dry.Warnings, "\n"), "cannot be launched")
 			if err != nil || warned != limited || strings.Contains(dry.Placement.Reason, user) != limited {
-				t.Errorf("%s: %+v, %v", user, dry, err)
+				t.Errorf("DryRunAs(%s) = %+v, %v, want a warning and a reason about the user's limit: %t", user, dry, err, limited)
 			}
 		}
 	})
@@ -153,7 +162,7 @@ func TestADriverWithAnIdleExecutorDoesNotWaitForItsFirst(t *testing.T) {
 			AppId: "app", Statuses: []*fsm.Status{{TaskId: "0", AgentId: "a", State: int32(mesos.TASK_FINISHED)}},
 		})
 		if p := s.svc.Waiting(t.Context(), d); p != nil {
-			t.Errorf("%+v", p)
+			t.Errorf("Waiting = %+v, want nil", p)
 		}
 	})
 }
@@ -175,7 +184,7 @@ func TestARunningDriverWaitsForItsFirstExecutor(t *testing.T) {
 			FailoverTimeoutMs: 600_000,
 		})
 		if p := s.svc.Waiting(t.Context(), d); p == nil || p.Reason != "no executor yet: app is too large" {
-			t.Errorf("%+v", p)
+			t.Errorf(`Waiting = %+v, want the reason "no executor yet: app is too large"`, p)
 		}
 		s.apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 			AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: d.Current().FrameworkID},

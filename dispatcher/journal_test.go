@@ -52,7 +52,7 @@ func TestLeadersTellWhatTheJournalLacks(t *testing.T) {
 			}
 		}
 		if got := strings.Join(told, "; "); got != c.want {
-			t.Errorf("%d: %s, not %s", i, got, c.want)
+			t.Errorf("step %d: events = %q, want %q", i, got, c.want)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestOffersAreDeclinedAndSuppressedWhileNothingWaits(t *testing.T) {
 		s.want(m, "REVIVE") // once, to know the agents
 		offers(m, "o1")
 		if c := s.want(m, "DECLINE"); c.Refuse != 77*time.Second || c.IDs[0] != "o1" {
-			t.Errorf("%+v", c)
+			t.Errorf("declined %q for %v, want o1 for 77s", c.IDs, c.Refuse)
 		}
 		s.want(m, "SUPPRESS")
 		s.quiet(m, "SUPPRESS", "REVIVE")
@@ -43,7 +43,7 @@ func TestOffersAreDeclinedAndSuppressedWhileNothingWaits(t *testing.T) {
 		s.quiet(m, "REVIVE")
 		offers(m, "o2")
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != id {
-			t.Errorf("%+v", c)
+			t.Errorf("launched %q, want %s", c.IDs, id)
 		}
 		s.want(m, "SUPPRESS")
 	})
@@ -151,15 +151,15 @@ func TestFailedAccept(t *testing.T) {
 		id := s.submit(nil)
 		offers(m, "o")
 		if c := s.want(m, "DECLINE"); c.IDs[0] != "o" { // Mesos still counts it as used
-			t.Errorf("%+v", c)
+			t.Errorf("declined %q, want the offer o", c.IDs)
 		}
 		if d := s.in(id, fsm.DriverQueued); !d.Attempts[0].Dropped {
-			t.Errorf("%+v", d.Attempts[0])
+			t.Errorf("first attempt = %+v, want it dropped", d.Attempts[0])
 		}
 		s.want(m, "REVIVE")
 		offers(m, "p")
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != fsm.TaskID(id, 1) {
-			t.Errorf("%+v", c)
+			t.Errorf("launched %q, want %s", c.IDs, fsm.TaskID(id, 1))
 		}
 	}))
 	t.Run("nobody knows", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
@@ -171,7 +171,7 @@ func TestFailedAccept(t *testing.T) {
 		s.in(id, fsm.DriverLaunching)
 		next.Subscribe()
 		if c := s.want(next, "RECONCILE"); len(c.IDs) != 1 || c.IDs[0] != id {
-			t.Errorf("%+v", c)
+			t.Errorf("reconciled %q, want only %s", c.IDs, id)
 		}
 		next.Update(id, "agent", mesos.TASK_RUNNING)
 		s.in(id, fsm.DriverRunning)
@@ -219,7 +219,7 @@ func TestDeposedWhileTheLogHangs(t *testing.T) {
 			t.Fatal("it does not stop")
 		}
 		if st := s.leader.Status(); st.Leading {
-			t.Errorf("%+v", st)
+			t.Errorf("status of the deposed leader = %+v, want Leading false", st)
 		}
 	})
 }
@@ -266,7 +266,7 @@ func TestStatusThatWasNotCommittedIsNotAcknowledged(t *testing.T) {
 		<-m.Ended
 		s.log.Intercept(nil, nil)
 		if acks := m.Calls("ACKNOWLEDGE"); len(acks) > 0 {
-			t.Errorf("%+v", acks)
+			t.Errorf("acknowledgements = %+v, want none", acks)
 		}
 		next := s.subscribed()
 		next.Update(id, "agent", mesos.TASK_RUNNING)
@@ -396,7 +396,7 @@ func TestDriversFromABackupWaitUntilMesosKnowsAllTasks(t *testing.T) {
 		m.Update("ha-dispatcher-last-task", "", mesos.TASK_UNKNOWN)
 		offers(m, "o2")
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != old {
-			t.Errorf("%+v", c)
+			t.Errorf("launched %q, want the restored driver %s", c.IDs, old)
 		}
 		// Mesos may have removed the framework of the driver's application since the backup.
 		if used := s.state.Framework().ID + "-" + old; s.in(old, fsm.DriverLaunching).Current().FrameworkID == used {

@@ -73,7 +73,7 @@ func TestPlanOfSeveralLogEntries(t *testing.T) {
 			}
 		}
 		if c := s.state.Counts(); c.Waiting != 0 || c.Active != 900 {
-			t.Errorf("%+v", c)
+			t.Errorf("%d drivers are waiting and %d active, want 0 and 900", c.Waiting, c.Active)
 		}
 	})
 }
@@ -114,7 +114,7 @@ func TestOfferRescindedWhileThePlanIsCarriedOut(t *testing.T) {
 		wait.Until(s.t, "REVIVE", func() bool { return len(m.Calls("REVIVE")) > revived })
 		m.Offer(offer("again", "agent7", scalars(10, 1e6)...))
 		if c := s.want(m, "ACCEPT"); len(c.IDs) != 100 {
-			t.Errorf("%d tasks", len(c.IDs))
+			t.Errorf("launched %d tasks, want 100", len(c.IDs))
 		}
 	})
 }
@@ -132,7 +132,7 @@ func TestSubscriptionLostWhileThePlanIsCarriedOut(t *testing.T) {
 		m.Subscribe()
 		s.want(m, "RECONCILE")
 		if c := s.state.Counts(); c.Active != 200 || c.Waiting != 700 { // one log entry
-			t.Errorf("%+v", c)
+			t.Errorf("%d drivers are waiting and %d active, want 700 and 200", c.Waiting, c.Active)
 		}
 		again := rooms(7, 100)
 		for i := range again.Offers {
@@ -172,7 +172,7 @@ func TestHeldAgentIsFreeWhenItsDriverIsKilled(t *testing.T) {
 		s.quiet(m, "ACCEPT", "DECLINE") // the agent is held, but not for this one
 		s.kill(large)
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != small || c.Offers[0] != "held" {
-			t.Errorf("%+v", c)
+			t.Errorf(`launched %q on the offers %q, want %s on "held"`, c.IDs, c.Offers, small)
 		}
 	})
 }

@@ -103,7 +103,7 @@ func TestWhileAPlanIsMade(t *testing.T) {
 			p.finish()
 			p.declines("first")
 			if n := len(p.m.Calls("ACCEPT")); n != 1 {
-				t.Errorf("%d launches", n)
+				t.Errorf("got %d ACCEPT calls, want 1", n)
 			}
 		},
 		"a driver is submitted": func(_ *testing.T, p slowPlan) {

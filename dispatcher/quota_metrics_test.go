@@ -60,6 +60,6 @@ func TestMetricsAddUpTheLeastBusyUsers(t *testing.T) {
 	}
 	got := busiestAndRest(all)
 	if want := (api.Usage{Running: 2, Cores: 4, TotalCores: 6, TotalMemoryMiB: 8, Waiting: 1000, Held: 1}); got[namesInMetrics] != want {
-		t.Errorf("%+v", got[namesInMetrics:])
+		t.Errorf("usage of the remaining users = %+v, want %+v", got[namesInMetrics:], want)
 	}
 }

@@ -53,7 +53,7 @@ func TestInverseOffersAreDeclined(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		m.Stream <- scheduler.EventInverseOffers{Offers: []mesos.InverseOffer{{OfferID: mesos.OfferID{Value: "i1"}}, {OfferID: mesos.OfferID{Value: "i2"}}}}
 		if c := s.want(m, "DECLINE_INVERSE"); len(c.IDs) != 2 || c.IDs[1] != "i2" || c.Refuse != 2*time.Minute {
-			t.Errorf("%+v", c)
+			t.Errorf("declined the inverse offers %q for %v, want i1 and i2 for 2m", c.IDs, c.Refuse)
 		}
 	})
 }
@@ -98,11 +98,17 @@ func TestADriverThatCannotBeBuiltEndsWithItsReasonAndTakesNothingAlong(t *testin
 			good := s.submit(map[string]string{"spark.driver.cores": "3"})
 			offers(m, "o") // four cpus
 			if a := s.want(m, "ACCEPT"); !cmp.Equal(a.IDs, []string{good}) || !cmp.Equal(a.Offers, []string{"o"}) {
-				t.Errorf("%+v", a)
+				t.Errorf("launched %q on the offers %q, want only %s on o", a.IDs, a.Offers, good)
 			}
 			d := s.in(bad, fsm.DriverError)
-			if !strings.Contains(d.Reason, c.reason) || len(d.Attempts) != 0 || d.FinishedMs == 0 {
-				t.Errorf("%+v", d)
+			if !strings.Contains(d.Reason, c.reason) {
+				t.Errorf("reason = %q, want it to contain %q", d.Reason, c.reason)
+			}
+			if len(d.Attempts) != 0 {
+				t.Errorf("the driver has %d attempts, want none", len(d.Attempts))
+			}
+			if d.FinishedMs == 0 {
+				t.Error("the driver has no finish time")
 			}
 		}))
 	}
@@ -119,7 +125,7 @@ func (s *stage) launched(n int) (tasks []string) {
 	}
 	for _, l := range s.apply(fsm.NumberLaunchDrivers, body).Launches {
 		if fsm.Code(l.Code).Refused() {
-			s.t.Fatal(l.Message)
+			s.t.Fatalf("a launch was refused: %s", l.Message)
 		}
 	}
 	return tasks
@@ -155,7 +161,7 @@ func TestEverySubscriptionAsksExplicitlyInBatchesThenImplicitly(t *testing.T) {
 				}
 			}
 			if diff := cmp.Diff([]int{500, 500, 100, 0}, sizes); diff != "" || len(asked) != 1100 {
-				t.Errorf("%s: %d tasks, %s", how, len(asked), diff)
+				t.Errorf("%s: reconciled %d tasks, want 1100; batch sizes (-want +got):\n%s", how, len(asked), diff)
 			}
 			s.quiet(next, "RECONCILE")
 		}
@@ -186,7 +192,7 @@ func TestNothingOvertakesAnAccept(t *testing.T) {
 			s.quiet(m, name)
 			release()
 			if c := s.want(m, name); !cmp.Equal(c.IDs, []string{id}) {
-				t.Errorf("%+v", c)
+				t.Errorf("%s names %q, want only %s", name, c.IDs, id)
 			}
 		}))
 	}
@@ -251,7 +257,7 @@ func TestDriversLearnTheAddressesOfAllMembers(t *testing.T) {
 		must(t, err)
 		offers(m, "o")
 		if line := s.want(m, "ACCEPT").Tasks[0].Command.GetValue(); !strings.Contains(line, " --master spark+mesos://n1:7077,n0:7077 ") {
-			t.Error(line)
+			t.Errorf("command line = %s, want --master spark+mesos://n1:7077,n0:7077", line)
 		}
 	})
 }
@@ -278,8 +284,14 @@ func TestKeysReachThePolicyAndTheLeader(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
-	if c.RejectOffer != 77*time.Second || c.ReconcileEvery != 5*time.Minute || c.HoldAfter >= 0 || c.HoldFor != 2*time.Minute {
-		t.Errorf("%+v", c)
+	if c.RejectOffer != 77*time.Second {
+		t.Errorf("RejectOffer = %v, want 77s", c.RejectOffer)
+	}
+	if c.ReconcileEvery != 5*time.Minute {
+		t.Errorf("ReconcileEvery = %v, want 5m", c.ReconcileEvery)
+	}
+	if c.HoldAfter >= 0 || c.HoldFor != 2*time.Minute {
+		t.Errorf("HoldAfter = %v and HoldFor = %v, want a negative value and 2m", c.HoldAfter, c.HoldFor)
 	}
 	plain, err := dispatcher.ConfigOf(sparkconf.New(nil))
 	if err != nil || plain.RejectOffer != 120*time.Second || plain.Policy.MaxDrivers != 200 || plain.Policy.RetainedDrivers != 200 ||
@@ -309,13 +321,13 @@ func TestASubmissionLimitsItsOwnRetries(t *testing.T) {
 		s.want(m, "ACCEPT")
 		m.Update(id+"-retry-1", "agent", mesos.TASK_FAILED)
 		if d := s.in(id, fsm.DriverFailed); !strings.HasPrefix(d.Reason, "gave up after 1 retries") {
-			t.Errorf("%q", d.Reason)
+			t.Errorf(`reason = %q, want the prefix "gave up after 1 retries"`, d.Reason)
 		}
 		for _, wrong := range []string{"-1", "x"} {
 			_, err := s.svc.Submit(t.Context(), launch.Submission{Properties: map[string]string{
 				"spark.mesos.dispatcher.command": "true", "spark.mesos.driver.supervise.maxRetries": wrong}}, dispatcher.Request{})
 			if err == nil || !strings.Contains(err.Error(), "spark.mesos.driver.supervise.maxRetries") {
-				t.Errorf("%s: %v", wrong, err)
+				t.Errorf("Submit with maxRetries=%s = %v, want an error that names the key", wrong, err)
 			}
 		}
 	})

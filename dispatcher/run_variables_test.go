@@ -27,10 +27,10 @@ func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
 		{Schedule: "n", TimeMs: at + 500, Cron: "@every 7m", Timezone: "UTC"}:      {"--in=s3a://n/2025-10-26/{{HOME}}", "2025-10-26T23:23:00Z..2025-10-26T23:30:00Z"},
 	} {
 		if d, err := s.Description(&fsm.Driver{Spec: spec, Run: run}); err != nil || !slices.Equal(d.Args, want) {
-			t.Errorf("%+v: %+v, %v", run, d, err)
+			t.Errorf("run %+v: Description = %+v, %v, want the arguments %q", run, d, err, want)
 		}
 		if value, err := s.Property(&fsm.Driver{Spec: spec, Run: run}, "p"); err != nil || value != want[0] {
-			t.Errorf("%+v: property %q, %v", run, value, err)
+			t.Errorf("run %+v: Property = %q, %v, want %q", run, value, err, want[0])
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (h *history) apply(n fsm.Number, body proto.Message) *fsmpb.Result {
 	next := h.state.Feed().Next()
 	r, err := fsm.DecodeResult(h.state.Apply(h.index, fsm.StampClock(data, h.now.UnixMilli(), fsm.CommandVersion)))
 	if err != nil || fsm.Code(r.Code).Refused() {
-		h.t.Fatalf("%v: %v %v", body, r, err)
+		h.t.Fatalf("applying %v = %v, %v, want it accepted", body, r, err)
 	}
 	changes, _, _ := h.state.Feed().Since(next, 0)
 	for _, c := range changes {
@@ -176,8 +176,11 @@ func (h *history) restore() {
 	if err == nil {
 		_, err = v.WriteTo(&prepared)
 	}
-	if err != nil || h.state.Restore(&prepared) != nil {
-		h.t.Fatal(err)
+	if err != nil {
+		h.t.Fatalf("preparing the backup: %v", err)
+	}
+	if err := h.state.Restore(&prepared); err != nil {
+		h.t.Fatalf("restoring the backup: %v", err)
 	}
 	h.log = append(h.log, fmt.Sprint(h.now.UnixMilli(), " restored"))
 	for _, ms := range h.schedule().UncertainMs {

@@ -44,7 +44,7 @@ func TestARunIsNotSkippedForOneThatEndedWhileMesosWasAway(t *testing.T) {
 		m.Update(first, "agent", mesos.TASK_FINISHED)
 		time.Sleep(time.Second)
 		if got := schedule(); len(got.Runs) != 2 || got.Skipped != 0 {
-			t.Errorf("afterwards: %+v", got)
+			t.Errorf("schedule afterwards = %+v, want 2 runs and none skipped", got)
 		}
 	})
 }
@@ -54,7 +54,7 @@ func TestThePrioritiesOfQueuesReachTheLogAfterAnUpgrade(t *testing.T) {
 	onStage(t, declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.everyMinute()
 		if all := s.state.Policy().QueuePriorities; len(all) != 1 || all[0].Queue != "etl" || all[0].Priority != 3 {
-			t.Errorf("%v", all)
+			t.Errorf("queue priorities = %v, want only etl with 3", all)
 		}
 	})
 }

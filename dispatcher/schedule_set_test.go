@@ -62,12 +62,12 @@ func TestARedactedSecretIsNeverStored(t *testing.T) {
 				return
 			}
 			if err != nil || diffErr != nil {
-				t.Fatal(diffErr, err)
+				t.Fatalf("comparing the schedule returned %v and setting it %v, want no errors", diffErr, err)
 			}
 			now, _ := s.state.View().Schedule("n")
 			d, _ := dispatcher.DecodeSpec(now.Driver.Spec)
 			if got := fmt.Sprintf("%s %s %v", d.AppResource, d.Property("spark.db.password"), d.Args); got != c.want {
-				t.Errorf("stored %s", got)
+				t.Errorf("stored application, password and arguments = %s, want %s", got, c.want)
 			}
 			if (len(diff.Changes) == 0) != (now.Revision == old.Revision) {
 				t.Errorf("revision %d after %d, but the diff is %s", now.Revision, old.Revision, shown)

@@ -29,7 +29,7 @@ func stateToScrape(t *testing.T, drivers, schedules int) *fsm.State {
 		}
 		r, err := fsm.DecodeResult(state.Apply(index, fsm.StampClock(entry, stamp.TimeMs, fsm.CommandVersion)))
 		if err != nil || fsm.ResultError(r) != nil {
-			t.Fatal(r, err)
+			t.Fatalf("Apply = %v, %v, want the command accepted", r, err)
 		}
 	}
 	apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f", Master: "http://127.0.0.1:5050"})

@@ -44,10 +44,10 @@ func TestLostAnswerIsFoundAgain(t *testing.T) {
 		s.log.Intercept(nil, unknownOnce(nil))
 		r, err := s.svc.Submit(t.Context(), command, dispatcher.Request{})
 		if err != nil || !r.Repeated {
-			t.Fatalf("%+v %v", r, err)
+			t.Fatalf("Submit = %+v, %v, want success with Repeated set", r, err)
 		}
 		if n := s.state.View().Len(); n != 1 {
-			t.Errorf("%d drivers", n)
+			t.Errorf("the state has %d drivers, want 1", n)
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestANameShowsNoSignature(t *testing.T) {
 		}, dispatcher.Request{})
 		must(t, err)
 		if d, _ := s.state.Driver(r.DriverID); strings.Contains(d.Name, "hush") {
-			t.Error(d.Name)
+			t.Errorf("driver name = %q, want the signature hidden", d.Name)
 		}
 	})
 }
@@ -100,7 +100,7 @@ func TestUnknownOutcomeStaysUnknown(t *testing.T) {
 			fail := unknownOnce(later)
 			s.log.Intercept(func(context.Context) error { return fail() }, nil)
 			if _, err := s.svc.Submit(t.Context(), command, dispatcher.Request{}); !errors.Is(err, raftstore.ErrOutcomeUnknown) {
-				t.Errorf("%v", err)
+				t.Errorf("Submit = %v, want ErrOutcomeUnknown", err)
 			}
 		}))
 	}
@@ -116,7 +116,7 @@ func TestNotReadyBeforeTheFirstSubscription(t *testing.T) {
 		for what, err := range map[string]error{"submit": submit, "kill": kill, "status": status} {
 			var refused *fsm.RefusedError
 			if !errors.As(err, &refused) || refused.Code != fsm.CodeNotReady {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s returned %v, want CodeNotReady", what, err)
 			}
 		}
 	})
@@ -146,7 +146,7 @@ func TestTheClusterSaysWhetherItAcceptsDrivers(t *testing.T) {
 			c, err := s.svc.Cluster(t.Context())
 			must(t, err)
 			if _, err := s.svc.Submit(t.Context(), command, dispatcher.Request{}); c.Framework.RefusesDrivers != step.refuses || (err != nil) != step.refuses {
-				t.Errorf("%s: %+v, %v", step.what, c.Framework, err)
+				t.Errorf("%s: RefusesDrivers = %t and Submit = %v, want a refusal from both: %t", step.what, c.Framework.RefusesDrivers, err, step.refuses)
 			}
 		}
 	})
@@ -191,7 +191,7 @@ func TestTheJournalTellsOfLostAgents(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if e := query.Journal(s.state.View(), true)[0]; e.String() != "agent lost: agent" {
-			t.Error(e.String())
+			t.Errorf(`journal entry = %q, want "agent lost: agent"`, e.String())
 		}
 	})
 }
@@ -203,12 +203,12 @@ func TestKeyNamesOneSubmission(t *testing.T) {
 		must(t, err)
 		b, err := s.svc.Submit(t.Context(), command, key)
 		if err != nil || b.DriverID != a.DriverID || !b.Repeated {
-			t.Errorf("%+v %v, first %+v", b, err, a)
+			t.Errorf("second Submit = %+v, %v, want the driver of %+v with Repeated set", b, err, a)
 		}
 		other := launch.Submission{Properties: map[string]string{"spark.app.name": "e", "spark.mesos.dispatcher.command": "false"}}
 		var refused *fsm.RefusedError
 		if _, err := s.svc.Submit(t.Context(), other, key); !errors.As(err, &refused) || refused.Code != fsm.CodeRequestMismatch {
-			t.Errorf("%v", err)
+			t.Errorf("another submission with the same key returned %v, want CodeRequestMismatch", err)
 		}
 	})
 }
@@ -218,14 +218,14 @@ func TestADriverIsSubmittedAgainAsItWas(t *testing.T) {
 		first := s.submit(map[string]string{"spark.driver.cores": "3", "spark.password": "secret"})
 		again, err := s.svc.Resubmit(t.Context(), first, dispatcher.Request{User: "ann"})
 		if err != nil || again.DriverID == first {
-			t.Fatalf("%+v, %v", again, err)
+			t.Fatalf("Resubmit = %+v, %v, want a driver other than %s", again, err, first)
 		}
 		was, is := s.in(first, fsm.DriverQueued), s.in(again.DriverID, fsm.DriverQueued)
 		if !bytes.Equal(is.Spec, was.Spec) || is.Cores != 3 || is.User != "ann" {
-			t.Errorf("%+v, was %+v", is, was)
+			t.Errorf("resubmitted driver = %+v, want 3 cores, user ann and the specification of %+v", is, was)
 		}
 		if _, err := s.svc.Resubmit(t.Context(), "driver-none", dispatcher.Request{}); !errors.Is(err, dispatcher.ErrNotFound) {
-			t.Error(err)
+			t.Errorf("Resubmit of an unknown driver = %v, want ErrNotFound", err)
 		}
 	})
 }
@@ -246,7 +246,7 @@ func TestResubmissionsAreRememberedOnceAllMembersCan(t *testing.T) {
 		}
 		s.log.Version.Store(fsm.CommandVersion)
 		if a, b := once(), once(); a.Skipped || !b.Skipped || a.DriverID != b.DriverID {
-			t.Errorf("%+v, then %+v", a, b)
+			t.Errorf("resubmissions = %+v, then %+v, want the same driver, with only the second skipped", a, b)
 		}
 	})
 }
@@ -264,7 +264,7 @@ func TestDriverIDsHaveTheLocalTimeAndANumber(t *testing.T) {
 			}
 			wrong := launch.Submission{Properties: map[string]string{"spark.mesos.dispatcher.command": "true", "spark.driver.cores": "-1"}}
 			if _, err := s.svc.Submit(t.Context(), wrong, dispatcher.Request{}); err == nil { // takes no number
-				t.Error("accepted")
+				t.Error("an invalid submission was accepted")
 			}
 		}
 	})
@@ -284,12 +284,29 @@ func TestDescriptionRules(t *testing.T) {
 		must(t, err)
 		got, err := s.svc.Description(d)
 		must(t, err)
-		if d.Name != "n" || d.MainClass != "Main" || d.Cores != 1.5 || d.MemMiB != 2384 || !d.Supervise || d.Queue != "default" || d.User != "ann" || d.SubmittedMs == 0 {
-			t.Errorf("%+v", d)
+		if d.Name != "n" || d.MainClass != "Main" {
+			t.Errorf("name and main class = %q, %q, want n, Main", d.Name, d.MainClass)
 		}
-		if got.AppResource != "http://h/app.jar" || !cmp.Equal(got.Args, []string{"a", ""}) || got.MemoryMiB != 2000 || got.OverheadMiB != 384 ||
-			!cmp.Equal(got.Environment, []launch.KV{{Key: "SPARK_X", Value: "1"}}) || len(got.Properties) != 4 {
-			t.Errorf("%+v", got)
+		if d.Cores != 1.5 || d.MemMiB != 2384 {
+			t.Errorf("the driver has %v cores and %v MiB, want 1.5 and 2384", d.Cores, d.MemMiB)
+		}
+		if !d.Supervise || d.Queue != "default" || d.User != "ann" {
+			t.Errorf("supervise, queue and user = %t, %q, %q, want true, default, ann", d.Supervise, d.Queue, d.User)
+		}
+		if d.SubmittedMs == 0 {
+			t.Error("the driver has no submission time")
+		}
+		if got.AppResource != "http://h/app.jar" || !cmp.Equal(got.Args, []string{"a", ""}) {
+			t.Errorf(`application = %s with arguments %q, want http://h/app.jar with "a" and ""`, got.AppResource, got.Args)
+		}
+		if got.MemoryMiB != 2000 || got.OverheadMiB != 384 {
+			t.Errorf("memory and overhead = %v and %v MiB, want 2000 and 384", got.MemoryMiB, got.OverheadMiB)
+		}
+		if !cmp.Equal(got.Environment, []launch.KV{{Key: "SPARK_X", Value: "1"}}) {
+			t.Errorf("environment = %v, want only SPARK_X=1", got.Environment)
+		}
+		if len(got.Properties) != 4 {
+			t.Errorf("properties = %v, want 4", got.Properties)
 		}
 	})
 }
@@ -307,7 +324,7 @@ func TestAKilledDriverSaysWhoKilledIt(t *testing.T) {
 			_, err := s.svc.Kill(t.Context(), id, by)
 			must(t, err)
 			if d := s.in(id, fsm.DriverKilled); d.Reason != want {
-				t.Errorf("%q, not %q", d.Reason, want)
+				t.Errorf("reason = %q, want %q", d.Reason, want)
 			}
 		}
 	})
@@ -319,7 +336,7 @@ func TestNoCommandIsWrittenThatAMemberDoesNotKnow(t *testing.T) {
 	var refused *fsm.RefusedError
 	_, err := s.svc.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: string(fsm.RoleRead)}, 0)
 	if !errors.As(err, &refused) || refused.Code != fsm.CodeNotReady || !strings.Contains(err.Error(), "upgrade all nodes first") {
-		t.Errorf("%v", err)
+		t.Errorf(`CreateToken = %v, want CodeNotReady with "upgrade all nodes first"`, err)
 	}
 	s.log.Version.Store(fsm.CommandVersion)
 	if _, err = s.svc.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: string(fsm.RoleRead)}, 0); err != nil {

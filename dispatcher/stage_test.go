@@ -129,7 +129,7 @@ func (s *stage) quiet(m *fake.Mesos, names ...string) {
 	time.Sleep(time.Second)
 	synctest.Wait()
 	if c, found := m.Next(names...); found {
-		s.t.Fatalf("unwanted %+v", c)
+		s.t.Fatalf("Mesos got the call %+v, want none of %q", c, names)
 	}
 }
 

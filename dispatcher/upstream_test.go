@@ -59,13 +59,13 @@ func TestUpstreamQueue(t *testing.T) {
 		s.want(m, "REVIVE")
 		second := s.submit(nil)
 		if diff := cmp.Diff([]string{first, second}, s.queue()); diff != "" {
-			t.Error(diff)
+			t.Errorf("queue (-want +got):\n%s", diff)
 		}
 	}))
 	t.Run("can kill queued drivers", staged(nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		id := s.submit(nil)
 		if r := s.kill(id); !r.Success {
-			t.Errorf("%+v", r)
+			t.Errorf("killing the queued driver = %+v, want success", r)
 		}
 		s.counts(0, 0, 0, 1) // upstream keeps no record of it
 	}))
@@ -80,26 +80,26 @@ func TestUpstreamQueue(t *testing.T) {
 			want  float64
 		}{{nil, 0}, {props{queue: "default"}, 0}, {props{queue: "ROUTINE"}, 1}, {props{queue: "URGENT"}, 2}} {
 			if d, _ := s.state.Driver(s.submit(c.props)); d.Priority != c.want {
-				t.Errorf("%v: %v", c.props, d.Priority)
+				t.Errorf("priority with %v = %v, want %v", c.props, d.Priority, c.want)
 			}
 		}
 		_, err := s.svc.Submit(t.Context(), launch.Submission{AppResource: "jar", MainClass: "Main", Properties: props{queue: "dummy"}}, dispatcher.Request{})
 		var invalid *launch.InvalidError
 		if !errors.As(err, &invalid) || invalid.Key != queue {
-			t.Error(err)
+			t.Errorf("Submit to an undeclared queue = %v, want an InvalidError for %s", err, queue)
 		}
 	}))
 	t.Run("can queue drivers with priority", staged(configured(t, queues), func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s0, s1 := s.submit(props{queue: "ROUTINE"}), s.submit(nil)
 		s2, s3 := s.submit(props{queue: "EXCEPTIONAL"}), s.submit(props{queue: "URGENT"})
 		if diff := cmp.Diff([]string{s2, s3, s0, s1}, s.queue()); diff != "" {
-			t.Error(diff)
+			t.Errorf("queue (-want +got):\n%s", diff)
 		}
 	}))
 	t.Run("can queue drivers with negative priority", staged(configured(t, queues), func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s0, s1 := s.submit(props{queue: "LOWER"}), s.submit(nil)
 		if diff := cmp.Diff([]string{s1, s0}, s.queue()); diff != "" {
-			t.Error(diff)
+			t.Errorf("queue (-want +got):\n%s", diff)
 		}
 	}))
 }
@@ -113,13 +113,13 @@ func TestUpstreamOffers(t *testing.T) {
 		m.Offer(offer("o1", "s1", r("cpus", "*", 1), r("mem", "*", 1000), r("cpus", "role2", 1), r("mem", "role2", 500)))
 		c := s.want(m, "ACCEPT")
 		if len(c.Tasks) != 1 || !cmp.Equal(c.Offers, []string{"o1"}) {
-			t.Fatalf("%+v", c)
+			t.Fatalf("launched %d tasks on the offers %q, want 1 on o1", len(c.Tasks), c.Offers)
 		}
 		// Upstream takes resources in the order of the offer. Here, those reserved for
 		// a role go first.
 		want := []mesos.Resource{r("cpus", "role2", 1), r("cpus", "*", 0.5), r("mem", "role2", 500), r("mem", "*", 700)}
 		if diff := cmp.Diff(want, c.Tasks[0].Resources); diff != "" {
-			t.Error(diff)
+			t.Errorf("task resources (-want +got):\n%s", diff)
 		}
 	}))
 	t.Run("supports spark.mesos.driver.constraints", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
@@ -137,10 +137,10 @@ func TestUpstreamOffers(t *testing.T) {
 			m.Stream <- three(fmt.Sprint("-", i))
 			if c.agent == "" {
 				if d := s.want(m, "DECLINE"); len(d.IDs) != 3 {
-					t.Errorf("%q: declined %q", c.constraints, d.IDs)
+					t.Errorf("constraints %q: declined %q, want all 3 offers", c.constraints, d.IDs)
 				}
 			} else if a := s.want(m, "ACCEPT"); a.Agent != c.agent || a.IDs[0] != id {
-				t.Errorf("%q: %+v", c.constraints, a)
+				t.Errorf("constraints %q: launched %q on %s, want %s on %s", c.constraints, a.IDs, a.Agent, id, c.agent)
 			}
 		}
 	}))
@@ -153,7 +153,7 @@ func TestUpstreamSupervision(t *testing.T) {
 		m.Update(id, "agent", mesos.TASK_RUNNING)
 		s.counts(0, 1, 0, 0)
 		if r := s.kill(id); !r.Success {
-			t.Errorf("%+v", r)
+			t.Errorf("killing the supervised driver = %+v, want success", r)
 		}
 		m.Update(id, "agent", mesos.TASK_KILLED)
 		s.counts(0, 0, 0, 1)
@@ -168,18 +168,18 @@ func TestUpstreamSupervision(t *testing.T) {
 		m.Offer(offer("o2", "s2", scalars(24, 24000)...))
 		again := s.want(m, "ACCEPT")
 		if again.IDs[0] != id+"-retry-1" || again.Agent != "s2" {
-			t.Fatalf("%+v", again)
+			t.Fatalf("launched %q on %s, want %s-retry-1 on s2", again.IDs, again.Agent, id)
 		}
 		m.Update(id, "agent", mesos.TASK_RUNNING, func(st *mesos.TaskStatus) { st.UUID = []byte("again") }) // the agent has returned
 		if c := s.want(m, "KILL"); c.IDs[0] != id {
-			t.Errorf("%+v", c)
+			t.Errorf("killed %q, want the first attempt %s", c.IDs, id)
 		}
 		m.Update(id, "agent", mesos.TASK_FAILED)
 		m.Offer(offer("o3", "s1", scalars(24, 24000)...))
 		s.want(m, "DECLINE") // nobody is waiting for it
 		s.counts(0, 1, 0, 0)
 		if d, _ := s.state.Driver(id); d.Current().TaskID != id+"-retry-1" {
-			t.Errorf("%+v", d.Current())
+			t.Errorf("current attempt = %s, want %s-retry-1", d.Current().TaskID, id)
 		}
 	}))
 }

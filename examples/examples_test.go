@@ -36,7 +36,7 @@ func build(t *testing.T, name string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
 	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "./"+name).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("building %s: %v\n%s", name, err, out)
 	}
 	return program
 }
@@ -173,13 +173,13 @@ func TestCoarse(t *testing.T) {
 	next.want("kill 0", "ok")
 	wait.Until(t, "two executors again", func() bool { return len(executors()) == 2 })
 	if got := next.ask("kill 99"); !strings.HasPrefix(got, "error: unknown executor") {
-		t.Errorf("%q", got)
+		t.Errorf(`kill 99 printed %q, want "error: unknown executor"`, got)
 	}
 	if got := next.ask("scale -1"); !strings.HasPrefix(got, "error: ") {
-		t.Errorf("%q", got)
+		t.Errorf("scale -1 printed %q, want an error", got)
 	}
 	next.want("stop", "ok")
 	if f := m.Frameworks(); len(f) != 1 || !f[0].Completed || len(executors()) != 0 {
-		t.Errorf("%+v, executors %v", f, executors())
+		t.Errorf("frameworks = %+v with executors %v, want one completed framework and no executors", f, executors())
 	}
 }

@@ -28,10 +28,10 @@ func TestParseConstraintsGrammar(t *testing.T) {
 	} {
 		got, err := ParseConstraints(text)
 		if err != nil {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseConstraints(%q) failed: %v", text, err)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%q: %s", text, diff)
+			t.Errorf("ParseConstraints(%q) (-want +got):\n%s", text, diff)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestUnmetTellsTheFirstConstraintThatFails(t *testing.T) {
 	cs, _ := ParseConstraints("a:1;b:2;c:3")
 	c, unmet := cs.Unmet([]mesos.Attribute{textAttr("a", "1"), textAttr("b", "x")})
 	if !unmet || c.Attribute != "b" {
-		t.Errorf("got %v, %v", c, unmet)
+		t.Errorf("Unmet = %v, %t, want the constraint on b, true", c, unmet)
 	}
 }
 

@@ -21,7 +21,7 @@ func containerOf(t *testing.T, conf map[string]string) *mesos.ContainerInfo {
 func TestContainerWithoutImageIsAnEmptyMesosContainer(t *testing.T) {
 	got := containerOf(t, map[string]string{DockerVolumesKey: "/a", DockerForceKey: "true", ContainerizerKey: "docker", NetworkLabelsKey: "a:b"})
 	if diff := cmp.Diff(&mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum()}, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("container (-want +got):\n%s", diff)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestDockerContainer(t *testing.T) {
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("container (-want +got):\n%s", diff)
 	}
 	if got := containerOf(t, map[string]string{DockerImageKey: "i"}); got.Docker.GetForcePullImage() {
 		t.Error("images are pulled by force unless asked")
@@ -57,7 +57,7 @@ func TestMesosContainerKeepsVolumesAndDropsDockerSettings(t *testing.T) {
 		Mesos:   &mesos.ContainerInfo_MesosInfo{Image: &mesos.Image{Type: mesos.Image_DOCKER.Enum(), Docker: &mesos.Image_Docker{Name: "i"}, Cached: new(false)}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("container (-want +got):\n%s", diff)
 	}
 	if got := containerOf(t, map[string]string{ContainerizerKey: "mesos", DockerImageKey: "i"}); !got.Mesos.Image.GetCached() {
 		t.Error("the image is cached unless pulled by force")
@@ -69,12 +69,12 @@ func TestTheNetworkIsNamedOnce(t *testing.T) {
 	name := "test-network-name"
 	want := []mesos.NetworkInfo{{Name: &name, Labels: &mesos.Labels{Labels: []mesos.Label{label("key1", "val1"), label("key2", "val2")}}}}
 	if diff := cmp.Diff(want, containerOf(t, conf).NetworkInfos); diff != "" {
-		t.Error(diff)
+		t.Errorf("networks (-want +got):\n%s", diff)
 	}
 	conf[DockerImageKey], conf[DockerParamsKey] = "i", "a=1,net="+name
 	got := containerOf(t, conf)
 	if diff := cmp.Diff(want, got.NetworkInfos); diff != "" {
-		t.Error(diff)
+		t.Errorf("networks with a net parameter (-want +got):\n%s", diff)
 	}
 	if got.Docker.GetNetwork() != mesos.ContainerInfo_DockerInfo_USER ||
 		!cmp.Equal(got.Docker.Parameters, []mesos.Parameter{{Key: "a", Value: "1"}}) {
@@ -89,7 +89,7 @@ func TestParseContainerNamesTheKeyOfABadValue(t *testing.T) {
 	} {
 		var pe *ParseError
 		if _, err := ParseContainer(MapLookup(map[string]string{key: value})); !errors.As(err, &pe) || pe.Key != key || pe.Item == "" {
-			t.Errorf("%s=%s: %v", key, value, err)
+			t.Errorf("ParseContainer with %s=%s = %v, want a ParseError with that key and the bad item", key, value, err)
 		}
 	}
 }
@@ -98,10 +98,10 @@ func TestFetchURIs(t *testing.T) {
 	yes := true
 	got := FetchURIs([]string{" http://a ", "", "hdfs://b"}, true)
 	if diff := cmp.Diff([]mesos.CommandInfo_URI{{Value: "http://a", Cache: &yes}, {Value: "hdfs://b", Cache: &yes}}, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("FetchURIs (-want +got):\n%s", diff)
 	}
 	if got := FetchURIs([]string{"x"}, false); got[0].GetCache() || got[0].Cache == nil {
-		t.Errorf("got %v", got)
+		t.Errorf("FetchURIs without the cache = %v, want Cache explicitly false", got)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestFilesAreFetchedFromTheRightPlaceUnderTheRightName(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", uri, got, want)
 		}
 		if entry.GetCache() == strings.Contains(uri, "?") {
-			t.Errorf("%s: cache %v", uri, entry.GetCache())
+			t.Errorf("%s: cache = %t, want true if and only if the URI has no query", uri, entry.GetCache())
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestPackageNames(t *testing.T) {
 		"///":                           {"", "", "cd *"},
 	} {
 		if got := [3]string{URIFileName(uri), PackageBaseName(uri), EnterPackage(uri)}; got != want {
-			t.Errorf("%q: got %q", uri, got)
+			t.Errorf("file name, base name and command to enter %q = %q, want %q", uri, got, want)
 		}
 	}
 }

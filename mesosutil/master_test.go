@@ -26,9 +26,9 @@ func TestParseMaster(t *testing.T) {
 	} {
 		got, err := ParseMaster(in)
 		if err != nil {
-			t.Errorf("%q: %v", in, err)
+			t.Errorf("ParseMaster(%q) failed: %v", in, err)
 		} else if diff := cmp.Diff(want, got, cmp.AllowUnexported(Master{})); diff != "" {
-			t.Errorf("%q: %s", in, diff)
+			t.Errorf("ParseMaster(%q) (-want +got):\n%s", in, diff)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestMasterHidesItsPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	if user, password := m.Auth(); user != "user" || password != "hidden" {
-		t.Fatalf("auth %q %q", user, password)
+		t.Fatalf("Auth = %q, %q, want user, hidden", user, password)
 	}
 	if got, want := m.String(), "zk://user:***@a:2181,b:2181/mesos"; got != want {
 		t.Fatalf("%q, want %q", got, want)
@@ -99,7 +99,7 @@ func FuzzParseMaster(f *testing.F) {
 			return
 		}
 		if len(m.Hosts) == 0 || m.ZooKeeper != (m.Path != "") {
-			t.Fatalf("%q gives %+v", in, m)
+			t.Fatalf("ParseMaster(%q) = %+v, want hosts, and a path if and only if it is ZooKeeper", in, m)
 		}
 		if m.auth != "" {
 			return // printed without its password

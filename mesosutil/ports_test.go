@@ -17,12 +17,12 @@ func TestWantedPortsAreTheFixedOnesInKeyOrder(t *testing.T) {
 	conf := MapLookup(map[string]string{"a": "1", "b": "0", "c": "65535", "d": "x", "e": "65536", "f": "-1"})
 	got, err := WantedPorts(conf, "c", "b", "unset", "a")
 	if err != nil || !cmp.Equal(got, []uint64{65535, 1}) {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("WantedPorts = %v, %v, want [65535 1]", got, err)
 	}
 	for _, k := range []string{"d", "e", "f"} {
 		var pe *ParseError
 		if _, err := WantedPorts(conf, k); !errors.As(err, &pe) || pe.Key != k {
-			t.Errorf("%s: %v", k, err)
+			t.Errorf("WantedPorts(%q) = %v, want a ParseError for that key", k, err)
 		}
 	}
 	if !cmp.Equal(ManagedPortKeys(), []string{"spark.blockManager.port"}) {
@@ -82,10 +82,10 @@ func TestPartitionPortResources(t *testing.T) {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tc.remaining, remaining); diff != "" {
-				t.Errorf("remaining: %s", diff)
+				t.Errorf("remaining resources (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.used, used); diff != "" {
-				t.Errorf("used: %s", diff)
+				t.Errorf("used resources (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -99,7 +99,7 @@ func TestPartitionPortResourcesRefusesWhatIsNotOffered(t *testing.T) {
 		var pe *PortUnavailableError
 		_, _, err := PartitionPortResources(wanted, []mesos.Resource{portsOf("*", 3000, 3001)})
 		if !errors.As(err, &pe) || pe.Port != wanted[len(wanted)-1] {
-			t.Errorf("%v: %v", wanted, err)
+			t.Errorf("PartitionPortResources(%v) = %v, want a PortUnavailableError for the last port", wanted, err)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestRangeValuesKeepOrder(t *testing.T) {
 	got := RangeValues([]mesos.Resource{portsOf("a", 5, 6, 1, 2), scalarOf("cpus", "", 1), portsOf("b", 9, 9)}, "ports")
 	want := []mesos.Value_Range{{Begin: 5, End: 6}, {Begin: 1, End: 2}, {Begin: 9, End: 9}}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("ranges (-want +got):\n%s", diff)
 	}
 }
 
@@ -109,10 +109,10 @@ func TestPartitionResourcesWalksTheOffer(t *testing.T) {
 			before := mesos.Resources(tc.in).Clone()
 			remaining, used := PartitionResources(tc.in, "cpus", tc.amount, tc.order)
 			if diff := cmp.Diff(tc.remaining, remaining); diff != "" {
-				t.Errorf("remaining: %s", diff)
+				t.Errorf("remaining resources (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.used, used); diff != "" {
-				t.Errorf("used: %s", diff)
+				t.Errorf("used resources (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff([]mesos.Resource(before), tc.in); diff != "" {
 				t.Errorf("input changed: %s", diff)
@@ -154,12 +154,12 @@ func TestResourceRoleReadsTheReservationStack(t *testing.T) {
 func TestResolveRole(t *testing.T) {
 	for in, want := range map[string]string{"": "*", "*": "*", "prod": "prod", "a/b": "a/b"} {
 		if got, err := ResolveRole(in); err != nil || got != want {
-			t.Errorf("%q: %q, %v", in, got, err)
+			t.Errorf("ResolveRole(%q) = %q, %v, want %q", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"/a", "a/", "a//b", "a/*", "..", "-a", "a b"} {
 		if _, err := ResolveRole(in); !isParseError(err) {
-			t.Errorf("%q accepted: %v", in, err)
+			t.Errorf("ResolveRole(%q) = %v, want a ParseError", in, err)
 		}
 	}
 }

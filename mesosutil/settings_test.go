@@ -31,10 +31,10 @@ func TestParseLabelsGrammar(t *testing.T) {
 	} {
 		got, err := ParseLabels(text)
 		if err != nil {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseLabels(%q) failed: %v", text, err)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%q: %s", text, diff)
+			t.Errorf("ParseLabels(%q) (-want +got):\n%s", text, diff)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestParseLabelsNamesTheMalformedLabel(t *testing.T) {
 	} {
 		var pe *ParseError
 		if _, err := ParseLabels(text); !errors.As(err, &pe) || pe.Item != item {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseLabels(%q) = %v, want a ParseError for the item %q", text, err, item)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestParseLabelsNamesTheMalformedLabel(t *testing.T) {
 func TestLabelsLenientSkipsMalformedLabels(t *testing.T) {
 	got, warnings := LabelsLenient("mesos:test,label:test,incorrect:label:here")
 	if !cmp.Equal(got, []mesos.Label{label("mesos", "test"), label("label", "test")}) || len(warnings) != 1 {
-		t.Errorf("got %v, %v", got, warnings)
+		t.Errorf("LabelsLenient = %v with warnings %v, want mesos:test and label:test with one warning", got, warnings)
 	}
 }
 
@@ -71,8 +71,11 @@ func TestParseVolumesGrammar(t *testing.T) {
 		volume("", "/a", mesos.RW), volume("/b", "/b", mesos.RW), volume("/c", "/c", mesos.RW), volume("", "/d", mesos.RO),
 		volume("/e", "/e", mesos.RO), volume("", "/f", mesos.RW), volume("/host_vol", "/container_vol", mesos.RO),
 	}
-	if diff := cmp.Diff(want, got); diff != "" || err != nil {
-		t.Errorf("%v %s", err, diff)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("ParseVolumes (-want +got):\n%s", diff)
+	}
+	if err != nil {
+		t.Errorf("ParseVolumes failed: %v", err)
 	}
 }
 
@@ -80,10 +83,10 @@ func TestVolumesStrictRefusesAndLenientSkips(t *testing.T) {
 	for _, item := range []string{"/a:/b:x", "/a:/b:rw:z", "/a:/b:/c:ro", ":/b", "/a:", "", "::"} {
 		var pe *ParseError
 		if _, err := ParseVolumes([]string{"/ok", item}); !errors.As(err, &pe) || pe.Item != item {
-			t.Errorf("%q: %v", item, err)
+			t.Errorf("ParseVolumes with %q = %v, want a ParseError for that item", item, err)
 		}
 		if got, warnings := VolumesLenient([]string{"/ok", item, "/x"}); len(got) != 2 || len(warnings) != 1 {
-			t.Errorf("%q: lenient %v %v", item, got, warnings)
+			t.Errorf("VolumesLenient with %q = %v, %v, want 2 volumes and 1 warning", item, got, warnings)
 		}
 	}
 }
@@ -96,17 +99,20 @@ func TestParsePortMappingsGrammar(t *testing.T) {
 		{HostPort: 53, ContainerPort: 53, Protocol: new("udp")},
 		{HostPort: 8080, ContainerPort: 80, Protocol: &tcp},
 	}
-	if diff := cmp.Diff(want, got); diff != "" || err != nil {
-		t.Errorf("%v %s", err, diff)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("ParsePortMappings (-want +got):\n%s", diff)
+	}
+	if err != nil {
+		t.Errorf("ParsePortMappings failed: %v", err)
 	}
 	for _, item := range []string{"80", "80:80:80:tcp", "x:80", "80:x", "70000:1", "1:70000", "1:0", "-1:2", "80:80:icmp", ""} {
 		var pe *ParseError
 		if _, err := ParsePortMappings([]string{item}); !errors.As(err, &pe) || pe.Item != item {
-			t.Errorf("%q: %v", item, err)
+			t.Errorf("ParsePortMappings(%q) = %v, want a ParseError for that item", item, err)
 		}
 	}
 	if got, warnings := PortMappingsLenient([]string{"80", "1:2"}); len(got) != 1 || len(warnings) != 1 {
-		t.Errorf("lenient %v %v", got, warnings)
+		t.Errorf("PortMappingsLenient = %v, %v, want 1 mapping and 1 warning", got, warnings)
 	}
 }
 
@@ -116,19 +122,25 @@ func TestParametersLenientSkipsWhatHasNoValue(t *testing.T) {
 	}
 	got, warnings := ParametersLenient(SplitList("a=1,b=2,c=3"))
 	want := []mesos.Parameter{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}, {Key: "c", Value: "3"}}
-	if diff := cmp.Diff(want, got); diff != "" || len(warnings) != 0 {
-		t.Errorf("%v %s", warnings, diff)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("ParametersLenient (-want +got):\n%s", diff)
+	}
+	if len(warnings) != 0 {
+		t.Errorf("warnings = %v, want none", warnings)
 	}
 }
 
 func TestParseParametersGrammar(t *testing.T) {
 	got, err := ParseParameters([]string{"env=A=b", "x="})
-	if diff := cmp.Diff([]mesos.Parameter{{Key: "env", Value: "A=b"}, {Key: "x"}}, got); diff != "" || err != nil {
-		t.Errorf("%v %s", err, diff)
+	if diff := cmp.Diff([]mesos.Parameter{{Key: "env", Value: "A=b"}, {Key: "x"}}, got); diff != "" {
+		t.Errorf("ParseParameters (-want +got):\n%s", diff)
+	}
+	if err != nil {
+		t.Errorf("ParseParameters failed: %v", err)
 	}
 	for _, item := range []string{"a", "=v", ""} {
 		if _, err := ParseParameters([]string{item}); !isParseError(err) {
-			t.Errorf("%q accepted", item)
+			t.Errorf("ParseParameters(%q) = %v, want a ParseError", item, err)
 		}
 	}
 }
@@ -146,15 +158,15 @@ func TestSecretsGoToEnvironmentAndFiles(t *testing.T) {
 	vars, err1 := s.Environment()
 	volumes, err2 := s.Volumes()
 	if err1 != nil || err2 != nil || len(vars) != 2 || len(volumes) != 2 {
-		t.Fatal(vars, volumes, err1, err2)
+		t.Fatalf("Environment = %v, %v and Volumes = %v, %v, want 2 of each", vars, err1, volumes, err2)
 	}
 	if v := vars[1]; v.Name != "PASSWORD" || *v.Type != mesos.Environment_Variable_SECRET || v.Value != nil ||
 		v.Secret.Type != mesos.Secret_REFERENCE || v.Secret.Reference.Name != "/anothersecret" {
-		t.Errorf("variable %v", v)
+		t.Errorf("variable = %v, want the secret PASSWORD with no value and a reference to /anothersecret", v)
 	}
 	if v := volumes[0]; v.ContainerPath != "/topsecret" || *v.Mode != mesos.RO || v.Source.Type != mesos.Volume_Source_SECRET ||
 		v.Source.Secret.Reference.Name != "/path/to/secret" {
-		t.Errorf("volume %v", v)
+		t.Errorf("volume = %v, want /topsecret, read-only, with a reference to the secret /path/to/secret", v)
 	}
 }
 
@@ -168,7 +180,7 @@ func TestValueSecretsCarryTheBytes(t *testing.T) {
 	}
 	vars, _ := s.Environment()
 	if v := vars[0].Secret; v.Type != mesos.Secret_VALUE || string(v.Value.Data) != "user" {
-		t.Errorf("got %v", v)
+		t.Errorf(`secret = %v, want type VALUE with the data "user"`, v)
 	}
 	if s.Unused() {
 		t.Error("secrets with env keys count as unused")
@@ -186,7 +198,7 @@ func TestSecretErrorsRevealNothing(t *testing.T) {
 	} {
 		_, err := ParseSecrets(MapLookup(conf), "driver")
 		if !isParseError(err) {
-			t.Errorf("%v accepted", conf)
+			t.Errorf("secrets %v: got error %v, want a ParseError", conf, err)
 			continue
 		}
 		for _, secret := range []string{"hunter2", "swordfish", "topname"} {
@@ -214,16 +226,16 @@ func TestSecretErrorsRevealNothing(t *testing.T) {
 func TestRefuseDurationsFallBack(t *testing.T) {
 	ptr := func(d time.Duration) *time.Duration { return &d }
 	if got := NewRefuseDurations(nil, nil, nil); got != (RefuseDurations{120 * time.Second, 120 * time.Second, 120 * time.Second}) {
-		t.Errorf("defaults %v", got)
+		t.Errorf("default durations = %v, want 2m each", got)
 	}
 	if got := NewRefuseDurations(ptr(5*time.Second), nil, ptr(time.Second)); got != (RefuseDurations{5 * time.Second, 5 * time.Second, time.Second}) {
-		t.Errorf("fallback %v", got)
+		t.Errorf("durations with the second unset = %v, want 5s, 5s and 1s", got)
 	}
 	if RefuseFilters(nil) != nil {
 		t.Error("no duration must give no filter")
 	}
 	if got := RefuseFilters(ptr(90 * time.Second)).GetRefuseSeconds(); got != 90 {
-		t.Errorf("got %v", got)
+		t.Errorf("RefuseFilters(90s) refuses for %v seconds, want 90", got)
 	}
 	if got := RefuseFilters(ptr(-time.Second)).GetRefuseSeconds(); got != 0 {
 		t.Errorf("negative became %v, which Mesos would take for its default", got)
@@ -234,10 +246,10 @@ func TestDeclineText(t *testing.T) {
 	offer := &mesos.Offer{ID: mesos.OfferID{Value: "o1"}, Attributes: []mesos.Attribute{textAttr("os", "x")},
 		Resources: []mesos.Resource{scalarOf("cpus", "", 1.5), scalarOf("mem", "", 1024), portsOf("*", 1, 2)}}
 	if got, want := DeclineText(offer, "unmet", new(120*time.Second)), "Declining offer: o1 with attributes: os:x mem: 1024 cpu: 1.5 port: [1-2] for 120 s (reason: unmet)"; got != want {
-		t.Errorf("got %q", got)
+		t.Errorf("DeclineText = %q, want %q", got, want)
 	}
 	if got := DeclineText(offer, "", nil); !strings.HasSuffix(got, "port: [1-2]") {
-		t.Errorf("got %q", got)
+		t.Errorf(`DeclineText without a reason or duration = %q, want it to end in "port: [1-2]"`, got)
 	}
 }
 
@@ -264,7 +276,7 @@ func TestSparkStateMapsEveryMesosState(t *testing.T) {
 		state := mesos.TaskState(s)
 		got := SparkState(state)
 		if got != want[state] {
-			t.Errorf("%v: got %v", state, got)
+			t.Errorf("SparkState(%v) = %v, want %v", state, got, want[state])
 		}
 		if SparkState(got.MesosState()) != got {
 			t.Errorf("%v: the way back gives %v", got, got.MesosState())
@@ -276,7 +288,7 @@ func TestSparkStateMapsEveryMesosState(t *testing.T) {
 	for s, want := range map[SparkTaskState][2]bool{TaskLaunching: {false, false}, TaskRunning: {false, false}, TaskFinished: {true, false},
 		TaskFailed: {true, true}, TaskKilled: {true, false}, TaskLost: {true, true}} {
 		if s.Finished() != want[0] || s.Failed() != want[1] {
-			t.Errorf("%s: %v %v", s, s.Finished(), s.Failed())
+			t.Errorf("%s: Finished and Failed = %t, %t, want %t, %t", s, s.Finished(), s.Failed(), want[0], want[1])
 		}
 	}
 }
@@ -325,7 +337,7 @@ func FuzzListSettings(f *testing.F) {
 			}
 			vars, err := s.Environment()
 			if err != nil || len(vars) != len(items) {
-				t.Fatal(vars, err)
+				t.Fatalf("Environment = %v, %v, want %d variables", vars, err, len(items))
 			}
 		}
 	})

@@ -67,7 +67,7 @@ func TestShellEscapeSurvivesTheShell(t *testing.T) {
 		"$(echo no)", "`echo no`", `\`, `\\`, `a\`, "!x", "#x", "a\\\nb", "é😀", `"a\"`, "-n", "*", "$$", "${HOME}", "x\r"}
 	for _, w := range words {
 		if got := shellWords(t, ShellEscape(w)); len(got) != 1 || got[0] != w {
-			t.Errorf("%q became %q", w, got)
+			t.Errorf("the shell read ShellEscape(%q) as %q, want the same single word", w, got)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestShellEscapeSurvivesTheShell(t *testing.T) {
 func TestAShellWordIsTheTextItself(t *testing.T) {
 	for _, w := range []string{"", `""`, `"a b"`, `'a b'`, `"$HOME"`, "'$HOME'", `"{\"a\": 1}"`, `{"a": 1}`, "'a' or 'b'", "plain", "a\nb", `\`, "!", "-n"} {
 		if got := shellWords(t, ShellWord(w)); len(got) != 1 || got[0] != w {
-			t.Errorf("%q became %q", w, got)
+			t.Errorf("the shell read ShellWord(%q) as %q, want the same single word", w, got)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func shellWords(t *testing.T, line string) []string {
 	t.Helper()
 	out, err := exec.Command("/bin/sh", "-c", `for a in "$@"; do :; done; printf '%s\0' `+line).Output()
 	if err != nil {
-		t.Fatalf("%s: %v", line, err)
+		t.Fatalf("the shell failed on %s: %v", line, err)
 	}
 	return strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
 }

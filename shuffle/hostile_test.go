@@ -102,7 +102,7 @@ func TestHalfOpenAndSlowPeersAreDropped(t *testing.T) {
 		}
 		defer nc.Close()
 		if err := shuffle.SendBlock(s, nc, 10*time.Millisecond, e.loc); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("SendBlock to a peer that does not read = %v, want os.ErrDeadlineExceeded", err)
 		}
 	})
 }

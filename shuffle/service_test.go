@@ -138,14 +138,14 @@ func TestGoldenBytes(t *testing.T) {
 	for _, x := range exchange {
 		raw, err := hex.DecodeString(x.send)
 		if err != nil {
-			t.Fatal(x.name, err)
+			t.Fatalf("%s: decoding the request's hex: %v", x.name, err)
 		}
 		if err := c.Write(raw); err != nil {
 			t.Fatal(err)
 		}
 		f, err := c.Next()
 		if err != nil {
-			t.Fatalf("%s: %v", x.name, err)
+			t.Fatalf("%s: reading the reply: %v", x.name, err)
 		}
 		if got := hex.EncodeToString(wire.AppendFrame(nil, f)); got != x.want {
 			t.Errorf("%s answered\n%s, want\n%s", x.name, got, x.want)
@@ -216,7 +216,7 @@ func TestChunkRules(t *testing.T) {
 	_, err = c.Chunk(h.StreamID, -1)
 	wantFailure(t, err, "out-of-order chunk index -1")
 	if p, err := c.Chunk(h.StreamID, 0); err != nil || !bytes.Equal(p, parts[0]) {
-		t.Fatal(err)
+		t.Fatalf("chunk 0 = %d bytes, %v, want the first block's content (%d bytes)", len(p), err, len(parts[0]))
 	}
 	_, err = c.Chunk(h.StreamID, 1)
 	wantFailure(t, err, "partitions 7 to 8 are not in shuffle_0_0_0.index, which has 3")
@@ -235,7 +235,7 @@ func TestChunkRules(t *testing.T) {
 	for _, name := range []string{"", "x", "1_", "1_2_3", strings.Repeat("1", 1000)} {
 		c.Send(wire.Frame{Type: wire.StreamRequest, Stream: name})
 		if f, err := c.Next(); err != nil || f.Type != wire.StreamFailure || f.Stream != name {
-			t.Fatalf("stream %.20q: %+v, %v", name, f, err)
+			t.Fatalf("reply for the stream %.20q = %+v, %v, want a StreamFailure with that name", name, f, err)
 		}
 	}
 	h, err = c.Open(wire.NewFetchShuffleBlocks("app", "2", 0, []int64{0}, [][]int32{{0}}, false))
@@ -281,7 +281,7 @@ func TestOtherRequests(t *testing.T) {
 	// follow.
 	c.Send(wire.Frame{Type: wire.UploadStream, RequestID: 77, Meta: []byte{12}, ByteCount: 1 << 20})
 	if f, err := c.Next(); err != nil || f.Type != wire.RPCFailure || f.RequestID != 77 || !strings.Contains(f.Error, "Cannot handle shuffle block merge") {
-		t.Errorf("upload: %+v, %v", f, err)
+		t.Errorf(`reply to an upload = %+v, %v, want an RPCFailure for request 77 with "Cannot handle shuffle block merge"`, f, err)
 	}
 	if _, err := c.Next(); err != io.EOF {
 		t.Errorf("after the upload: %v, want the end", err)
@@ -331,7 +331,7 @@ func TestNothingIsAnsweredBeforeAuthentication(t *testing.T) {
 			c := dial(t, s, nil)
 			c.Send(f)
 			if got, err := c.Next(); err != io.EOF {
-				t.Errorf("%s: %+v, %v", f.Type, got, err)
+				t.Errorf("reply to an unauthenticated %s = %+v, %v, want io.EOF", f.Type, got, err)
 			}
 		}
 	})
@@ -355,7 +355,7 @@ func TestNothingIsAnsweredBeforeAuthentication(t *testing.T) {
 			c.Auth, c.AuthTimeout = &auth.Config{Secrets: secretOf}, 10*time.Millisecond
 		})
 		if _, err := dial(t, s, nil).Next(); err != io.EOF {
-			t.Errorf("got %v", err)
+			t.Errorf("reading from an idle connection = %v, want io.EOF", err)
 		}
 	})
 }
@@ -428,7 +428,7 @@ func TestHealthAndMetrics(t *testing.T) {
 		defer resp.Body.Close()
 		raw, _ := io.ReadAll(resp.Body)
 		if resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s %s", path, resp.Status, raw)
+			t.Fatalf("GET %s = %s, want 200 OK: %s", path, resp.Status, raw)
 		}
 		return string(raw)
 	}
@@ -437,7 +437,7 @@ func TestHealthAndMetrics(t *testing.T) {
 		Apps, Executors int
 	}
 	if err := json.Unmarshal([]byte(get("/healthz")), &health); err != nil || health.Status != "ok" || health.Executors != 1 {
-		t.Errorf("health %+v, %v", health, err)
+		t.Errorf("/healthz = %+v, %v, want status ok and 1 executor", health, err)
 	}
 	text := get("/metrics")
 	for _, line := range []string{"ha_dispatcher_shuffle_blocks_served_total 1", "ha_dispatcher_shuffle_block_bytes_total 1000",
@@ -464,12 +464,20 @@ func TestPropertiesAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if cfg.Addr != ":7447" || cfg.IdleTimeout != 300*time.Second || cfg.CleanerInterval != time.Minute || cfg.IndexCacheBytes != 10<<20 ||
-		cfg.MaxChunksInFlight != 0 || !slices.Equal(cfg.AllowedDirs, []string{"/data", "/mnt"}) {
-		t.Errorf("read %+v", cfg)
+	if cfg.Addr != ":7447" {
+		t.Errorf("Addr = %q, want :7447", cfg.Addr)
+	}
+	if cfg.IdleTimeout != 300*time.Second || cfg.CleanerInterval != time.Minute {
+		t.Errorf("IdleTimeout = %v and CleanerInterval = %v, want 5m and 1m", cfg.IdleTimeout, cfg.CleanerInterval)
+	}
+	if cfg.IndexCacheBytes != 10<<20 || cfg.MaxChunksInFlight != 0 {
+		t.Errorf("IndexCacheBytes = %d and MaxChunksInFlight = %d, want 10 MiB and 0", cfg.IndexCacheBytes, cfg.MaxChunksInFlight)
+	}
+	if !slices.Equal(cfg.AllowedDirs, []string{"/data", "/mnt"}) {
+		t.Errorf("AllowedDirs = %q, want /data and /mnt", cfg.AllowedDirs)
 	}
 	if cfg.Auth == nil || !cfg.Auth.Crypto || cfg.Auth.EngineVersion != 2 || !cfg.Auth.SASLFallback {
-		t.Fatalf("auth %+v", cfg.Auth)
+		t.Fatalf("Auth = %+v, want Crypto with engine version 2 and the SASL fallback", cfg.Auth)
 	}
 	for app, want := range map[string]string{"app-1": "first", "app-2": "second", "app-3": "common"} {
 		if got, ok := cfg.Auth.Secrets(app); !ok || got != want {
@@ -504,7 +512,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 	cfg := shuffle.DefaultConfig()
 	cfg.Addr, cfg.MaxRequestBytes = "127.0.0.1:0", 0
 	if _, err := shuffle.New(cfg); !errors.Is(err, shuffle.ErrConfig) {
-		t.Errorf("got %v", err)
+		t.Errorf("New with MaxRequestBytes 0 = %v, want ErrConfig", err)
 	}
 	cfg = shuffle.DefaultConfig()
 	cfg.Addr = start(t, nil).Addr().String()

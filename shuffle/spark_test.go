@@ -97,7 +97,7 @@ func jobJar(t *testing.T, spark *sparkfixture.Spark) string {
 		{"jar", "--create", "--file", jar, "-C", dir + "/classes", "."},
 	} {
 		if out, err := exec.Command(filepath.Join(bin, args[0]), args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", args[0], err, out)
+			t.Fatalf("%s failed: %v\n%s", args[0], err, out)
 		}
 	}
 	jars.Store(spark.Version(), jar)

@@ -159,7 +159,7 @@ func checkSparkClient(t *testing.T, spark *sparkfixture.Spark, s *shuffle.Servic
 		want[5], want[6] = "shuffle_0_0_0_3 failed", "shuffle_0_1_0_1 failed"
 	}
 	if len(got) != len(want) {
-		t.Fatalf("printed %q", got)
+		t.Fatalf("the client printed %q, want %q", got, want)
 	}
 	for i, w := range want {
 		if !strings.HasPrefix(got[i], w) {

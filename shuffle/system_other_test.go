@@ -13,6 +13,6 @@ import (
 func TestTheServiceSaysThatItNeedsLinux(t *testing.T) {
 	_, err := shuffle.New(shuffle.Config{Addr: "127.0.0.1:0"})
 	if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "needs Linux") {
-		t.Errorf("got %v", err)
+		t.Errorf(`New = %v, want ErrUnsupported with "needs Linux"`, err)
 	}
 }

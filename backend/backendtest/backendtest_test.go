@@ -56,7 +56,7 @@ func TestTheNextLeaderReplacesAFailedExecutor(t *testing.T) {
 			old.Lead()
 			c.Try("the end of the application", func(ctx context.Context) error { return old.Inside().Stop(ctx) })
 			if tasks := m.Tasks(); len(tasks) != 3 {
-				t.Errorf("tasks: %v", tasks)
+				t.Errorf("tasks = %v, want 3", tasks)
 			}
 		})
 	}

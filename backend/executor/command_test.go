@@ -34,7 +34,7 @@ func TestParseCommand(t *testing.T) {
 		short := data[:min(len(data), 60)]
 		switch {
 		case wrong == "" && err != nil:
-			t.Errorf("%s: %v", short, err)
+			t.Errorf("ParseCommand(%s) = %v, want no error", short, err)
 		case wrong != "" && (!errors.Is(err, executor.ErrCommand) || !strings.Contains(err.Error(), wrong)):
 			t.Errorf("%s: %v, want %q", short, err, wrong)
 		}
@@ -48,7 +48,7 @@ func FuzzParseCommand(f *testing.F) {
 		c, err := executor.ParseCommand(data)
 		if err != nil {
 			if !errors.Is(err, executor.ErrCommand) {
-				t.Fatal(err)
+				t.Fatalf("ParseCommand(%q) = %v, want nil or ErrCommand", data, err)
 			}
 			return
 		}

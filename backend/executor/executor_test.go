@@ -44,7 +44,7 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	if text, _ := os.ReadFile(filepath.Join(sandbox, "tasks", "ok", "stderr")); string(text) != "err\n" {
-		t.Errorf("stderr %q", text)
+		t.Errorf("the task's stderr = %q, want %q", text, "err\n")
 	}
 	for id, c := range map[string]struct {
 		data any
@@ -62,7 +62,7 @@ func TestCommands(t *testing.T) {
 	s.launch("nonsense", "run this")
 	wantText(t, s.States("nonsense", starting, failed), executor.ErrCommand.Error())
 	if len(m.Executors()) != 1 {
-		t.Errorf("%v", m.Executors())
+		t.Errorf("executors = %v, want one for all commands", m.Executors())
 	}
 }
 
@@ -87,7 +87,7 @@ func TestCommandsAreKilled(t *testing.T) {
 		i.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(50 * time.Millisecond)}
 	})
 	if st := s.States("limited", starting, running, failed); st.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
-		t.Errorf("%v", st)
+		t.Errorf("status of the task with a time limit = %v, want REASON_MAX_COMPLETION_TIME_REACHED", st)
 	}
 }
 
@@ -99,16 +99,16 @@ func TestRunners(t *testing.T) {
 	s.launch("report", "report")
 	s.States("report", starting, running)
 	if st := s.States("report", running); string(st.Data) != "half" {
-		t.Errorf("data %q", st.Data)
+		t.Errorf(`data of the progress update = %q, want "half"`, st.Data)
 	}
 	if st := s.States("report", finished); string(st.Data) != "all" {
-		t.Errorf("data %q", st.Data)
+		t.Errorf(`data of the final update = %q, want "all"`, st.Data)
 	}
 	s.launch("large", "large")
 	wantText(t, s.States("large", starting, running, failed), "task status too large")
 	s.launch("send", "send")
 	if got := tasks.Next[scheduler.EventMessage](s.Framework); string(got.Data) != "hello from send" {
-		t.Errorf("%q", got.Data)
+		t.Errorf(`framework message = %q, want "hello from send"`, got.Data)
 	}
 	for _, id := range []string{"1", "2", "3"} {
 		s.launch(id, "wait")
@@ -138,7 +138,7 @@ func TestShutdown(t *testing.T) {
 	wantText(t, s.States("a", killed), "asked to end")
 	wantText(t, s.States("b", killed), "made to end")
 	if f := s.Failure(); f.ExecutorID != "e" || f.Status == nil || *f.Status != 0 {
-		t.Errorf("%+v", f)
+		t.Errorf("failure event = %+v, want executor e with exit status 0", f)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"agent is away":  {executor.Config{Mesos: good}, agent.ErrAgentLost},
 	} {
 		if err := executor.Run(t.Context(), c.cfg, words{}); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Run = %v, want %v", name, err, c.want)
 		}
 	}
 }

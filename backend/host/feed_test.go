@@ -19,16 +19,16 @@ func TestTheFeedOfOneApplication(t *testing.T) {
 	next := f.Next()
 	last, lost, _ := f.Since(next-3, 2)
 	if lost || len(last) != 2 || last[1].Index != feedLength+8 {
-		t.Errorf("%v, %v", last, lost)
+		t.Errorf("Since(next-3, 2) = %v, lost %t, want 2 changes up to index %d and no loss", last, lost, feedLength+8)
 	}
 	if none, lost, _ := f.Since(next, 0); lost || len(none) != 0 {
-		t.Errorf("%v, %v", none, lost)
+		t.Errorf("Since(next, 0) = %v, lost %t, want no changes and no loss", none, lost)
 	}
 	f.lose()
 	if _, lost, _ := f.Since(next, 0); !lost {
 		t.Error("a reader must learn that changes were missed")
 	}
 	if none, lost, _ := f.Since(f.Next(), 0); lost || len(none) != 0 {
-		t.Errorf("%v, %v", none, lost)
+		t.Errorf("a reader that starts after the gap got %v, lost %t, want no changes and no loss", none, lost)
 	}
 }

@@ -55,7 +55,7 @@ func TestEachApplicationOfADriverGetsAFrameworkAndEndsWithIt(t *testing.T) {
 				time.Sleep(time.Minute)
 				for _, id := range []string{"second", "beside", "numbered"} {
 					if st := f.status(id); st.State != api.AppStopped || st.Reason != "its driver has ended" {
-						t.Errorf("%+v", st)
+						t.Errorf("application %s is %s (%q), want it stopped because its driver has ended", id, st.State, st.Reason)
 					}
 				}
 			})
@@ -74,7 +74,7 @@ func TestApplicationsThatADriverRegistersAtOnceGetDifferentFrameworks(t *testing
 			for range 2 { // the second time as a client that has lost the response
 				st, _, err := f.Register(t.Context(), app("", mesosutil.FrameworkIDKey, "f-w-d"), api.Request{Key: fmt.Sprint("key", i)})
 				if err != nil || ids[i] != "" && ids[i] != st.ApplicationID {
-					t.Errorf("%q, then %q: %v", ids[i], st.ApplicationID, err)
+					t.Errorf("application ID = %q, then %q, %v, want it unchanged", ids[i], st.ApplicationID, err)
 				}
 				ids[i] = st.ApplicationID
 			}
@@ -82,6 +82,6 @@ func TestApplicationsThatADriverRegistersAtOnceGetDifferentFrameworks(t *testing
 	}
 	all.Wait()
 	if slices.Sort(ids); len(slices.Compact(ids)) != 8 || ids[7] != "f-w-d-0007" {
-		t.Errorf("%q", ids)
+		t.Errorf("framework IDs = %q, want 8 different ones up to f-w-d-0007", ids)
 	}
 }

@@ -72,7 +72,7 @@ func TestAnOperatorIsToldApartFromTheOwner(t *testing.T) {
 	f.do(f.Kill(t.Context(), "pi", []string{"0"}, api.Request{User: "bob", Operator: true}))
 	list, err := f.Executors(f.cfg.State.View(), "pi")
 	if err != nil || list.Executors[0].Reason != "killed on request of bob (an operator)" {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf(`Executors = %+v, %v, want the first one "killed on request of bob (an operator)"`, list, err)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestTheLifeOfAnApplication(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	f := newFixture(t, func(c *Config) { c.Registerer = reg })
 	if first, known := f.register(app("pi")); first.ID != "pi" || known || first.State != api.AppStarting {
-		t.Errorf("%+v", first)
+		t.Errorf("first registration = %+v, known %t, want pi, new and starting", first, known)
 	}
 	stop := f.lead()
 	defer stop()
@@ -91,26 +91,26 @@ func TestTheLifeOfAnApplication(t *testing.T) {
 	f.do(f.Kill(t.Context(), "pi", []string{"0"}, api.Request{}))
 	wait.Until(t, "the end of one", func() bool { return f.status("pi").Live == 1 })
 	if again, known := f.register(app("pi")); !known || again.ID != "pi" {
-		t.Errorf("%+v", again)
+		t.Errorf("second registration has ID %q, known %t, want pi, already known", again.ID, known)
 	}
 	if got := gauge(t, reg, "ha_dispatcher_host_applications"); got != "RUNNING:1" {
-		t.Error(got)
+		t.Errorf("applications gauge = %q, want RUNNING:1", got)
 	}
 	if got := gauge(t, reg, "ha_dispatcher_host_executors"); got != "RUNNING:1" {
-		t.Error(got)
+		t.Errorf("executors gauge = %q, want RUNNING:1", got)
 	}
 	f.do(f.Exclude(t.Context(), "pi", api.AppExclude{Host: "x"}, api.Request{User: "ann"}))
 	if x := f.status("pi").Exclusions; len(x) != 1 || x[0].Reason != "excluded on request of ann" {
-		t.Errorf("%+v", x)
+		t.Errorf(`exclusions = %+v, want one with the reason "excluded on request of ann"`, x)
 	}
 	f.do(f.Stop(t.Context(), "pi", "", api.Request{User: "ann"}))
 	f.do(f.Stop(t.Context(), "pi", "", api.Request{}))
 	f.in("pi", api.AppStopped)
 	if st := f.status("pi"); st.Reason != "stopped on request of ann" || st.Live != 0 {
-		t.Errorf("%+v", st)
+		t.Errorf(`stopped with reason %q and %d live executors, want "stopped on request of ann" and none`, st.Reason, st.Live)
 	}
 	if err := f.SetTotals(t.Context(), "pi", api.AppTotals{}, api.Request{}); code(err) != fsm.CodeTerminated {
-		t.Error(err)
+		t.Errorf("SetTotals after Stop = %v, want CodeTerminated", err)
 	}
 	wait.Until(t, "the entry to be forgotten", func() bool {
 		f.Host.mu.Lock()
@@ -156,12 +156,12 @@ func TestWhyAnApplicationGetsNoExecutor(t *testing.T) {
 				return err == nil && (got.Reason == c.want || c.rule == "" && c.want != "" && strings.HasPrefix(got.Reason, c.want))
 			})
 			if c.rule != "" && (len(got.HeldBack) != 1 || got.HeldBack[0].Rule != c.rule || got.HeldBack[0].Agents != 1) {
-				t.Errorf("%+v", got)
+				t.Errorf("held back = %+v, want only rule %q, for 1 agent", got.HeldBack, c.rule)
 			}
 		})
 	}
 	if _, err := f.Explain("nobody"); !errors.Is(err, ErrNotFound) {
-		t.Error(err)
+		t.Errorf("Explain of an unknown application = %v, want ErrNotFound", err)
 	}
 }
 
@@ -197,13 +197,13 @@ func TestMesosIsToldOfTheApplicationAsItWants(t *testing.T) {
 	defer f.mu.Unlock()
 	plain, own := f.mesos["plain"].Framework, f.mesos["own"].Framework
 	if plain.Roles[0] != "cluster" || plain.User != "spark" || plain.FailoverTimeout != backend.DefaultFailoverTimeout {
-		t.Errorf("%+v", plain)
+		t.Errorf("framework with defaults = %+v, want role cluster, user spark and failover timeout %v", plain, backend.DefaultFailoverTimeout)
 	}
 	if own.Roles[0] != "mine" || own.FailoverTimeout != 2*time.Hour {
-		t.Errorf("%+v", own)
+		t.Errorf("framework with its own settings has roles %q and failover timeout %v, want mine and 2h", own.Roles, own.FailoverTimeout)
 	}
 	if a, _ := f.state.App("plain"); a.FailoverTimeoutMs != 30_000 {
-		t.Errorf("%+v", a)
+		t.Errorf("stored failover timeout = %d ms, want 30000", a.FailoverTimeoutMs)
 	}
 }
 
@@ -222,15 +222,15 @@ func TestRequestsAboutWhatIsNotThere(t *testing.T) {
 			"heard":   f.Heard(ctx, id),
 		} {
 			if !errors.Is(err, ErrNotFound) {
-				t.Errorf("%s of %s: %v", what, id, err)
+				t.Errorf("%s of %s = %v, want ErrNotFound", what, id, err)
 			}
 		}
 		if _, err := f.App(f.state.View(), id); !errors.Is(err, ErrNotFound) {
-			t.Error(err)
+			t.Errorf("App(%q) = %v, want ErrNotFound", id, err)
 		}
 	}
 	if apps := f.Apps(f.state.View()); len(apps.Applications) != 0 {
-		t.Errorf("%+v", apps)
+		t.Errorf("Apps = %+v, want none", apps)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestImpossibleRequests(t *testing.T) {
 	} {
 		var invalid *InvalidError
 		if !errors.As(err, &invalid) || invalid.Field != field {
-			t.Errorf("%s: %v", field, err)
+			t.Errorf("invalid %s: got error %v, want an InvalidError for that field", field, err)
 		}
 	}
 	if err := f.SetTotals(ctx, "a", executors(-1), api.Request{}); code(err) != fsm.CodeMalformed {
@@ -267,15 +267,24 @@ func TestARequestWithAKeyIsCarriedOutOnce(t *testing.T) {
 	first, known, err := f.Register(t.Context(), a, r)
 	f.do(err)
 	again, knownThen, err := f.Register(t.Context(), a, r)
-	if err != nil || again.ID != first.ID || again.Secret != first.Secret || known || !knownThen || !strings.HasPrefix(first.ID, "app-20231114221320-") {
-		t.Errorf("%+v, %+v, %v", first, again, err)
+	if err != nil {
+		t.Fatalf("repeating the registration: %v", err)
+	}
+	if again.ID != first.ID || again.Secret != first.Secret {
+		t.Errorf("repeated registration = %+v, want the ID and secret of %+v", again, first)
+	}
+	if known || !knownThen {
+		t.Errorf("known = %t, then %t, want false, then true", known, knownThen)
+	}
+	if !strings.HasPrefix(first.ID, "app-20231114221320-") {
+		t.Errorf("generated ID = %q, want the prefix app-20231114221320-", first.ID)
 	}
 	a.Name = "another"
 	if _, _, err := f.Register(t.Context(), a, r); code(err) != fsm.CodeRequestMismatch {
-		t.Error(err)
+		t.Errorf("registering another application with the same key = %v, want CodeRequestMismatch", err)
 	}
 	if other, _ := f.register(app("")); other.ID == first.ID {
-		t.Errorf("%+v", other)
+		t.Errorf("a registration without the key got the ID %s again, want a new one", other.ID)
 	}
 }
 
@@ -283,18 +292,18 @@ func TestTheSameIdForAnotherApplication(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.MaxApplications = 2 })
 	f.register(app("a"))
 	if _, _, err := f.Register(t.Context(), app("a", "spark.mesos.secret", "s3cret", "spark.mesos.principal", "p"), api.Request{}); code(err) != fsm.CodeConflict || strings.Contains(err.Error(), "s3cret") {
-		t.Error(err)
+		t.Errorf("registering an ID with other settings = %v, want CodeConflict without the secret", err)
 	}
 	f.register(app("b"))
 	if _, _, err := f.Register(t.Context(), app("c"), api.Request{}); code(err) != fsm.CodeQueueFull {
-		t.Error(err)
+		t.Errorf("registering beyond the limit = %v, want CodeQueueFull", err)
 	}
 	f.do(f.Stop(t.Context(), "a", "", api.Request{}))
 	defer f.lead()()
 	f.in("a", api.AppStopped)
 	f.register(app("c"))
 	if _, _, err := f.Register(t.Context(), app("a"), api.Request{}); code(err) != fsm.CodeTerminated {
-		t.Error(err)
+		t.Errorf("registering the ID of a stopped application = %v, want CodeTerminated", err)
 	}
 }
 
@@ -303,7 +312,7 @@ func TestApplicationsWaitUntilAllNodesUnderstandThem(t *testing.T) {
 	set := uint32(1)
 	f := newFixture(t, func(c *Config) { c.CommandSet = func() uint32 { return set } })
 	if _, _, err := f.Register(t.Context(), app("a"), api.Request{}); code(err) != fsm.CodeNotReady || f.log.Entries() != 0 {
-		t.Errorf("%v, %d entries", err, f.log.Entries())
+		t.Errorf("Register = %v with %d log entries, want CodeNotReady and none", err, f.log.Entries())
 	}
 	set = fsm.SecretsSince - 1
 	old, _ := f.register(app("old"))
@@ -312,7 +321,7 @@ func TestApplicationsWaitUntilAllNodesUnderstandThem(t *testing.T) {
 		t.Errorf("secret %q, then %q", old.Secret, a.Secret)
 	}
 	if again, known := f.register(app("old")); !known || again.Secret != "" {
-		t.Errorf("%+v", again)
+		t.Errorf("registering again after the upgrade: known %t, secret %q, want it known and still without a secret", known, again.Secret)
 	}
 }
 
@@ -353,7 +362,7 @@ func TestAnApplicationEndsWhenItsUserIsNoLongerAllowed(t *testing.T) {
 	defer f.lead()()
 	f.in("a", api.AppStopped)
 	if reason := f.status("a").Reason; !strings.Contains(reason, "ann") {
-		t.Error(reason)
+		t.Errorf("reason = %q, want it to name the user ann", reason)
 	}
 }
 
@@ -428,10 +437,10 @@ func TestASignOfLifeKeepsAnApplicationAndSilenceEndsIt(t *testing.T) {
 			f.do(f.Heard(t.Context(), "heard"))
 		}
 		if st := f.status("silent"); st.State != api.AppStopped || st.Reason != "its driver was not heard of for 1m0s" {
-			t.Errorf("%+v", st)
+			t.Errorf(`the application without heartbeats is %s (%q), want it stopped because "its driver was not heard of for 1m0s"`, st.State, st.Reason)
 		}
 		if st := f.status("heard"); st.StoppedAt != nil {
-			t.Errorf("%+v", st)
+			t.Errorf("the application with heartbeats was stopped (%q), want it to keep running", st.Reason)
 		}
 		time.Sleep(2 * time.Minute)
 		f.in("heard", api.AppStopped)
@@ -461,7 +470,7 @@ func TestAnApplicationEndsWithItsAttemptOfADriver(t *testing.T) {
 		f.write(fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: driver, State: int32(fsm.TaskFailed)}}})
 		time.Sleep(time.Minute)
 		if st := f.status("attempt0"); st.State != api.AppStopped || st.Reason != "its driver has ended" {
-			t.Errorf("%+v", st)
+			t.Errorf("the first attempt's application is %s (%q), want it stopped because its driver has ended", st.State, st.Reason)
 		}
 		launch(1)
 		time.Sleep(time.Minute)
@@ -480,7 +489,7 @@ func TestOnlyTimeInWhichTheLeaderListenedCounts(t *testing.T) {
 	listen := func(passed time.Duration) int {
 		due, shortest := l.listen(silences, passed)
 		if shortest != 10*time.Second {
-			t.Errorf("shortest %v", shortest)
+			t.Errorf("shortest timeout = %v, want 10s", shortest)
 		}
 		return len(due)
 	}
@@ -488,10 +497,10 @@ func TestOnlyTimeInWhichTheLeaderListenedCounts(t *testing.T) {
 	f.do(f.Heard(t.Context(), "a"))
 	got = append(got, listen(6*time.Second), listen(6*time.Second), listen(4*time.Second), listen(0))
 	if fmt.Sprint(got) != "[0 0 0 0 1 1]" {
-		t.Errorf("%v", got)
+		t.Errorf("applications timed out at each check = %v, want [0 0 0 0 1 1]", got)
 	}
 	f.do(f.Stop(t.Context(), "a", "", api.Request{}))
 	if due, _ := l.listen(silences, time.Hour); len(due) != 0 || len(silences) != 0 {
-		t.Errorf("%v %v", due, silences)
+		t.Errorf("after Stop, %v timed out and %v is tracked, want both empty", due, silences)
 	}
 }

@@ -42,7 +42,7 @@ func TestExcludedHostsComeWithTheTotals(t *testing.T) {
 	f.offer("a", "o1")
 	wait.Until(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "are excluded") })
 	if x := f.status("a").Exclusions; len(x) != 2 || x[0].Host != "h" || x[0].Reason != fsm.ExcludedByDriver {
-		t.Errorf("%+v", x)
+		t.Errorf("exclusions = %+v, want 2, starting with host h excluded by the driver", x)
 	}
 	f.do(f.SetTotals(t.Context(), "a", api.AppTotals{ExcludedHosts: []string{"other"}}, api.Request{}))
 	f.offer("a", "o2")
@@ -104,17 +104,17 @@ func TestTheDriverHearsOfMaintenance(t *testing.T) {
 	changes, _, _ := f.state.Feed().Since(next, 0)
 	heard := slices.DeleteFunc(changes, func(c fsm.Change) bool { return c.Event != fsm.EventMaintenance })
 	if len(heard) != 1 {
-		t.Fatalf("%d events", len(heard))
+		t.Fatalf("got %d events, want 1", len(heard))
 	}
 	if e, _ := f.Event(&heard[0]); e.Executor.ID != "0" || e.To != "RUNNING" || !e.Executor.MaintenanceAt.Equal(soon) {
-		t.Errorf("%+v", e)
+		t.Errorf("event = %+v, want executor 0 RUNNING with maintenance at %v", e, soon)
 	}
 
 	f.do(f.SetTotals(t.Context(), "a", executors(2), api.Request{}))
 	f.offerUntil("a", "o2", beginning(soon))
 	wait.Until(t, "the problem", func() bool { return strings.Contains(f.status("a").Problem, "maintenance") })
 	if why, err := f.Explain("a"); err != nil || why.Agents != 1 || why.HeldBack[0].Rule != "maintenance" {
-		t.Errorf("%+v, %v", why, err)
+		t.Errorf("Explain = %+v, %v, want 1 agent, held back by maintenance", why, err)
 	}
 	f.offerUntil("a", "o3", beginning(soon.Add(time.Hour)))
 	wait.Until(t, "another executor", func() bool { return f.status("a").Running == 2 })
@@ -168,7 +168,7 @@ func TestTheStatusNamesWhoRegistered(t *testing.T) {
 			}
 		}
 		if got := f.status(id); got.RegisteredBy != want || got.User != "spark" {
-			t.Errorf("%s: %+v", id, got)
+			t.Errorf("application %s is registered by %q and runs as %q, want %q and spark", id, got.RegisteredBy, got.User, want)
 		}
 	}
 }
@@ -185,6 +185,6 @@ func TestADriverReturnsToAnUpgradedCluster(t *testing.T) {
 	set = fsm.AwaySince
 	f.do(f.Heard(t.Context(), "a"))
 	if left := f.status("a").Exclusions; len(left) > 0 {
-		t.Errorf("%+v", left)
+		t.Errorf("exclusions after the driver's return = %+v, want none", left)
 	}
 }

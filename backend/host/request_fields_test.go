@@ -124,8 +124,11 @@ func TestEveryFieldOfAnEventIsShown(t *testing.T) {
 	ofExecutor := show(c)
 	c.Executor = nil
 	ofApp := show(c)
-	if ofExecutor.Executor == nil || ofApp.App == nil {
-		t.Fatalf("%+v\n%+v", ofExecutor, ofApp)
+	if ofExecutor.Executor == nil {
+		t.Fatalf("executor event = %+v, want Executor set", ofExecutor)
+	}
+	if ofApp.App == nil {
+		t.Fatalf("application event = %+v, want App set", ofApp)
 	}
 	ofExecutor.Executor, ofApp.App = nil, nil
 	fill.Written(t, &ofExecutor, "Executor App")

@@ -23,7 +23,7 @@ func TestWhatCannotBeRegistered(t *testing.T) {
 		_, _, err := f.Register(t.Context(), a, api.Request{})
 		var invalid *InvalidError
 		if !errors.As(err, &invalid) || invalid.Field != field || !strings.Contains(invalid.Message, field) || code(err) != fsm.CodeMalformed {
-			t.Errorf("%s: %v", field, err)
+			t.Errorf("invalid %s: Register = %v, want an InvalidError with CodeMalformed that names the field", field, err)
 		} else if strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("a secret in %v", err)
 		}
@@ -99,7 +99,7 @@ func TestWhatFineGrainedModeRefuses(t *testing.T) {
 	} {
 		_, _, err := f.Register(t.Context(), app("a", "spark.mesos.coarse", "false", key, value), api.Request{})
 		if err == nil || !strings.Contains(err.Error(), key+": ") || !strings.Contains(err.Error(), "spark.mesos.coarse=true") {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Register with %s = %v, want an error that names the key and suggests spark.mesos.coarse=true", key, err)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestASecretIsInNoError(t *testing.T) {
 	} {
 		_, _, err := f.Register(t.Context(), app("a-"+strings.ReplaceAll(key, ".", "-"), key, secret+",", "spark.cores.max", "x"), api.Request{})
 		if err == nil || strings.Contains(err.Error(), secret) {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Register with a secret in %s = %v, want an error without the secret", key, err)
 		}
 	}
 }
@@ -137,11 +137,12 @@ func TestWhatAnApplicationLeavesOpen(t *testing.T) {
 		c.change(&a)
 		s, err := f.cfg.complete(&a)
 		if err != nil {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("%s: applying the defaults: %v", c.name, err)
 			continue
 		}
 		if s.user != c.user || s.timeout != c.timeout || s.backend.Context.SparkHome != c.home {
-			t.Errorf("%s: %+v", c.name, s)
+			t.Errorf("%s: user, timeout and Spark home = %q, %v, %q, want %q, %v, %q",
+				c.name, s.user, s.timeout, s.backend.Context.SparkHome, c.user, c.timeout, c.home)
 		}
 	}
 }
@@ -159,11 +160,11 @@ func TestASpecificationIsTheSameBytesAsInEarlierReleases(t *testing.T) {
 	} {
 		spec, err := encode(&a)
 		if err != nil || string(spec) != want {
-			t.Errorf("%s, %v", spec, err)
+			t.Errorf("encode = %s, %v, want %s", spec, err, want)
 		}
 		back, err := decode(&fsm.App{ID: "id", Spec: spec})
 		if err != nil || len(back.Properties) != len(a.Properties) || back.ID != "id" || back.FailoverTimeoutMs != a.FailoverTimeoutMs {
-			t.Errorf("%+v, %v", back, err)
+			t.Errorf(`decode = %+v, %v, want ID "id" with the properties and failover timeout of %+v`, back, err, a)
 		}
 	}
 }
@@ -177,7 +178,7 @@ func FuzzSettle(f *testing.F) {
 		s, err := cfg.complete(&a)
 		var invalid *InvalidError
 		if err != nil && !errors.As(err, &invalid) {
-			t.Fatalf("%v", err)
+			t.Fatalf("complete = %v, want nil or an InvalidError", err)
 		}
 		if err != nil {
 			return
@@ -187,8 +188,11 @@ func FuzzSettle(f *testing.F) {
 			return
 		}
 		back, err := decode(&fsm.App{Spec: spec})
-		if err != nil || back.Name != a.Name || back.Properties[key] != value || s.timeout < MinFailoverTimeout {
-			t.Fatalf("%+v, %v", back, err)
+		if err != nil || back.Name != a.Name || back.Properties[key] != value {
+			t.Fatalf("decode = %+v, %v, want name %q and property %q=%q", back, err, a.Name, key, value)
+		}
+		if s.timeout < MinFailoverTimeout {
+			t.Fatalf("failover timeout = %v, want at least %v", s.timeout, MinFailoverTimeout)
 		}
 	})
 }

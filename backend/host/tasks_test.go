@@ -123,7 +123,7 @@ func TestTheDriverLaunchesTasksAndConfirmsTheirEnds(t *testing.T) {
 	end("1")
 	wait.Until(t, "the end", func() bool { return f.status("a").Live == 0 })
 	if n := acknowledged(); n != 3 {
-		t.Errorf("%d acknowledgements", n)
+		t.Errorf("got %d acknowledgements, want 3", n)
 	}
 	cut = d.connect()
 	d.ended(map[int64]string{0: "FINISHED result", 1: "FINISHED result"})
@@ -172,7 +172,7 @@ func TestTheExecutorOfAnAgentIsListedAndKilledByTheAgentsID(t *testing.T) {
 		synctest.Wait()
 		list, err := d.Executors(d.state.View(), "a")
 		if err != nil || len(list.AgentExecutors) != 1 || len(list.Executors) != 1 || list.Executors[0].Cores != 1 {
-			t.Fatalf("%+v, %v", list, err)
+			t.Fatalf("Executors = %+v, %v, want one agent executor and one task with 1 core", list, err)
 		}
 		if st := d.status("a"); st.AgentExecutors != 1 || st.Cores != 2 {
 			t.Errorf("%d executors, %d cores", st.AgentExecutors, st.Cores)
@@ -188,13 +188,13 @@ func TestTheExecutorOfAnAgentIsListedAndKilledByTheAgentsID(t *testing.T) {
 			{[]string{agent}, fsm.CodeOK}, // it is over already
 		} {
 			if err := d.Kill(t.Context(), "a", try.ids, api.Request{}); code(err) != try.want {
-				t.Errorf("%+v: %v", try, err)
+				t.Errorf("Kill(%q) = %v, want code %v", try.ids, err, try.want)
 			}
 		}
 		d.ended(map[int64]string{0: "LOST"})
 		synctest.Wait()
 		if n := len(d.mesos["a"].Calls("SHUTDOWN")); n != 1 {
-			t.Errorf("%d SHUTDOWNs", n)
+			t.Errorf("got %d SHUTDOWN calls, want 1", n)
 		}
 	})
 }

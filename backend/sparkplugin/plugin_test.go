@@ -68,7 +68,7 @@ func TestTheJarIsOfTheseSources(t *testing.T) {
 	manifest := string(contents(t)["META-INF/MANIFEST.MF"])
 	unfolded := strings.ReplaceAll(manifest, "\r\n ", "")
 	if !strings.Contains(unfolded, "Sources-SHA-256: "+hex.EncodeToString(sum.Sum(nil))) {
-		t.Errorf("%s\n%s", outOfDate, manifest)
+		t.Errorf("%s\nwant Sources-SHA-256 %x in the manifest:\n%s", outOfDate, sum.Sum(nil), manifest)
 	}
 }
 
@@ -76,10 +76,10 @@ func TestTheJarIsOfTheseSources(t *testing.T) {
 func TestTheDriversPartIsSmall(t *testing.T) {
 	driver, err := Driver()
 	if err != nil || len(driver) > 72_000 {
-		t.Errorf("%d bytes, %v", len(driver), err)
+		t.Errorf("the driver's jar = %d bytes, %v, want at most 72000", len(driver), err)
 	}
 	if executor, err := TaskExecutor(); err != nil || len(executor) > 16_000 { // which is in each Mesos task
-		t.Errorf("%d bytes, %v", len(executor), err)
+		t.Errorf("the task executor's jar = %d bytes, %v, want at most 16000", len(executor), err)
 	}
 }
 
@@ -87,11 +87,11 @@ func TestTheDriversPartIsSmall(t *testing.T) {
 func TestTheBootstrapIsOneSmallClass(t *testing.T) {
 	jar, err := Bootstrap()
 	if err != nil || len(jar) > 4000 {
-		t.Fatalf("%d bytes, %v", len(jar), err)
+		t.Fatalf("the bootstrap jar = %d bytes, %v, want at most 4000", len(jar), err)
 	}
 	const java8 = 52
 	if class := contents(t)[bootstrapClasses+"Fetch.class"]; class[7] != java8 || bytes.Contains(class, []byte("org/apache")) {
-		t.Errorf("version %d: %q", class[7], class)
+		t.Errorf("Fetch.class has version %d, want Java 8's and no reference to org/apache: %q", class[7], class)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestResourceProfilesAreThoseOfRealSparks(t *testing.T) {
 			cmd.Stderr = t.Output()
 			out, err := cmd.Output()
 			if err != nil {
-				t.Fatal(program, err)
+				t.Fatalf("running %s: %v", program, err)
 			}
 			return string(out)
 		}
@@ -152,7 +152,7 @@ func TestTheJarHoldsWhatTheRealCompilerMakes(t *testing.T) {
 		}
 	}
 	if out, err := exec.Command(filepath.Join(spark.JavaHome(), "bin", "javac"), args...).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("javac failed: %v\n%s", err, out)
 	}
 	files := contents(t)
 	err := fs.WalkDir(os.DirFS(classes), ".", func(path string, entry fs.DirEntry, err error) error {

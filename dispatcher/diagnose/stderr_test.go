@@ -123,14 +123,17 @@ func FuzzStderr(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stderr string) {
 		got := diagnose.Stderr(stderr)
 		if len(got.Reason) > 500 || len(got.Stderr) > 2048 || !utf8.ValidString(got.Reason+got.Stderr) {
-			t.Errorf("%q", got)
+			t.Errorf("Stderr = %q, want valid UTF-8, with at most 500 bytes of reason and 2048 of excerpt", got)
 		}
 	})
 }
 
 func TestColorsHideNoReason(t *testing.T) {
 	got := diagnose.Stderr("\x1b[1;31mTraceback (most recent call last):\x1b[0m\n  File \"job.py\", line 6\n\x1b[1;35mKeyError\x1b[0m: 'amount'\n")
-	if !strings.HasPrefix(got.Reason, "KeyError: 'amount'") || strings.Contains(got.Stderr, "\x1b") {
-		t.Errorf("%+v", got)
+	if !strings.HasPrefix(got.Reason, "KeyError: 'amount'") {
+		t.Errorf(`reason = %q, want the prefix "KeyError: 'amount'"`, got.Reason)
+	}
+	if strings.Contains(got.Stderr, "\x1b") {
+		t.Errorf("excerpt = %q, want no escape sequences", got.Stderr)
 	}
 }

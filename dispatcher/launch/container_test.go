@@ -60,8 +60,11 @@ func TestRealDockerCreatesTheContainerOfADriver(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprintln(c.Image, c.HostConfig.NetworkMode, c.HostConfig.PortBindings, c.Volumes)
-	if got != "image:1 overlay1 map[4040/tcp:[{31005}]] map[/scratch:{}]\n" || !slices.Contains(c.Env, "DB_PASSWORD=swordfish") {
-		t.Errorf("%s%q", got, c.Env)
+	if got != "image:1 overlay1 map[4040/tcp:[{31005}]] map[/scratch:{}]\n" {
+		t.Errorf("image, network, ports and volumes = %q, want image:1, overlay1, 4040/tcp on 31005 and /scratch", got)
+	}
+	if !slices.Contains(c.Env, "DB_PASSWORD=swordfish") {
+		t.Errorf("environment = %q, want it to contain DB_PASSWORD=swordfish", c.Env)
 	}
 
 	// Why such a submission is refused.
@@ -74,8 +77,15 @@ func TestRealDockerCreatesTheContainerOfADriver(t *testing.T) {
 func TestADriverWaitsForThePortsThatItPublishes(t *testing.T) {
 	r := required(t, inImage(props{mesosutil.NetworkNameKey: "bridge", mesosutil.DockerPortMapsKey: "31005:4040,31006:80,0:81", KeyDriverPorts: "31006"}))
 	list := r.List()
-	if needs := list[len(list)-1].Needs; needs != "the ports 31006 31005 free" || r.Fit(agentWithPorts(31006, 31999)) || !r.Fit(agentWithPorts(31005, 31006)) {
-		t.Error(needs)
+	needs := list[len(list)-1].Needs
+	if needs != "the ports 31006 31005 free" {
+		t.Errorf(`the driver needs %q, want "the ports 31006 31005 free"`, needs)
+	}
+	if r.Fit(agentWithPorts(31006, 31999)) {
+		t.Error("the driver fits an agent without port 31005")
+	}
+	if !r.Fit(agentWithPorts(31005, 31006)) {
+		t.Error("the driver does not fit an agent with both ports")
 	}
 	if r := required(t, inImage(props{mesosutil.ContainerizerKey: "mesos", mesosutil.NetworkNameKey: "cni", mesosutil.DockerPortMapsKey: "80:80"})); len(r.Ports) > 0 {
 		t.Errorf("the Mesos containerizer publishes no ports, but %v are required", r.Ports)
@@ -127,7 +137,7 @@ func TestADriverInAnImageNeedsNoWritableSandbox(t *testing.T) {
 	image.Add(filepath.Join(image.Sandbox, archiveDirectory+"0.zip"), string(zipped(t, "python")))
 	info := task(t, home(t), inImage(props{"spark.my.token": "hush", sparkconf.Archives.Name: "http://h/env.zip#env"}))
 	if got := strings.Fields(image.Run(info.Command, "SPARK_HOME="+spark)); !slices.Equal(got, []string{"application", "spark.my.token=hush", "python"}) {
-		t.Errorf("%q", got)
+		t.Errorf("the driver printed %q, want application, spark.my.token=hush and python", got)
 	}
 }
 
@@ -152,7 +162,7 @@ func TestAnArchiveThatIsAlsoAmongTheURIsIsCopiedAndUnpacked(t *testing.T) {
 	s := submission(props{sparkconf.FetcherCache.Name: "true", sparkconf.PyFiles.Name: "http://h/deps.zip", sparkconf.URIs.Name: "http://h/deps.zip"})
 	for _, uri := range task(t, home(t), s).Command.URIs[1:] {
 		if uri.GetCache() || !uri.GetExtract() {
-			t.Errorf("%v", &uri)
+			t.Errorf("URI = %v, want it extracted and not cached", &uri)
 		}
 	}
 }
@@ -167,7 +177,7 @@ func TestAnUnpackedPythonFileDoesNotReplaceTheApplication(t *testing.T) {
 		image.Add(filepath.Join(image.Sandbox, command.URIs[0].GetOutputFile()), "application")
 		image.Add(filepath.Join(image.Sandbox, "main.py"), "a module from the zip")
 		if got := image.Run(command); got != "main.py\napplication" || !command.URIs[1].GetExtract() {
-			t.Errorf("writable %v: %q, %v", writable, got, command.URIs)
+			t.Errorf("writable %t: output = %q with URIs %v, want main.py and application, with the second URI extracted", writable, got, command.URIs)
 		}
 	}
 }
@@ -187,7 +197,7 @@ func TestLocalPythonFilesOfAnImageAreNotFetched(t *testing.T) {
 		command := task(t, home(t), inImage(props{sparkconf.LocalResolutionMode.Name: mode, sparkconf.PyFiles.Name: "local:///opt/deps.zip,http://h/a.py"})).Command
 		fetches := slices.ContainsFunc(command.URIs, func(u mesos.CommandInfo_URI) bool { return strings.HasSuffix(u.Value, "/opt/deps.zip") })
 		if fetches != (mode == "host") || !strings.Contains(command.GetValue(), " --py-files "+want+" ") {
-			t.Errorf("%s: %v", mode, command)
+			t.Errorf("%s mode: command = %v, want --py-files %s, and deps.zip fetched only in host mode", mode, command, want)
 		}
 	}
 }
@@ -198,7 +208,7 @@ func TestTheAdviceAboutAnUnreadableSandboxFitsTheContainerizer(t *testing.T) {
 		image.Add(filepath.Join(image.WorkDir, "bin/spark-submit"), "#!/bin/sh\n")
 		got := image.Run(task(t, home(t), inImage(props{mesosutil.ContainerizerKey: containerizer})).Command, "MESOS_SANDBOX="+image.Sandbox+"/none")
 		if !strings.Contains(got, "cannot read the files") || strings.Contains(got, "user=UID") != advised || strings.Contains(got, "/etc/passwd:ro") != advised {
-			t.Errorf("%s: %s", containerizer, got)
+			t.Errorf(`%s: output = %q, want "cannot read the files", with advice on user=UID and /etc/passwd: %t`, containerizer, got, advised)
 		}
 	}
 }
@@ -247,7 +257,7 @@ func TestSettingsOfContainersAndPythonFilesThatMisleadAreWarnedAbout(t *testing.
 		maps.Copy(p, c.more)
 		_, got, err := Describe(home(t), submission(p))
 		if err != nil || len(got) != min(len(c.want), 1) || c.want != "" && (got[0].Key != c.key || !strings.Contains(got[0].String(), c.want)) {
-			t.Errorf("%v: %v, %v", p, got, err)
+			t.Errorf("Describe(%v) = warnings %v, %v, want one for %s containing %q, or none if that is empty", p, got, err, c.key, c.want)
 		}
 	}
 }

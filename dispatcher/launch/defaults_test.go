@@ -20,7 +20,7 @@ func TestSecretsStayOutOfTheCommandLineUnlessAskedFor(t *testing.T) {
 		"turned off after parsing": {changed, true},
 	} {
 		if l := line(t, c.conf, submission(props{"spark.my.password": "hunter2"})); strings.Contains(l, "hunter2") != c.shown {
-			t.Errorf("%s: %s", name, l)
+			t.Errorf("%s: command line = %q, want the secret shown: %t", name, l, c.shown)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestConfFromAMapOrAFile(t *testing.T) {
 	}
 	for _, c := range []Conf{fromMap, fromFile} {
 		if d, err := ParseDispatcherConf(c, ""); err != nil || d.Master != "m:1" {
-			t.Errorf("master %q (%v)", d.Master, err)
+			t.Errorf("master = %q, %v, want m:1", d.Master, err)
 		}
 	}
 	if _, err := ReadConf(strings.NewReader(`spark.master \u12`)); err == nil {

@@ -32,7 +32,7 @@ func TestErrorsAndWarningsHideSecrets(t *testing.T) {
 		(&InvalidError{Key: "spark.x", Reason: "bad " + url}).Error(),
 	} {
 		if strings.Contains(text, "hush") || !strings.Contains(text, "@h/a.jar") {
-			t.Error(text)
+			t.Errorf("message = %q, want the URL without its password", text)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestASecretIsHiddenWhereverItIsRepeated(t *testing.T) {
 	d := &Description{Command: "curl -u ann:hush-1 h; echo hush-1", Args: []string{"--password", "hush-2", "hush-2", "yes"}, Properties: []KV{{"spark.x", "hush-2 visible"}}}
 	shown := d.Display(sparkconf.DefaultRedaction)
 	if text := fmt.Sprint(shown); strings.Contains(text, "hush") || !strings.Contains(text, "visible") || !strings.Contains(text, "yes") {
-		t.Error(text)
+		t.Errorf(`Display = %s, want "hush" hidden, and "visible" and "yes" kept`, text)
 	}
 }
 

@@ -120,22 +120,23 @@ func checkAgainstSpark(t *testing.T, c DispatcherConf, d *Description, want spar
 		t.Fatal(err)
 	}
 	if task.Name != want.Spark.Name || task.TaskID.Value != want.Spark.TaskID || task.AgentID.Value != want.Spark.AgentID {
-		t.Errorf("identity %q %q %q", task.Name, task.TaskID.Value, task.AgentID.Value)
+		t.Errorf("name, task ID and agent = %q, %q, %q, want %q, %q, %q",
+			task.Name, task.TaskID.Value, task.AgentID.Value, want.Spark.Name, want.Spark.TaskID, want.Spark.AgentID)
 	}
 	if diff := cmp.Diff(improved(want.Spark.Value, d), task.Command.GetValue()); diff != "" {
-		t.Error(diff)
+		t.Errorf("command line (-want +got):\n%s", diff)
 	}
 	if strings.Contains(d.Property("spark.jars"), "dep.jar") {
 		want.Spark.URIs = append(want.Spark.URIs, "file:///srv/jobs/dep.jar")
 	}
 	if diff := cmp.Diff(want.Spark.URIs, uriValues(t, task, false)); diff != "" {
-		t.Errorf("uris: %s", diff)
+		t.Errorf("URIs (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(sortedPairs(want.Spark.Env), sortedPairs(variables(task))); diff != "" {
-		t.Errorf("environment: %s", diff)
+		t.Errorf("environment (-want +got):\n%s", diff)
 	}
 	if got := task.Container.Type.String(); got != want.Spark.Container || task.Container.Docker.GetImage() != want.Spark.Image {
-		t.Errorf("container %s %v", got, task.Container.Docker)
+		t.Errorf("container = %s %v, want %s with the image %q", got, task.Container.Docker, want.Spark.Container, want.Spark.Image)
 	}
 	if len(task.Labels.GetLabels()) != 0 || task.KillPolicy != nil || task.Executor != nil || task.HealthCheck != nil ||
 		task.Discovery != nil || task.Command.User != nil || task.Command.Arguments != nil || task.Command.Shell != nil {
@@ -146,7 +147,7 @@ func checkAgainstSpark(t *testing.T, c DispatcherConf, d *Description, want spar
 		t.Errorf("mem %v, heap %d, overhead %d", mem, d.MemoryMiB, d.OverheadMiB)
 	}
 	if cpus := mesosutil.ScalarSum(task.Resources, "cpus"); cpus != want.Spark.Resources[0][1].(float64) {
-		t.Errorf("cpus %v", cpus)
+		t.Errorf("cpus = %v, want %v", cpus, want.Spark.Resources[0][1])
 	}
 }
 

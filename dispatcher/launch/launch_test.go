@@ -82,19 +82,19 @@ func TestWholeTaskWithAnExecutorURI(t *testing.T) {
 		`--conf spark.cores.max=8 --conf spark.driver.extraLibraryPath=/l1:/l2 --conf spark.executor.memory=2g --conf spark.executor.uri=s3a://b/spark-3.5.1-bin.tgz ` +
 		`--conf spark.foo=bar --conf spark.mesos.driver.labels=k:v --conf spark.mesos.driverEnv.E1=v1 --conf spark.submit.pyFiles=http://p/a.py,http://p/b.py ../app.jar "x y"`
 	if diff := cmp.Diff(want, got.Command.GetValue()); diff != "" {
-		t.Error(diff)
+		t.Errorf("command line (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([][2]string{{"E1", "v1"}, {"K", "V"}, {"SPARK_SUBMIT_OPTS", " -Dspark.mesos.driver.frameworkId=FW-drv-1"}}, variables(got)); diff != "" {
-		t.Error(diff)
+		t.Errorf("environment (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]string{"http://h/x/app.jar", "http://c/1", "http://c/2", "http://p/a.py", "http://p/b.py", "s3a://b/spark-3.5.1-bin.tgz"}, uriValues(t, got, false)); diff != "" {
-		t.Error(diff)
+		t.Errorf("URIs (-want +got):\n%s", diff)
 	}
 	if l := got.Labels.Labels; len(l) != 1 || l[0].Key != "k" || *l[0].Value != "v" {
-		t.Errorf("labels %v", l)
+		t.Errorf("labels = %v, want only k=v", l)
 	}
 	if diff := cmp.Diff(&mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum()}, got.Container); diff != "" {
-		t.Error(diff)
+		t.Errorf("container (-want +got):\n%s", diff)
 	}
 }
 
@@ -127,21 +127,21 @@ func TestLocalJarIsResolvedOnTheHostOrInTheContainer(t *testing.T) {
 	s.AppResource = "local:///opt/my app.jar"
 	got := task(t, home(t), s)
 	if !strings.HasSuffix(got.Command.GetValue(), ` "/opt/my app.jar" `) || len(got.Command.URIs) != 0 {
-		t.Error(got.Command)
+		t.Errorf(`command in container mode = %v, want it to end in "/opt/my app.jar" and fetch nothing`, got.Command)
 	}
 	s.AppResource = "local://$SPARK_HOME/app.jar" // a variable in the image
 	if got := line(t, home(t), s); !strings.HasSuffix(got, ` "$SPARK_HOME/app.jar" `) {
-		t.Error(got)
+		t.Errorf(`command line = %s, want it to end in "$SPARK_HOME/app.jar"`, got)
 	}
 	s.AppResource = "local:/opt/my%20app.jar"
 	if got := line(t, home(t), s); !strings.HasSuffix(got, ` "/opt/my app.jar" `) {
-		t.Error(got)
+		t.Errorf(`command line = %s, want it to end in the decoded path "/opt/my app.jar"`, got)
 	}
 	s.AppResource = "local:///opt/my app.jar"
 	s.Properties["spark.mesos.appJar.local.resolution.mode"] = "host"
 	got = task(t, home(t), s)
 	if !strings.HasSuffix(got.Command.GetValue(), ` ./"my app.jar" `) || got.Command.URIs[0].Value != "///opt/my app.jar" {
-		t.Error(got.Command)
+		t.Errorf(`command in host mode = %v, want it to fetch ///opt/my app.jar and end in ./"my app.jar"`, got.Command)
 	}
 }
 
@@ -168,27 +168,27 @@ func TestContainerSecretsNetworkAndKillPolicy(t *testing.T) {
 		"spark.mesos.driver.secret.envkeys": "USER,PASSWORD", "spark.mesos.driver.secret.filenames": "/whoami,/mypassword", KeyKillGracePeriod: "90s",
 	}))
 	if n := got.Container.NetworkInfos; len(n) != 1 || n[0].GetName() != "n" {
-		t.Errorf("network %v", n)
+		t.Errorf("networks = %v, want only n", n)
 	}
 	if v := got.Container.Volumes; len(v) != 2 || v[1].ContainerPath != "/mypassword" || string(v[1].Source.Secret.Value.Data) != "password" {
-		t.Errorf("volumes %v", v)
+		t.Errorf("volumes = %v, want 2, the second with the password at /mypassword", v)
 	}
 	if v := got.Command.Environment.Variables; v[len(v)-1].Name != "PASSWORD" || string(v[len(v)-1].Secret.Value.Data) != "password" {
-		t.Errorf("variables %v", v)
+		t.Errorf("variables = %v, want PASSWORD last, with the password as its secret", v)
 	}
 	if got.KillPolicy.GetGracePeriod().Nanoseconds != (90 * time.Second).Nanoseconds() {
-		t.Error(got.KillPolicy)
+		t.Errorf("kill policy = %v, want a grace period of 90 s", got.KillPolicy)
 	}
 }
 
 func TestDriverMasterReplacesTheMaster(t *testing.T) {
 	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", KeyDriverMaster: "local[2]"})
 	if got := line(t, c, submission(nil)); !strings.Contains(got, ` --master "local[2]" `) {
-		t.Error(got)
+		t.Errorf(`command line = %s, want the dispatcher's --master "local[2]"`, got)
 	}
 	got := line(t, c, submission(props{KeyDriverMaster: "local[4]"}))
 	if !strings.Contains(got, ` --master "local[4]" `) || strings.Contains(got, "driverMaster") {
-		t.Error(got)
+		t.Errorf(`command line = %s, want the submission's --master "local[4]" and no driverMaster property`, got)
 	}
 }
 
@@ -203,11 +203,14 @@ func TestDriversGetExecutorsFromTheNodes(t *testing.T) {
 	text, uris := got.Command.GetValue(), uriValues(t, got, false)
 	for _, want := range []string{" --master spark+mesos://h1:7077,https://h2:7077 ", " --jars ./ha-dispatcher-spark.jar ", "client.ca=/ca.pem "} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no%sin %s", want, text)
+			t.Errorf("command line = %s, want it to contain %q", text, want)
 		}
 	}
-	if !slices.Contains(uris, "http://h1:7077/spark/ha-dispatcher-spark.jar") || strings.Contains(text, "holdFor") {
-		t.Errorf("%v: %s", uris, text)
+	if !slices.Contains(uris, "http://h1:7077/spark/ha-dispatcher-spark.jar") {
+		t.Errorf("URIs = %v, want the plug-in from h1:7077 among them", uris)
+	}
+	if strings.Contains(text, "holdFor") {
+		t.Errorf("command line = %s, want no holdFor property", text)
 	}
 	p.Secret = "s3cret"
 	got, _ = Task(c, describe(t, c, s), p)
@@ -223,11 +226,14 @@ func TestDriversGetExecutorsFromTheNodes(t *testing.T) {
 func TestShellCommandNeedsNoSpark(t *testing.T) {
 	c := conf(t, props{"spark.master": "m:1", "spark.mesos.uris": "http://c/1"})
 	got := task(t, c, Submission{Properties: props{KeyCommand: "sleep 5; echo $HOME"}})
-	if got.Command.GetValue() != "sleep 5; echo $HOME" || got.Name != "Driver for command" {
-		t.Error(got)
+	if got.Command.GetValue() != "sleep 5; echo $HOME" {
+		t.Errorf(`command = %q, want "sleep 5; echo $HOME"`, got.Command.GetValue())
+	}
+	if got.Name != "Driver for command" {
+		t.Errorf(`task name = %q, want "Driver for command"`, got.Name)
 	}
 	if diff := cmp.Diff([]string{"http://c/1"}, uriValues(t, got, false)); diff != "" {
-		t.Error(diff)
+		t.Errorf("URIs (-want +got):\n%s", diff)
 	}
 	_, _, err := Describe(c, Submission{Properties: props{KeyCommand: "  "}})
 	wantInvalid(t, err, KeyCommand)
@@ -242,7 +248,7 @@ func TestParseDispatcherConfNamesTheKeyAtFault(t *testing.T) {
 	_, err := ParseDispatcherConf(sparkconf.New(props{"spark.master": "mesos://"}), "")
 	wantInvalid(t, err, "spark.master")
 	if c := conf(t, props{"spark.master": "mesos://mesos://h:1"}); c.Master != "h:1" {
-		t.Error(c.Master)
+		t.Errorf("master = %q, want h:1", c.Master)
 	}
 }
 
@@ -262,15 +268,24 @@ func TestDescriptionIsPlainSortedData(t *testing.T) {
 	s.Args = []string{"x"}
 	d := describe(t, home(t), s)
 	s.Args[0], s.Properties["a"] = "changed", "changed"
-	if d.Args[0] != "x" || d.Properties[0] != (KV{"a", "1"}) || d.Environment[0] != (KV{"A", "2"}) {
-		t.Errorf("%+v", d)
+	if d.Args[0] != "x" {
+		t.Errorf("arguments = %q, want x, whatever happens to the submission", d.Args)
 	}
-	if !cmp.Equal(d.ClassPath(), []string{"/a", "/b"}) || !cmp.Equal(d.LibraryPath(), []string{"/l"}) {
-		t.Error(d.ClassPath(), d.LibraryPath())
+	if d.Properties[0] != (KV{"a", "1"}) {
+		t.Errorf("properties = %v, want a=1 first", d.Properties)
+	}
+	if d.Environment[0] != (KV{"A", "2"}) {
+		t.Errorf("environment = %v, want A=2 first", d.Environment)
+	}
+	if !cmp.Equal(d.ClassPath(), []string{"/a", "/b"}) {
+		t.Errorf("ClassPath = %q, want /a and /b", d.ClassPath())
+	}
+	if !cmp.Equal(d.LibraryPath(), []string{"/l"}) {
+		t.Errorf("LibraryPath = %q, want /l", d.LibraryPath())
 	}
 	opts := d.JavaOptions()
 	if !cmp.Equal(opts[len(opts)-3:], []string{"-Da=b", `-Dx=a "b"`, "c d"}) || opts[0] != "-Da=1" {
-		t.Errorf("%q", opts)
+		t.Errorf(`JavaOptions = %q, want -Da=1 first, and -Da=b, '-Dx=a "b"' and 'c d' last`, opts)
 	}
 }
 
@@ -285,7 +300,7 @@ func TestDriverDefaultsLieUnderTheSubmission(t *testing.T) {
 		"--conf spark.a=1 --conf spark.app.name=t --conf spark.b=default --conf spark.c=mine --conf spark.executor.memory=9g " +
 		"--conf spark.executor.uri=http://not/used.tgz ./app.jar "
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("command line (-want +got):\n%s", diff)
 	}
 }
 
@@ -299,7 +314,7 @@ func TestTheApplicationsURILosesWhatOnlyTheDriverUnderstands(t *testing.T) {
 		s.AppResource = resource
 		got := task(t, home(t), s)
 		if uri := got.Command.URIs[0].Value; uri != want || !strings.HasSuffix(got.Command.GetValue(), " ./app.jar ") {
-			t.Errorf("%s: %s in %s", resource, uri, got.Command.GetValue())
+			t.Errorf("%s: fetches %s and runs %s, want it to fetch %s and run ./app.jar", resource, uri, got.Command.GetValue(), want)
 		}
 	}
 }
@@ -316,7 +331,7 @@ func TestEnvironmentKeepsItsOrderAndRepeatedNames(t *testing.T) {
 	}
 	want := []string{"A=2", "B=1", "B=3", "SPARK_SUBMIT_OPTS=-Dx=y -Dspark.mesos.driver.frameworkId=FW-drv-1", "A="}
 	if diff := cmp.Diff(want, names); diff != "" {
-		t.Error(diff)
+		t.Errorf("environment (-want +got):\n%s", diff)
 	}
 }
 
@@ -363,7 +378,7 @@ func TestImageGoesBeforeURIBeforeHome(t *testing.T) {
 		got := line(t, c, s)
 		if err != nil || !strings.HasPrefix(got, step.start) || !strings.HasSuffix(got, " "+step.sandbox+"/app.jar ") ||
 			!strings.Contains(got, " --py-files "+step.sandbox+`/"b c.py" `) {
-			t.Errorf("without %s: %s, %v", step.drop, got, err)
+			t.Errorf("without %s: command line = %s, %v, want the prefix %q, and the jar and Python file in %s", step.drop, got, err, step.start, step.sandbox)
 		}
 	}
 }

@@ -51,6 +51,6 @@ func TestPartsThatTheNameDoesNotRepeatAreNotSearched(t *testing.T) {
 		d.Properties = append(d.Properties, KV{fmt.Sprint("spark.hadoop.option", i), "value"})
 	}
 	if parts := d.repeatedInName(); parts.Args != nil || len(parts.Properties) > 5 {
-		t.Errorf("%+v", parts)
+		t.Errorf("repeatedInName = %+v, want no arguments and at most 5 properties", parts)
 	}
 }

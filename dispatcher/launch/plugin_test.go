@@ -69,10 +69,10 @@ func TestTasksCarryThePlugin(t *testing.T) {
 			cmd.Dir = dir
 			cmd.Env = []string{"OUT=" + out, "PATH=" + filepath.Join(dir, "path") + ":" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "MESOS_SANDBOX=" + tc.sandbox}
 			if output, err := cmd.CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, output)
+				t.Fatalf("the task's command failed: %v\n%s", err, output)
 			}
 			if written, err := os.ReadFile(filepath.Join(out, "jar")); err != nil || !bytes.Equal(written, jar) {
-				t.Errorf("%d bytes, %v", len(written), err)
+				t.Errorf("the written jar = %d bytes, %v, want the plug-in's content (%d bytes)", len(written), err, len(jar))
 			}
 			process, err := os.ReadFile(filepath.Join(out, "process"))
 			if runtime.GOOS == "darwin" { // it may remove LD_LIBRARY_PATH when it starts /bin/sh

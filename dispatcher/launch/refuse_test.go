@@ -81,22 +81,22 @@ func TestWithoutASparkHomeTheAgentsOwnSparkSubmitRuns(t *testing.T) {
 	nowhere := conf(t, props{"spark.master": "m:1"})
 	d, warnings, err := Describe(nowhere, submission(nil))
 	if err != nil || len(warnings) != 1 || warnings[0].Key != "spark.mesos.executor.home" {
-		t.Fatal(warnings, err)
+		t.Fatalf("Describe = warnings %v, %v, want one warning for spark.mesos.executor.home", warnings, err)
 	}
 	task, err := Task(nowhere, d, Placement{TaskID: "d", AgentID: "a", FrameworkID: "f"})
 	if err != nil || !strings.HasPrefix(task.Command.GetValue(), "spark-submit --name ") {
-		t.Errorf("got %q, %v", task.Command.GetValue(), err)
+		t.Errorf("command line = %q, %v, want it to start with spark-submit --name", task.Command.GetValue(), err)
 	}
 }
 
 func TestWarningsNameKeysWithoutEffect(t *testing.T) {
 	_, warnings, err := Describe(home(t), submission(props{"spark.mesos.drivre.labels": "x", "spark.mesos.maxDrivers": "5", "spark.mesos.driver.secret.names": "/x"}))
 	if err != nil || len(warnings) != 3 {
-		t.Fatal(warnings, err)
+		t.Fatalf("Describe = warnings %v, %v, want 3 warnings", warnings, err)
 	}
 	for i, key := range []string{"spark.mesos.drivre.labels", "spark.mesos.maxDrivers", "spark.mesos.driver.secret.envkeys"} {
 		if warnings[i].Key != key || !strings.HasPrefix(warnings[i].String(), key+": ") {
-			t.Errorf("got %v", warnings[i])
+			t.Errorf("warning %d = %v, want it to start with the key %s", i, warnings[i], key)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestADriverWithGPUsIsWarnedWhereTheDispatcherTakesNone(t *testing.T) {
 		}
 		_, warnings, err := Describe(conf(t, p), submission(props{KeyDriverGPUs: "1"}))
 		if err != nil || (len(warnings) > 0) != (want != "") || want != "" && warnings[0].Key != want {
-			t.Errorf("%q: %v, %v", gpus, warnings, err)
+			t.Errorf("spark.mesos.gpus.max=%q: got warnings %v, %v, want one for the key %q, or none if that is empty", gpus, warnings, err, want)
 		}
 		d, warnings, err := Describe(conf(t, p), submission(props{sparkconf.DriverGPUAmount.Name: "1"})) // Spark's own property never keeps a driver waiting
 		if err != nil || (len(warnings) > 0) != (want != "") || (d.GPUs == 1) != (want == "") {
@@ -128,7 +128,7 @@ func TestErrorsHideSecrets(t *testing.T) {
 		"spark.password": &InvalidError{Key: "spark.password", Value: "hunter2", Reason: "r"},
 	} {
 		if strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), key) {
-			t.Error(err)
+			t.Errorf("error = %q, want it to name %s and hide the secret", err, key)
 		}
 	}
 }

@@ -17,16 +17,16 @@ func TestSecretPropertiesStayOutOfTheCommandLine(t *testing.T) {
 	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", "spark.mesos.dispatcher.driverDefault.spark.my.password": "swordfish"})
 	got := task(t, c, submission(p))
 	if l := got.Command.GetValue(); strings.Contains(l, "hunter2") || strings.Contains(l, "swordfish") || !strings.Contains(l, "--properties-file ./"+secretsFile+" ./app.jar") {
-		t.Error(l)
+		t.Errorf("command line = %s, want no secrets, and --properties-file ./%s before the jar", l, secretsFile)
 	}
 	env := variables(got)
 	last := env[len(env)-1]
 	if last[0] != secretsVariable || last[1] != "spark.hadoop.fs.s3a.secret.key=hunter2\nspark.my.password=swordfish\n" {
-		t.Errorf("%q", last)
+		t.Errorf("last variable = %q, want %s with a line for each of the two secret properties", last, secretsVariable)
 	}
 	p[KeyHideSecrets] = "false"
 	if l := line(t, c, submission(p)); !strings.Contains(l, "--conf spark.hadoop.fs.s3a.secret.key=hunter2") || strings.Contains(l, "--properties-file") {
-		t.Error(l)
+		t.Errorf("command line with hiding turned off = %s, want the secret in --conf and no --properties-file", l)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestSecretsTextIsReadBackAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(in, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("properties read back (-want +got):\n%s", diff)
 	}
 }
 
@@ -83,17 +83,17 @@ func TestCommandLinesReachSparkSubmit(t *testing.T) {
 			cmd.Stderr = &stderr
 			out, err := cmd.Output()
 			if err != nil {
-				t.Fatalf("%v\n%s\n%s", err, info.Command.GetValue(), stderr.String())
+				t.Fatalf("the task's command failed: %v\n%s\n%s", err, info.Command.GetValue(), stderr.String())
 			}
 			words := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
 			if diff := cmp.Diff(append([]string{tc.file}, s.Args...), words[len(words)-5:]); diff != "" {
-				t.Error(diff)
+				t.Errorf("application and arguments (-want +got):\n%s", diff)
 			}
 			if !strings.HasPrefix(stderr.String(), "-rw-------") {
 				t.Errorf("mode of the secrets file: %s", stderr.String())
 			}
 			if joined := strings.Join(words, "\n"); strings.Contains(joined, "hunter") || !strings.Contains(joined, "spark.evil=a\nb;`echo no`") {
-				t.Errorf("%q", words)
+				t.Errorf("spark-submit got %q, want no secret, and spark.evil unchanged", words)
 			}
 			f, err := os.Open(filepath.Join(root, "sandbox", secretsFile))
 			if err != nil {
@@ -102,7 +102,7 @@ func TestCommandLinesReachSparkSubmit(t *testing.T) {
 			defer f.Close()
 			got, err := sparkconf.ParseProperties(f)
 			if diff := cmp.Diff(props{"spark.from.defaults": "1", "spark.my.token": "hunter 2$(echo no)"}, got); diff != "" || err != nil {
-				t.Error(err, diff)
+				t.Errorf("properties file: error %v, difference (-want +got):\n%s", err, diff)
 			}
 			if err := os.Remove(f.Name()); err != nil {
 				t.Error(err)

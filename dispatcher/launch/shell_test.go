@@ -79,7 +79,7 @@ func run(t *testing.T, s Submission, agent ...string) (started, error) {
 	}
 	var got started
 	if err := json.Unmarshal(out, &got); err != nil {
-		t.Fatalf("%v\n%s\n%s", err, out, info.Command.GetValue())
+		t.Fatalf("decoding the driver's output: %v\noutput: %s\ncommand: %s", err, out, info.Command.GetValue())
 	}
 	if file := got.option("--properties-file"); file != "" {
 		f, err := os.Open(filepath.Join(sandbox, filepath.Base(file)))
@@ -120,7 +120,7 @@ func TestArgumentsAreData(t *testing.T) {
 	s := submission(nil)
 	s.Args = []string{`"Lisbon"`, `'x'`, `"$HOME"`, `$HOME`, `{"a": 1}`, `"{\"a\": 1}"`, "a b", `'a' or 'b'`, "", `""`, "*", "a\nb", `\`, "--conf", "é", "{{HOME}}"}
 	if diff := cmp.Diff(s.Args, mustRun(t, s).Args[len(mustRun(t, s).Args)-len(s.Args):]); diff != "" {
-		t.Error(diff)
+		t.Errorf("arguments (-want +got):\n%s", diff)
 	}
 }
 
@@ -167,10 +167,10 @@ func TestFilesWhoseNamesSparkWouldSplitAreEncoded(t *testing.T) {
 	s.AppResource, s.MainClass = "file:/srv/job%231.py", ""
 	got := mustRun(t, s)
 	if !slices.Contains(got.Files, "job#1.py") || !slices.Contains(got.Files, "a,b.csv") {
-		t.Errorf("%q", got.Files)
+		t.Errorf("files beside the driver = %q, want job#1.py and a,b.csv among them", got.Files)
 	}
 	if app := got.Args[len(got.Args)-1]; app != "file:"+got.Env["PWD"]+"/./job%231.py" || !strings.HasSuffix(got.option("--files"), "/a%2Cb.csv") {
-		t.Errorf("%q", got.Args)
+		t.Errorf("arguments = %q, want a file: URI of job%%231.py last, and a%%2Cb.csv in --files", got.Args)
 	}
 }
 
@@ -187,9 +187,17 @@ func TestFilesThatADriverCannotGetAreRefusedOrWarnedAbout(t *testing.T) {
 	for _, w := range warnings {
 		text += w.String() + "\n"
 	}
-	if err != nil || len(warnings) != 3 || strings.Contains(text, "hush") || !strings.Contains(text, "every agent must have file:/home/me/dep.jar") ||
-		!strings.Contains(text, "SparkFiles.get") || !strings.Contains(text, "relative path") {
-		t.Errorf("%v, %s", err, text)
+	if err != nil {
+		t.Fatalf("Describe failed: %v", err)
+	}
+	if len(warnings) != 3 {
+		t.Errorf("got %d warnings, want 3:\n%s", len(warnings), text)
+	}
+	if strings.Contains(text, "hush") {
+		t.Errorf("the warnings reveal a secret:\n%s", text)
+	}
+	if !strings.Contains(text, "every agent must have file:/home/me/dep.jar") || !strings.Contains(text, "SparkFiles.get") || !strings.Contains(text, "relative path") {
+		t.Errorf("want warnings about dep.jar on every agent, SparkFiles.get and a relative path, got:\n%s", text)
 	}
 }
 
@@ -201,11 +209,11 @@ func TestPlaceholdersAreReplacedOnTheAgent(t *testing.T) {
 		"spark.d": "{{SENT}}", "spark.e": "{{KEY}}", "spark.f": "{{OF_THE_NODE}}", "spark.mesos.driverEnv.MINE": "{{KEY}}", "spark.app.name": "{{KEY}}"})
 	s.Environment = props{"KEY2": "{{KEY}}", "SENT": "by the client"}
 	if text := line(t, home(t), s); strings.Contains(text, "secret of") {
-		t.Error(text)
+		t.Errorf("command line = %s, want no value from the node's environment", text)
 	}
 	got := mustRun(t, s, "KEY="+value, "MY_PASSWORD="+lines, "OF_THE_NODE=")
 	if diff := cmp.Diff(props{"spark.hadoop.fs.s3a.secret.key": value, "spark.b": lines}, got.Properties); diff != "" {
-		t.Error(diff)
+		t.Errorf("properties (-want +got):\n%s", diff)
 	}
 	for _, want := range []string{"spark.a={{NOT_SET}}", "spark.c=x{{KEY}}", "spark.d=by the client", "spark.e=" + value, "spark.f=", "spark.app.name=" + value} {
 		if !slices.Contains(got.Args, want) {
@@ -213,14 +221,14 @@ func TestPlaceholdersAreReplacedOnTheAgent(t *testing.T) {
 		}
 	}
 	if got.Env["KEY2"] != value || got.Env["MINE"] != value || got.option("--name") != value {
-		t.Errorf("%q, %q", got.Args, got.Env)
+		t.Errorf("KEY2, MINE and --name = %q, %q, %q, want %q for each", got.Env["KEY2"], got.Env["MINE"], got.option("--name"), value)
 	}
 }
 
 func TestAMissingSecretFileStopsTheDriver(t *testing.T) {
 	s := submission(props{"spark.mesos.driver.secret.values": "x", "spark.mesos.driver.secret.filenames": "topsecret"})
 	if _, err := run(t, s); err == nil || !strings.Contains(err.Error(), "The secret file topsecret is missing") {
-		t.Errorf("got %v", err)
+		t.Errorf("the command ended with %v, want an error that the secret file topsecret is missing", err)
 	}
 	s.Properties["spark.mesos.driver.secret.filenames"] = "/etc/hostname" // as if Mesos had put it there
 	mustRun(t, s)

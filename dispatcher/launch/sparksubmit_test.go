@@ -37,11 +37,11 @@ func TestACallOfSparkSubmitIsTheApplicationItself(t *testing.T) {
 			s.AppResource, s.MainClass, s.Args = tc.resource, sparkSubmitClass, tc.args
 			d := describe(t, home(t), s)
 			if diff := cmp.Diff([]any{tc.want.resource, tc.want.class, len(tc.want.args)}, []any{d.AppResource, d.MainClass, len(d.Args)}); diff != "" {
-				t.Error(diff)
+				t.Errorf("resource, class and number of arguments (-want +got):\n%s", diff)
 			}
 			for i, a := range tc.want.args {
 				if d.Args[i] != a {
-					t.Errorf("arguments %q", d.Args)
+					t.Errorf("argument %d = %q, want %q", i, d.Args[i], a)
 				}
 			}
 			for k, v := range tc.want.p {

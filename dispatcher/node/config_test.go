@@ -33,9 +33,23 @@ func TestTheDefaultsAreThoseOfServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.RESTAddr != "127.0.0.1:7077" || c.WebUIAddr != "127.0.0.1:8081" || c.RaftAddr != "127.0.0.1:7177" || c.SparkAddr != "" ||
-		c.PublicHost != "127.0.0.1" || c.Master != "127.0.0.1:5050" || !c.Backends || len(c.Peers) != 1 || c.Peers[0].Raft != c.RaftAddr {
-		t.Errorf("%+v", c)
+	if c.RESTAddr != "127.0.0.1:7077" || c.WebUIAddr != "127.0.0.1:8081" || c.RaftAddr != "127.0.0.1:7177" {
+		t.Errorf("REST, web UI and Raft addresses = %s, %s, %s, want ports 7077, 8081 and 7177 of 127.0.0.1", c.RESTAddr, c.WebUIAddr, c.RaftAddr)
+	}
+	if c.SparkAddr != "" {
+		t.Errorf("SparkAddr = %q, want none", c.SparkAddr)
+	}
+	if c.PublicHost != "127.0.0.1" {
+		t.Errorf("PublicHost = %q, want 127.0.0.1", c.PublicHost)
+	}
+	if c.Master != "127.0.0.1:5050" {
+		t.Errorf("Master = %q, want 127.0.0.1:5050", c.Master)
+	}
+	if !c.Backends {
+		t.Error("Backends = false, want true")
+	}
+	if len(c.Peers) != 1 || c.Peers[0].Raft != c.RaftAddr {
+		t.Errorf("Peers = %+v, want only this node at %s", c.Peers, c.RaftAddr)
 	}
 }
 
@@ -43,8 +57,14 @@ func TestAWildcardIsNotAdvertised(t *testing.T) {
 	cfg := minimal(t)
 	cfg.RESTAddr, cfg.PublicHost, cfg.Auth.AllowUnauthenticated = ":7000", "h1", true
 	c, err := cfg.complete()
-	if err != nil || c.RaftAddr != ":7100" || c.RaftAdvertise != "h1:7100" || c.Peers[0].Raft != "h1:7100" {
-		t.Errorf("%+v, %v", c, err)
+	if err != nil {
+		t.Fatalf("completing the configuration: %v", err)
+	}
+	if c.RaftAddr != ":7100" {
+		t.Errorf("RaftAddr = %q, want :7100", c.RaftAddr)
+	}
+	if c.RaftAdvertise != "h1:7100" || c.Peers[0].Raft != "h1:7100" {
+		t.Errorf("RaftAdvertise = %q and Peers = %+v, want h1:7100 in both", c.RaftAdvertise, c.Peers)
 	}
 }
 
@@ -99,6 +119,6 @@ func TestTheLogShowsNoSecrets(t *testing.T) {
 	const secret = "password=hunter2"
 	c.Logger.With("a", secret).WithGroup("g").Info(secret, "error", errors.New(secret), slog.Group("b", "c", secret), "count", 7)
 	if strings.Contains(out.String(), "hunter2") || !strings.Contains(out.String(), `"count":7`) {
-		t.Error(out.String())
+		t.Errorf(`log = %s, want the password hidden and "count":7 kept`, out.String())
 	}
 }

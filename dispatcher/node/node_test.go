@@ -133,7 +133,7 @@ func TestAPortInUseIsNamed(t *testing.T) {
 	cfg := config(t)
 	cfg.WebAddr = strings.TrimPrefix(start(t, cfg).URL(), "http://")
 	if _, err := node.Start(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "Config.WebAddr") {
-		t.Errorf("got %v", err)
+		t.Errorf("Start = %v, want an error that names Config.WebAddr", err)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestExplainersPlaceOwedExecutorsOnce(t *testing.T) {
 		why = placement.NewExplainer(s, nil).Reserve(d, need)
 	}
 	if n := testing.AllocsPerRun(5, explain); n > owed/2 || why == "" {
-		t.Errorf("%v allocations: %q", n, why)
+		t.Errorf("%v allocations for the explanation %q, want at most %v and some text", n, why, owed/2)
 	}
 	agents.OfferedAt([]mesos.Offer{cores("b", 3)}, s.Now)
 	if explain(); why != "" {

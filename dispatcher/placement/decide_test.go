@@ -137,7 +137,7 @@ func TestFirstFitInOrderOfAcceptance(t *testing.T) {
 	p := q.decide(offer("o1", "x", scalars(3, 1000)...), offer("o2", "y", scalars(2, 1000)...))
 	wantPlan(t, p, "x: "+a+" "+b, "y: "+c)
 	if p.Unplaced != 0 || len(p.Declines) != 0 || p.More {
-		t.Errorf("%+v", p)
+		t.Errorf("the plan has %d unplaced drivers, declines %v and More %t, want 0, none and false", p.Unplaced, p.Declines, p.More)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestGPUsAndPortsAreTaken(t *testing.T) {
 	used := p.Accepts[0].Launches[1].Resources
 	i := slices.IndexFunc(used, func(r mesos.Resource) bool { return r.Name == "ports" })
 	if i < 0 || used[i].Ranges.Range[0] != (mesos.Value_Range{Begin: 31005, End: 31005}) {
-		t.Errorf("%v", used)
+		t.Errorf("resources of the second launch = %v, want port 31005 among them", used)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestRetryStandsWhereItStoodWhenDue(t *testing.T) {
 	p = q.decide(one)
 	wantPlan(t, p, "x: "+first)
 	if !p.Wake.IsZero() || p.Unplaced != 1 {
-		t.Errorf("%+v", p)
+		t.Errorf("the plan wakes at %v with %d unplaced drivers, want the zero time and 1", p.Wake, p.Unplaced)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestPlanIsBounded(t *testing.T) {
 	p := q.decideMost(2, x, y)
 	wantPlan(t, p, "x: "+ids[0]+" "+ids[1])
 	if !p.More || len(p.Declines) != 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("the plan has More %t and declines %v, want true and none", p.More, p.Declines)
 	}
 	if p := q.decideMost(5, x, y); p.More {
 		t.Errorf("nothing is left to be launched: %+v", p)

@@ -75,7 +75,7 @@ func TestWhyADriverIsNotPlaced(t *testing.T) {
 				t.Errorf("%+v\nwant %s", got, c.want)
 			}
 			if diff := cmp.Diff(c.rules, rules); diff != "" {
-				t.Error(diff)
+				t.Errorf("rules in the explanation (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -171,7 +171,7 @@ func TestPlacedWhereTheExplanationSaysThatThereIsRoom(t *testing.T) {
 	m := placement.NewAgents(q.state.View())
 	m.Offered([]mesos.Offer{o})
 	if got := m.Explain(placement.NewNeed(third), placement.Hold{}); got.Fits != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("Explain = %+v, want 1 agent that fits", got)
 	}
 	wantPlan(t, q.decide(o), "x: "+d)
 }

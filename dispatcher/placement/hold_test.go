@@ -107,7 +107,7 @@ func TestOnlyAnAgentThatWillBeLargeEnoughIsHeld(t *testing.T) {
 	c.pass(time.Minute)
 	b := offer("o1", "b", scalars(3, 1000)...)
 	if c.plan(b); c.hold != (placement.Hold{}) {
-		t.Fatalf("%+v", c.hold)
+		t.Fatalf("hold = %+v, want none, because agent b is too small", c.hold)
 	}
 	c.plan(b, offer("o2", "a", scalars(1, 1000)...))
 	c.wantHold(large, "a")
@@ -124,7 +124,7 @@ func TestHoldsTakeTurns(t *testing.T) {
 	both := []mesos.Offer{offer("o1", "a", scalars(1, 1000)...), offer("o2", "b", scalars(2, 1000)...)}
 	for _, want := range []placement.Hold{{DriverID: first, AgentID: "b"}, {DriverID: second, AgentID: "a"}, {DriverID: first, AgentID: "b"}} {
 		if p := c.plan(both...); len(p.Declines) != 1 {
-			t.Errorf("declines %v", p.Declines)
+			t.Errorf("declines = %v, want 1", p.Declines)
 		}
 		c.wantHold(want.DriverID, want.AgentID)
 		c.nowMs = c.hold.Until.UnixMilli()
@@ -144,7 +144,7 @@ func TestOnlyAnAgentWithGPUsIsHeldForADriverThatNeedsThem(t *testing.T) {
 	c.pass(time.Minute)
 	plain := offer("o1", "plain", scalars(4, 1000)...)
 	if c.plan(plain); c.hold != (placement.Hold{}) {
-		t.Fatalf("%+v", c.hold)
+		t.Fatalf("hold = %+v, want none, because the agent has no GPUs", c.hold)
 	}
 	c.plan(plain, offer("o2", "gpus", append(scalars(1, 1000), mesosutil.NewScalarResource("gpus", 1, "", nil))...))
 	c.wantHold(large, "gpus")
@@ -157,7 +157,7 @@ func TestNoAgentWithoutThePortsIsHeld(t *testing.T) {
 	c.needs[c.submit(4)] = launch.Requirements{CPUs: 4, MemMiB: 10, Ports: []uint64{80}}
 	c.pass(time.Minute)
 	if c.plan(offer("o1", "a", scalars(1, 1000)...)); c.hold != (placement.Hold{}) {
-		t.Errorf("%+v", c.hold)
+		t.Errorf("hold = %+v, want none, because the agent lacks the ports", c.hold)
 	}
 }
 
@@ -173,11 +173,14 @@ func TestAReleasedAgentIsNotDeclinedWhileADriverCouldUseIt(t *testing.T) {
 	c.wantHold(large, "a")
 	small := c.queue.submit(1, needs(1, 900))
 	p := c.plan(a, offer("o2", "b", scalars(4, 50)...))
-	if len(p.Accepts) != 1 || p.Accepts[0].Launches[0].Driver.ID != large || len(p.Declines) > 0 || !p.More {
-		t.Fatalf("%+v", p)
+	if len(p.Accepts) != 1 || p.Accepts[0].Launches[0].Driver.ID != large {
+		t.Fatalf("accepts = %+v, want one that launches the large driver %s", p.Accepts, large)
+	}
+	if len(p.Declines) > 0 || !p.More {
+		t.Fatalf("the plan has declines %v and More %t, want none and true", p.Declines, p.More)
 	}
 	c.launch(large, "b")
 	if p = c.plan(a); len(p.Accepts) != 1 || p.Accepts[0].Launches[0].Driver.ID != small || p.More {
-		t.Errorf("%+v", p)
+		t.Errorf("next plan = %+v, want one accept for the small driver %s, and More false", p, small)
 	}
 }

@@ -66,11 +66,11 @@ func TestAPausedQueueLaunchesNothing(t *testing.T) {
 	q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true, Note: "disks are replaced"}})
 	id := q.submitFor("", "ann")
 	if p := q.decide(offer("o", "a", scalars(10, 10)...)); len(p.Accepts) > 0 || p.OverQuota != 1 {
-		t.Errorf("%+v", p)
+		t.Errorf("the plan has %d accepts and %d drivers over quota, want 0 and 1", len(p.Accepts), p.OverQuota)
 	}
 	d, _ := q.state.Driver(id)
 	if why := placement.NewQuotas(q.state.View()).Over(d); why != "queue 'default' is paused: disks are replaced" {
-		t.Error(why)
+		t.Errorf(`Over = %q, want "queue 'default' is paused: disks are replaced"`, why)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestALargeDriverGetsLongerAndLongerTurns(t *testing.T) {
 		wantPlan(t, p, "a: "+other)
 		d, _ := q.state.Driver(small)
 		if why := placement.NewExplainer(s, p.Turns).Limit(d, placement.NewNeed(needs(1, 1))); !strings.Contains(why, "the turn of "+large) {
-			t.Error(why)
+			t.Errorf("Limit = %q, want it to mention the turn of %s", why, large)
 		}
 		if q.nowMs += length.Milliseconds(); p.Wake.UnixMilli() != q.nowMs+1 {
 			t.Errorf("a turn of %v ends after %v", length, p.Wake.Sub(s.Now))
@@ -146,7 +146,7 @@ func TestADriverUnderTwoLimitsKeepsItsPlaceInBoth(t *testing.T) {
 	p := placement.Decide(s)
 	wantPlan(t, p, "a: "+bobs)
 	if why := placement.NewExplainer(s, p.Turns).Limit(anns, placement.NewNeed(needs(1, 1))); !strings.Contains(why, "the turn of "+large) {
-		t.Error(why)
+		t.Errorf("Limit = %q, want it to mention the turn of %s", why, large)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestEightCoresRunFourJobs(t *testing.T) {
 	p := q.decide(cores("x", 4), cores("y", 4))
 	wantPlan(t, p, "x: d0001 d0002 "+command, "y: d0003 d0004")
 	if p.Reserved != 4 || p.Unplaced != 4 {
-		t.Errorf("%+v", p)
+		t.Errorf("Reserved = %d and Unplaced = %d, want 4 each", p.Reserved, p.Unplaced)
 	}
 }
 
@@ -105,11 +105,11 @@ func TestNoAgentIsHeldThatAnExecutorNeeds(t *testing.T) {
 	q.submit(0, needs(2, 1024))
 	q.nowMs += holdAfter.Milliseconds()
 	if p := q.decideAmong(nil, cores("x", 1)); p.Hold.AgentID != "" || len(p.Declines) != 1 {
-		t.Errorf("%+v", p)
+		t.Errorf("while an executor needs the agent, the plan holds %q and declines %v, want no hold and one decline", p.Hold.AgentID, p.Declines)
 	}
 	delete(q.executors, owed)
 	if p := q.decideAmong(nil, cores("x", 1)); p.Hold.AgentID != "x" {
-		t.Errorf("%+v", p)
+		t.Errorf("once no executor needs the agent, the plan holds %q, want x", p.Hold.AgentID)
 	}
 }
 
@@ -123,10 +123,10 @@ func TestWaitingDriversSayWhy(t *testing.T) {
 		return placement.NewExplainer(s, nil)
 	}
 	if why := explainer(4).Reserve(d, need); !strings.HasSuffix(why, "its first executor (2 cpus, 1 GiB) and those of 1 launched driver") {
-		t.Error(why)
+		t.Errorf(`Reserve with 4 cores = %q, want it to end in "its first executor (2 cpus, 1 GiB) and those of 1 launched driver"`, why)
 	}
 	if why := explainer(5).Reserve(d, need); why != "" {
-		t.Error(why)
+		t.Errorf("Reserve with 5 cores = %q, want no reason to wait", why)
 	}
 	for limit, want := range map[float64]string{
 		6:   "",
@@ -136,7 +136,7 @@ func TestWaitingDriversSayWhy(t *testing.T) {
 	} {
 		q.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", TotalCores: limit}})
 		if why := explainer(8).Limit(d, need); !strings.Contains(why, want) || (why == "") != (want == "") {
-			t.Errorf("%g cores: %q", limit, why)
+			t.Errorf("Limit with %g cores = %q, want %q", limit, why, want)
 		}
 	}
 }

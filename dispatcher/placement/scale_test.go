@@ -103,7 +103,7 @@ func (c *crowd) round(size int) {
 		p := placement.Decide(c.situation(offers))
 		c.agents.Used(p.Accepts)
 		if len(p.Accepts) != 1 {
-			c.tb.Fatalf("%d accepts", len(p.Accepts))
+			c.tb.Fatalf("the plan has %d accepts, want 1", len(p.Accepts))
 		}
 		id := p.Accepts[0].Launches[0].Driver.ID
 		c.status(c.launch(id, p.Accepts[0].AgentID), fsm.TaskFinished)
@@ -114,7 +114,7 @@ func (c *crowd) explainAll() {
 	known := c.agents.Known()
 	for _, n := range c.shapes {
 		if p := known.Explain(n, placement.Hold{}, time.UnixMilli(c.nowMs)); !p.Never {
-			c.tb.Fatalf("%+v", p)
+			c.tb.Fatalf("Explain = %+v, want Never", p)
 		}
 	}
 }
@@ -294,7 +294,7 @@ func TestSnapshotsAndCacheAreSafeForConcurrentUse(t *testing.T) {
 		s.Agents, s.Need = func() *placement.Known { return known }, func(d *fsm.Driver) (*placement.Need, error) { return c.byID[d.ID], nil }
 		work.Go(func() {
 			if p := placement.Decide(s); p.Unplaced != 100 {
-				t.Errorf("%d unplaced", p.Unplaced)
+				t.Errorf("the plan leaves %d drivers unplaced, want 100", p.Unplaced)
 			}
 		})
 		work.Go(func() {

@@ -99,8 +99,17 @@ func TestWhatIsDueAfterAnOutage(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := parse(t, c.expression, "UTC").DueAt(start, start.Add(c.away), c.catchUp)
-			if c.run < 0 && !d.Run.IsZero() || c.run >= 0 && !d.Run.Equal(start.Add(c.run)) || !d.Next.Equal(start.Add(c.next)) || d.Missed != c.missed {
-				t.Errorf("%+v", d)
+			if c.run < 0 && !d.Run.IsZero() {
+				t.Errorf("Run = %v, want none", d.Run)
+			}
+			if c.run >= 0 && !d.Run.Equal(start.Add(c.run)) {
+				t.Errorf("Run = %v, want %v", d.Run, start.Add(c.run))
+			}
+			if !d.Next.Equal(start.Add(c.next)) {
+				t.Errorf("Next = %v, want %v", d.Next, start.Add(c.next))
+			}
+			if d.Missed != c.missed {
+				t.Errorf("Missed = %d, want %d", d.Missed, c.missed)
 			}
 			if (d.Missed > 0) != !d.Last.IsZero() || !d.Last.IsZero() && !d.Last.Before(d.Next) {
 				t.Errorf("%d missed, the last %v", d.Missed, d.Last)

@@ -141,7 +141,7 @@ func TestItGoesOnWithoutItsLeader(t *testing.T) {
 	for id, n := range nodes { // the end of the input is a normal stop
 		n.in.Close()
 		if err := n.Wait(); err != nil {
-			t.Errorf("%s: %v", id, err)
+			t.Errorf("node %s ended with %v, want a normal exit at the end of its input", id, err)
 		}
 		if lines := strings.Count(n.log.String(), "\n"); n.log.Contains("ERROR") || lines > 15 {
 			t.Errorf("%s logged %d lines:\n%s", id, lines, n.log.String())

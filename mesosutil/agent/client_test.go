@@ -150,7 +150,7 @@ func receive[T any](t *testing.T, c <-chan T, what string) T {
 	case v := <-c:
 		return v
 	case <-time.After(patience):
-		t.Fatal("no " + what)
+		t.Fatalf("timed out waiting for: %s", what)
 		panic("unreachable")
 	}
 }
@@ -197,11 +197,15 @@ func TestExecutorSubscribesWithWhatIsLeft(t *testing.T) {
 	send(t, d, "b", mesos.TASK_RUNNING)
 	wait.Until(t, "all are taken", func() bool { return len(a.taken()) == 3 })
 	if got := fmt.Sprint(a.taken()); got != "[a TASK_RUNNING a TASK_FINISHED b TASK_RUNNING]" {
-		t.Errorf("taken %s", got)
+		t.Errorf("the agent received %s, want [a TASK_RUNNING a TASK_FINISHED b TASK_RUNNING]", got)
 	}
 	first := oldest(t, d)
-	if len(first.UUID) != 16 || first.GetSource() != mesos.SOURCE_EXECUTOR || first.AgentID.GetValue() != "agent" || first.ExecutorID.GetValue() != "e" {
-		t.Errorf("%v", first)
+	if len(first.UUID) != 16 {
+		t.Errorf("the update's UUID has %d bytes, want 16", len(first.UUID))
+	}
+	if first.GetSource() != mesos.SOURCE_EXECUTOR || first.AgentID.GetValue() != "agent" || first.ExecutorID.GetValue() != "e" {
+		t.Errorf("source, agent and executor = %v, %q, %q, want SOURCE_EXECUTOR, agent, e",
+			first.GetSource(), first.AgentID.GetValue(), first.ExecutorID.GetValue())
 	}
 	s.ack(first.TaskID, first.UUID)
 	wait.Until(t, "the acknowledgement", func() bool { d.outbox.mu.Lock(); defer d.outbox.mu.Unlock(); return len(d.outbox.byUUID) == 2 })
@@ -210,10 +214,10 @@ func TestExecutorSubscribesWithWhatIsLeft(t *testing.T) {
 	sub := s.call.Subscribe
 	if len(sub.UnacknowledgedUpdates) != 2 || sub.UnacknowledgedUpdates[0].Status.GetState() != mesos.TASK_FINISHED ||
 		sub.UnacknowledgedUpdates[1].Status.TaskID.Value != "b" {
-		t.Errorf("updates %v", sub.UnacknowledgedUpdates)
+		t.Errorf("unacknowledged updates = %v, want TASK_FINISHED, then one of task b", sub.UnacknowledgedUpdates)
 	}
 	if len(sub.UnacknowledgedTasks) != 1 || sub.UnacknowledgedTasks[0].TaskID.Value != "b" || sub.UnacknowledgedTasks[0].Data != nil {
-		t.Errorf("tasks %v", sub.UnacknowledgedTasks)
+		t.Errorf("unacknowledged tasks = %v, want only b, without its data", sub.UnacknowledgedTasks)
 	}
 	for _, u := range sub.UnacknowledgedUpdates {
 		s.ack(u.Status.TaskID, u.Status.UUID)
@@ -247,7 +251,7 @@ func TestExecutorUpdatesInOrder(t *testing.T) {
 	}
 	wait.Until(t, "all are taken", func() bool { return len(a.taken()) >= 10 })
 	if got := a.taken(); !slices.Equal(got, want) {
-		t.Errorf("taken %v", got)
+		t.Errorf("the agent received %v, want %v", got, want)
 	}
 }
 
@@ -273,7 +277,7 @@ func TestExecutorUpdatesWaitForRoom(t *testing.T) {
 	full, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if err := d.Update(full, statusOf("c", mesos.TASK_RUNNING)); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("%v", err)
+		t.Errorf("Update with a full outbox = %v, want context.DeadlineExceeded", err)
 	}
 	waiting := make(chan error, 1)
 	go func() { waiting <- d.Update(context.Background(), statusOf("c", mesos.TASK_RUNNING)) }()
@@ -286,7 +290,7 @@ func TestExecutorUpdatesWaitForRoom(t *testing.T) {
 	large := statusOf("d", mesos.TASK_FINISHED)
 	large.Data = make([]byte, MaxStatusBytes)
 	if err := d.Update(t.Context(), large); !errors.Is(err, ErrStatusSize) {
-		t.Errorf("%v", err)
+		t.Errorf("Update with too much data = %v, want ErrStatusSize", err)
 	}
 }
 
@@ -337,10 +341,10 @@ func TestExecutorEnds(t *testing.T) {
 				t.Errorf("%v, want %v", err, c.want)
 			}
 			if err := d.Update(t.Context(), statusOf("a", mesos.TASK_FINISHED)); !errors.Is(err, ErrDone) {
-				t.Errorf("update: %v", err)
+				t.Errorf("Update after the end = %v, want ErrDone", err)
 			}
 			if err := d.Message(t.Context(), nil); !errors.Is(err, mesosutil.ErrNotSubscribed) {
-				t.Errorf("message: %v", err)
+				t.Errorf("Message after the end = %v, want ErrNotSubscribed", err)
 			}
 			if err := d.Run(t.Context()); !errors.Is(err, ErrUsed) {
 				t.Errorf("second run: %v", err)
@@ -364,7 +368,7 @@ func TestExecutorShutdown(t *testing.T) {
 	// An update is left: the executor tries again and is told to exit.
 	again := receive(t, a.streams, "second subscription")
 	if len(again.call.Subscribe.UnacknowledgedUpdates) != 1 {
-		t.Errorf("%v", again.call)
+		t.Errorf("second subscription = %v, want 1 unacknowledged update", again.call)
 	}
 	again.events <- &executor.Event{Type: executor.Event_SHUTDOWN}
 	u := again.call.Subscribe.UnacknowledgedUpdates[0].Status
@@ -384,7 +388,7 @@ func TestExecutorSendsItsToken(t *testing.T) {
 	defer a.mu.Unlock()
 	for _, h := range a.headers {
 		if h.Get("Authorization") != "Bearer secret" {
-			t.Errorf("%v", h)
+			t.Errorf(`Authorization = %q, want "Bearer secret"`, h.Get("Authorization"))
 		}
 	}
 }
@@ -418,9 +422,18 @@ func TestExecutorConfigFromEnv(t *testing.T) {
 		"MESOS_SUBSCRIPTION_BACKOFF_MAX": "250ms", "MESOS_EXECUTOR_AUTHENTICATION_TOKEN": "secret",
 	}
 	c, err := ConfigFromEnv(func(name string) string { return good[name] })
-	if err != nil || !c.Checkpoint || c.RecoveryTimeout != 15*time.Minute || c.SubscriptionBackoffMax != 250*time.Millisecond ||
-		c.ShutdownGracePeriod != 5*time.Second || c.Token != "secret" || c.Sandbox != "/s" || c.TLS != nil {
-		t.Errorf("%+v %v", c, err)
+	if err != nil {
+		t.Fatalf("ConfigFromEnv failed: %v", err)
+	}
+	if !c.Checkpoint {
+		t.Error("Checkpoint = false, want true")
+	}
+	if c.RecoveryTimeout != 15*time.Minute || c.SubscriptionBackoffMax != 250*time.Millisecond || c.ShutdownGracePeriod != 5*time.Second {
+		t.Errorf("recovery timeout, backoff and grace period = %v, %v, %v, want 15m, 250ms, 5s",
+			c.RecoveryTimeout, c.SubscriptionBackoffMax, c.ShutdownGracePeriod)
+	}
+	if c.Token != "secret" || c.Sandbox != "/s" || c.TLS != nil {
+		t.Errorf("token, sandbox and TLS = %q, %q, %v, want secret, /s, nil", c.Token, c.Sandbox, c.TLS)
 	}
 	for name, value := range map[string]string{
 		"MESOS_FRAMEWORK_ID": "", "MESOS_AGENT_ENDPOINT": "", "MESOS_CHECKPOINT": "maybe", "MESOS_RECOVERY_TIMEOUT": "soon",
@@ -433,7 +446,7 @@ func TestExecutorConfigFromEnv(t *testing.T) {
 			return good[n]
 		})
 		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s=%q: %v", name, value, err)
+			t.Errorf("ConfigFromEnv with %s=%q = %v, want an ErrConfig that names the variable and hides the token", name, value, err)
 		}
 	}
 }

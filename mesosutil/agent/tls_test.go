@@ -165,7 +165,7 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		select {
 		case err := <-done:
 			if c.failure == "" || !strings.Contains(err.Error(), c.failure) {
-				t.Errorf("%q: %v", c.variables, err)
+				t.Errorf("with %q, the executor ended with %v, want the failure %q, or a subscription if that is empty", c.variables, err, c.failure)
 			}
 		case <-a.streams:
 			if c.failure != "" {
@@ -181,7 +181,7 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 		"VERIFY_CERT=1 CA_FILE=missing": "CA_FILE", "VERIFY_CERT=1 CA_DIR=missing": "CA_DIR", "CERT_FILE=name.pem KEY_FILE=name.pem": "KEY_FILE",
 	} {
 		if _, err := ConfigFromEnv(p.env("h:5051", variables)); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), sslPrefix+named) {
-			t.Errorf("%s: %v", variables, err)
+			t.Errorf("ConfigFromEnv with %s = %v, want an ErrConfig that names %s", variables, err, sslPrefix+named)
 		}
 	}
 }

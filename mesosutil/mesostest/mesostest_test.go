@@ -72,7 +72,7 @@ func TestTheExitCodeDecidesHowATaskEnds(t *testing.T) {
 				m.EndTask(only(t, m, mesos.TASK_RUNNING), code)
 				only(t, m, state)
 				if all := m.Tasks(); len(all) != 1 || all[0].ID != "task" || all[0].State != state {
-					t.Errorf("tasks: %v", all)
+					t.Errorf(`tasks = %v, want only "task" in state %v`, all, state)
 				}
 			})
 		}

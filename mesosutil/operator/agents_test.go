@@ -51,22 +51,30 @@ func master(t *testing.T, secured bool, registry string) *Client {
 func TestAllAgentsThatAMasterKnows(t *testing.T) {
 	agents, err := master(t, false, registryReply).Agents(t.Context())
 	if err != nil || len(agents) != 4 {
-		t.Fatalf("%+v, %v", agents, err)
+		t.Fatalf("Agents = %+v, %v, want 4 agents", agents, err)
 	}
 	slices.SortFunc(agents[1:], func(a, b Agent) int { return strings.Compare(a.ID, b.ID) })
 	a, down, gone, lost := &agents[0], &agents[1], &agents[2], &agents[3]
-	if a.State != Active || a.Host != "a1" || a.Attributes["rack"] != "r1" || a.Since.UnixMilli() != 1798085338250 ||
-		a.Maintenance.Begin.Unix() != 1798088944 || !a.Maintenance.End.IsZero() {
-		t.Errorf("%+v", a)
+	if a.State != Active || a.Host != "a1" || a.Attributes["rack"] != "r1" {
+		t.Errorf("first agent = %+v, want it active on host a1 in rack r1", a)
+	}
+	if a.Since.UnixMilli() != 1798085338250 {
+		t.Errorf("the agent is active since %d ms, want 1798085338250", a.Since.UnixMilli())
+	}
+	if a.Maintenance.Begin.Unix() != 1798088944 || !a.Maintenance.End.IsZero() {
+		t.Errorf("maintenance = %+v, want it to begin at Unix time 1798088944 and have no end", a.Maintenance)
 	}
 	if want := []Resource{{"cpus", "*", 2, 0.5}, {"cpus", "etl", 2, 1}}; !slices.Equal(a.Resources, want) {
 		t.Errorf("%v, want %v", a.Resources, want)
 	}
 	if down.State != Down || down.Host != "a4" || down.Maintenance.End.Sub(down.Maintenance.Begin) != time.Hour {
-		t.Errorf("%+v", down)
+		t.Errorf("second agent = %+v, want host a4 down for an hour of maintenance", down)
 	}
-	if gone.State != Gone || gone.ID != "S2" || lost.State != Unreachable || lost.ID != "S3" || lost.Since.UnixNano() != 1798085342274102016 {
-		t.Errorf("%+v, %+v", gone, lost)
+	if gone.State != Gone || gone.ID != "S2" {
+		t.Errorf("third agent = %+v, want S2, gone", gone)
+	}
+	if lost.State != Unreachable || lost.ID != "S3" || lost.Since.UnixNano() != 1798085342274102016 {
+		t.Errorf("fourth agent = %+v, want S3, unreachable since 1798085342274102016 ns", lost)
 	}
 }
 
@@ -75,7 +83,7 @@ func TestWindowsOfOtherMachines(t *testing.T) {
 	for _, id := range []string{`{"hostname":"a1"}`, `{"ip":"10.0.0.1"}`, `{"hostname":"a1","ip":"10.0.0.2"}`} {
 		agents, err := master(t, false, strings.Replace(registryReply, `{"hostname":"A1","ip":"10.0.0.1"}`, id, 1)).Agents(t.Context())
 		if err != nil || agents[0].Maintenance != (Window{}) {
-			t.Errorf("%s: %+v, %v", id, agents, err)
+			t.Errorf("with a window for the machine %s, Agents = %+v, %v, want no maintenance on the first", id, agents, err)
 		}
 	}
 }
@@ -83,7 +91,7 @@ func TestWindowsOfOtherMachines(t *testing.T) {
 func TestRolesOfResources(t *testing.T) {
 	for reserved, want := range map[string]bool{"*": true, "eng": true, "eng/spark": true, "eng/sp": false, "etl": false} {
 		if r := (Resource{Role: reserved}); r.OpenTo("eng/spark") != want {
-			t.Errorf("%s: %v", reserved, !want)
+			t.Errorf("resource of role %s: OpenTo(eng/spark) = %t, want %t", reserved, !want, want)
 		}
 	}
 }
@@ -113,7 +121,7 @@ func TestWhatAMasterDoesNotSay(t *testing.T) {
 		c.Credentials = tc.credentials
 		agents, err := c.Agents(t.Context())
 		if len(agents) != tc.agents || (err == nil) != (tc.says == "") || err != nil && !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: %d agents, %v", name, len(agents), err)
+			t.Errorf("%s: got %d agents and error %v, want %d and %q", name, len(agents), err, tc.agents, tc.says)
 		}
 	}
 }

@@ -80,14 +80,14 @@ func TestCallsOnTheWire(t *testing.T) {
 			must(t, c.do(d))
 			if c.want == nil {
 				if seen := m.seen(); len(seen) != 0 {
-					t.Fatalf("sent %v", seen)
+					t.Fatalf("the master received %v, want no calls", seen)
 				}
 				return
 			}
 			c.want.FrameworkID = &mesos.FrameworkID{Value: "fw"}
 			got := m.lastCall(t)
 			if diff := cmp.Diff(c.want, got.call); diff != "" {
-				t.Fatal(diff)
+				t.Fatalf("call that the master received (-want +got):\n%s", diff)
 			}
 			if got.streamID != s.id {
 				t.Fatalf("sent with stream id %q, want %q", got.streamID, s.id)
@@ -127,8 +127,11 @@ func TestCallErrorsSayWhatHappened(t *testing.T) {
 			if !errors.Is(err, c.want) || !errors.As(err, &call) || call.Status != c.status || call.Call != "REVIVE" {
 				t.Fatalf("got %v, want %v", err, c.want)
 			}
-			if call.NoEffect() != (c.want != mesosutil.ErrCallOutcomeUnknown) || !strings.Contains(err.Error(), c.text) {
-				t.Fatalf("got %#v", call)
+			if call.NoEffect() != (c.want != mesosutil.ErrCallOutcomeUnknown) {
+				t.Fatalf("NoEffect = %t for %v, want false if and only if the outcome is unknown", call.NoEffect(), err)
+			}
+			if !strings.Contains(err.Error(), c.text) {
+				t.Fatalf("error = %q, want it to contain %q", err, c.text)
 			}
 			// Whatever the response to a call, only the stream determines when
 			// it has ended.
@@ -170,7 +173,7 @@ func TestCallToAMasterThatDied(t *testing.T) {
 	d.current.endpoint = "http://" + port.Addr(t) + schedulerPath // the stream has not noticed yet
 	d.mu.Unlock()
 	if err := d.Revive(bg); !errors.Is(err, mesosutil.ErrMasterGone) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("Revive = %v, want ErrMasterGone", err)
 	}
 }
 
@@ -190,7 +193,7 @@ func TestOffersAreFencedToTheirSubscription(t *testing.T) {
 	tasks := taskNamed("n")
 	for _, ids := range [][]string{{"old"}, {"rescinded"}, {"new", "old"}, {}, nil} {
 		if err := d.Accept(bg, ids, tasks, 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
-			t.Errorf("accepting %v: %v", ids, err)
+			t.Errorf("Accept(%v) = %v, want ErrStaleOffer", ids, err)
 		}
 	}
 	if err := d.Decline(bg, []string{"old", "rescinded"}, 0); err != nil || len(m.seen()) != 0 {
@@ -219,11 +222,11 @@ func TestAFailedCallLeavesItsOffersHeld(t *testing.T) {
 	})
 	tasks := taskNamed("n")
 	if err := d.Accept(bg, []string{"keep", "rescinded"}, tasks, 0); !errors.Is(err, mesosutil.ErrMasterGone) {
-		t.Fatal(err)
+		t.Fatalf("Accept answered with 503 = %v, want ErrMasterGone", err)
 	}
 	m.script(nil, nil)
 	if err := d.Accept(bg, []string{"rescinded"}, tasks, 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
-		t.Fatal(err)
+		t.Fatalf("Accept of the rescinded offer = %v, want ErrStaleOffer", err)
 	}
 	must(t, d.Accept(bg, []string{"keep"}, tasks, 0))
 }
@@ -255,7 +258,7 @@ func TestTeardownIsTheLastCall(t *testing.T) {
 		t.Errorf("declining: %v", err)
 	}
 	if err := d.Revive(bg); !errors.Is(err, mesosutil.ErrNotSubscribed) {
-		t.Errorf("reviving: %v", err)
+		t.Errorf("Revive = %v, want ErrNotSubscribed", err)
 	}
 	if err := d.end(); err != nil {
 		t.Errorf("Run ended with %v", err)
@@ -299,7 +302,7 @@ func TestTeardownRefused(t *testing.T) {
 	d, s := subscribed(t, m, nil)
 	m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool { answer(400, "no")(w); return true })
 	if err := d.Teardown(bg); !errors.Is(err, mesosutil.ErrCallRejected) {
-		t.Fatal(err)
+		t.Fatalf("Teardown answered with 400 = %v, want ErrCallRejected", err)
 	}
 	s.send(errorEvent("Framework has been removed")) // removed by someone else
 	if err := d.end(); !errors.Is(err, ErrFrameworkRemoved) {

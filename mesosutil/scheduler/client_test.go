@@ -36,11 +36,11 @@ func TestEventsComeInOrder(t *testing.T) {
 			sub := expect[EventSubscribed](d)
 			want := EventSubscribed{FrameworkID: "fw", MasterURL: m.URL, HeartbeatInterval: 15 * time.Second}
 			if diff := cmp.Diff(want, sub); diff != "" {
-				t.Fatal(diff)
+				t.Fatalf("subscription event (-want +got):\n%s", diff)
 			}
 			sendOneOfEach(s)
 			if got := expect[EventOffers](d); got.Offers[1].ID.Value != "o2" {
-				t.Fatalf("offers %v", got)
+				t.Fatalf("offers = %v, want o2 second", got)
 			}
 			got := []Event{
 				expect[EventRescind](d), expect[EventInverseOffers](d), expect[EventRescindInverse](d), expect[EventUpdate](d),
@@ -51,10 +51,10 @@ func TestEventsComeInOrder(t *testing.T) {
 				EventMessage{"a", "e", []byte("hello")}, EventFailure{AgentID: "a"}, EventFailure{"a", "e", new(3)}, EventError{"odd"},
 			}
 			if diff := cmp.Diff(wants, got); diff != "" {
-				t.Fatal(diff)
+				t.Fatalf("events (-want +got):\n%s", diff)
 			}
 			if status := got[3].(EventUpdate).Status; status.TaskID.Value != "t" || string(status.UUID) != "0123456789abcdef" {
-				t.Fatalf("status %v", status)
+				t.Fatalf("status = %v, want task t with the UUID 0123456789abcdef", status)
 			}
 		})
 	}
@@ -160,7 +160,7 @@ func TestWaitsForALeadingMaster(t *testing.T) {
 			m.next(t).send(subscribedEvent("fw", time.Hour))
 			expect[EventSubscribed](d) // no EventDisconnected before the first subscription
 			if st := d.Status(); !st.Subscribed || st.Err != nil || st.FrameworkID != "fw" || st.MasterURL != m.URL {
-				t.Fatalf("status %+v", st)
+				t.Fatalf("Status = %+v, want framework fw subscribed at %s without an error", st, m.URL)
 			}
 		})
 	}
@@ -214,14 +214,14 @@ func TestBasicAuthentication(t *testing.T) {
 	})
 	must(t, d.Revive(context.Background()))
 	if got := s.call.Subscribe.FrameworkInfo.GetPrincipal(); got != "spark" {
-		t.Fatalf("principal %q", got)
+		t.Fatalf("principal = %q, want spark", got)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, h := range m.headers {
 		user, pass, ok := (&http.Request{Header: h}).BasicAuth()
 		if !ok || user != "spark" || pass != secret {
-			t.Fatalf("authorization %q", h.Get("Authorization"))
+			t.Fatalf("Authorization = %q, want basic authentication as spark with its secret", h.Get("Authorization"))
 		}
 	}
 	if strings.Contains(logs.String(), secret) {
@@ -321,7 +321,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 		cfg := good()
 		change(&cfg)
 		if _, err := New(cfg); !errors.Is(err, ErrConfig) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: New = %v, want ErrConfig", name, err)
 		}
 	}
 }
@@ -349,6 +349,6 @@ func TestDriversShareMetrics(t *testing.T) {
 		"ha_dispatcher_mesos_events_total": 2, "ha_dispatcher_mesos_calls_total": 2, "ha_dispatcher_mesos_call_duration_seconds": 2,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Fatal(diff)
+		t.Fatalf("metrics (-want +got):\n%s", diff)
 	}
 }

@@ -56,7 +56,7 @@ func TestTerminalAnswers(t *testing.T) {
 				t.Fatalf("subscribed %d times", n)
 			}
 			if st := d.Status(); st.Subscribed || !errors.Is(st.Err, c.want) {
-				t.Fatalf("status %+v", st)
+				t.Fatalf("Status = %+v, want it unsubscribed with the error %v", st, c.want)
 			}
 		})
 	}
@@ -150,6 +150,6 @@ func TestLargeEvents(t *testing.T) {
 	big.Offers.Offers[0].Hostname = strings.Repeat("h", 6<<20)
 	s.send(big)
 	if got := len(expect[EventOffers](d).Offers[0].Hostname); got != 6<<20 {
-		t.Fatalf("%d bytes", got)
+		t.Fatalf("the offer's host name has %d bytes, want 6 MiB", got)
 	}
 }

@@ -16,16 +16,21 @@ func TestFrameworkInfo(t *testing.T) {
 		t.Errorf("fields that were not given: %v", bare)
 	}
 	if !slices.Equal(bare.Roles, []string{"*"}) || bare.GetFailoverTimeout() != 0 || bare.GetCheckpoint() {
-		t.Errorf("defaults: %v", bare)
+		t.Errorf("default FrameworkInfo = %v, want role *, no failover timeout and no checkpointing", bare)
 	}
 	full, err := Framework{
 		User: "u", Name: "n", Roles: []string{"a", "b/c"}, Hostname: "h", WebUIURL: "http://w", ID: "id", Principal: "p",
 		Checkpoint: true, FailoverTimeout: 2147483647 * time.Second, GPUs: true, ReservationRefinement: true,
 	}.Info()
 	must(t, err)
-	if full.GetFailoverTimeout() != 2147483647 || full.ID.Value != "id" || !full.GetCheckpoint() || full.GetPrincipal() != "p" ||
-		full.GetHostname() != "h" || full.GetWebUiURL() != "http://w" || full.User != "u" {
-		t.Errorf("given: %v", full)
+	if full.GetFailoverTimeout() != 2147483647 {
+		t.Errorf("failover timeout = %v, want 2147483647", full.GetFailoverTimeout())
+	}
+	if full.ID.Value != "id" || !full.GetCheckpoint() || full.GetPrincipal() != "p" {
+		t.Errorf("ID, checkpoint and principal = %q, %t, %q, want id, true, p", full.ID.Value, full.GetCheckpoint(), full.GetPrincipal())
+	}
+	if full.GetHostname() != "h" || full.GetWebUiURL() != "http://w" || full.User != "u" {
+		t.Errorf("host, web UI and user = %q, %q, %q, want h, http://w, u", full.GetHostname(), full.GetWebUiURL(), full.User)
 	}
 	base := []mesos.FrameworkInfo_Capability_Type{
 		mesos.FrameworkInfo_Capability_PARTITION_AWARE, mesos.FrameworkInfo_Capability_TASK_KILLING_STATE, mesos.FrameworkInfo_Capability_MULTI_ROLE}
@@ -58,7 +63,7 @@ func TestFrameworkInfoRefuses(t *testing.T) {
 		"role a/*":         {Name: "n", Roles: []string{"a/*"}},
 	} {
 		if _, err := f.Info(); !errors.Is(err, ErrConfig) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Info = %v, want ErrConfig", name, err)
 		}
 	}
 }

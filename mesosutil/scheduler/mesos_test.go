@@ -198,7 +198,7 @@ func TestMasterRestartsOnEachMesos(t *testing.T) {
 		c.restartMaster(t)
 		await[EventDisconnected](d, nil)
 		if again := await[EventSubscribed](d, nil); again.FrameworkID != id || !again.Resubscribed {
-			t.Fatalf("%+v", again)
+			t.Fatalf("event after the restart = %+v, want a resubscription of framework %s", again, id)
 		}
 		// A new master knows a task once its agent has re-registered.
 		awaitAnswer(d, Task{"task", agent}, mesos.TASK_RUNNING)

@@ -43,7 +43,7 @@ func TestOnlyTheMastersSilenceEndsASubscription(t *testing.T) {
 		began := time.Now()
 		stream := <-master
 		if waited := time.Since(began).Round(time.Second); waited != 10*time.Second || !errors.Is(d.Status().Err, errNoAnswer) {
-			t.Errorf("after %v: %v", waited, d.Status().Err)
+			t.Errorf("gave up after %v with %v, want 10s and errNoAnswer", waited, d.Status().Err)
 		}
 		const interval = 15 * time.Second
 		send(stream, subscribedEvent("fw", interval))
@@ -65,7 +65,7 @@ func TestOnlyTheMastersSilenceEndsASubscription(t *testing.T) {
 		}
 		began = time.Now()
 		if lost := expect[EventDisconnected](d); !errors.Is(lost.Err, ErrHeartbeatMissed) || time.Since(began) != 3*interval {
-			t.Errorf("after %v: %v", time.Since(began), lost.Err)
+			t.Errorf("disconnected after %v with %v, want %v and ErrHeartbeatMissed", time.Since(began), lost.Err, 3*interval)
 		}
 		send(<-master, subscribedEvent("fw", interval))
 		expect[EventSubscribed](d)

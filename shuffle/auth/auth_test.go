@@ -237,7 +237,7 @@ func TestLegacyHandshake(t *testing.T) {
 	f := fields{p: reply[1:], ok: true}
 	parts := [][]byte{f.bytes(), f.bytes(), f.bytes(), f.bytes()}
 	if reply[0] != tagChallenge || !f.ok || len(f.p) != 0 {
-		t.Fatalf("reply %x", reply)
+		t.Fatalf("reply = %x, want a complete challenge message without trailing bytes", reply)
 	}
 	for _, p := range parts {
 		in.XORKeyStream(p, p)
@@ -256,18 +256,18 @@ func TestLegacyHandshake(t *testing.T) {
 	t.Run("refuses costly iterations", func(t *testing.T) {
 		m.iterations = 1 << 30
 		if _, err := NewHandshake(h.cfg).Receive(m.encode()); err == nil {
-			t.Fatal("accepted")
+			t.Fatal("Receive accepted the challenge, want an error")
 		}
 	})
 	t.Run("refuses a wrong secret", func(t *testing.T) {
 		m.appID, m.iterations = "other", 1024
 		if _, err := NewHandshake(h.cfg).Receive(m.encode()); err != errUnauthenticated {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Receive for another application = %v, want errUnauthenticated", err)
 		}
 	})
 	t.Run("can be switched off", func(t *testing.T) {
 		if _, err := NewHandshake(&Config{Secrets: secrets, Crypto: true}).Receive(m.encode()); err != errUnknown {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Receive with the legacy handshake off = %v, want errUnknown", err)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func TestRegisteredDirsAreChecked(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if _, err := NewLocation(tt.dirs, tt.subs, tt.allowed); (err == nil) != tt.ok || (err != nil && !errors.Is(err, ErrBadLocation)) {
-				t.Fatalf("got %v", err)
+				t.Fatalf("NewLocation = %v, want success: %t, otherwise ErrBadLocation", err, tt.ok)
 			}
 		})
 	}
@@ -182,7 +182,7 @@ func TestRewrittenFilesAreNotServedFromMemory(t *testing.T) {
 	e.output(0, 0, "old", "older")
 	b, err := s.Shuffle(e.loc, 0, 0, 1, 2)
 	if got := read(t, b, err); got != "older" {
-		t.Fatal(got)
+		t.Fatalf(`block before the rewrite = %q, want "older"`, got)
 	}
 	held, err := s.Shuffle(e.loc, 0, 0, 0, 1)
 	if err != nil {
@@ -239,7 +239,7 @@ func TestNothingOutsideTheDirIsOpened(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.RDD(e.loc, RDDID{1, 1}); !errors.Is(err, ErrNotFound) {
-		t.Errorf("FIFO: %v", err)
+		t.Errorf("reading a FIFO = %v, want ErrNotFound", err)
 	}
 	e.write("rdd_2_2", []byte("cached"))
 	b, err := s.RDD(e.loc, RDDID{2, 2})
@@ -257,7 +257,7 @@ func TestCacheStaysWithinItsBudget(t *testing.T) {
 		read(t, b, err)
 	}
 	if st := s.Stats(); st.IndexBytes != 10*(16+indexOverhead) || st.OpenFiles != 4 {
-		t.Fatalf("holds %+v", st)
+		t.Fatalf("the cache holds %+v, want %d index bytes and 4 open files", st, 10*(16+indexOverhead))
 	}
 	os.Remove(e.path("shuffle_0_29_0.data"))
 	if s.Sweep(); s.Stats().OpenFiles != 3 {
@@ -439,13 +439,13 @@ func TestNoLinkLeadsToTheFilesOfOthers(t *testing.T) {
 	defer s.Close()
 	for name, loc := range map[string]*Location{"registered by a link": registered, "replaced by a link later": own.loc} {
 		if _, err := s.Shuffle(loc, 0, 0, 0, 1); !errors.Is(err, ErrNotFound) {
-			t.Errorf("%s: read: %v", name, err)
+			t.Errorf("%s: Shuffle = %v, want ErrNotFound", name, err)
 		}
 		if n, err := Remove(loc, []string{"shuffle_0_0_0.data"}); n > 0 || err == nil {
 			t.Errorf("%s: removed %d files", name, n)
 		}
 		if err := RemoveDir(loc.Dirs[0], loc.IDs[0], nil); !errors.Is(err, ErrNotOurs) {
-			t.Errorf("%s: removed: %v", name, err)
+			t.Errorf("%s: RemoveDir = %v, want ErrNotOurs", name, err)
 		}
 	}
 	b, err := s.Shuffle(victim.loc, 0, 0, 0, 1)
@@ -482,17 +482,17 @@ func TestDirectoriesOfOtherUsersCannotBeRegistered(t *testing.T) {
 	me := os.Getuid()
 	for uid, ok := range map[int]bool{-1: true, 0: true, me: true, me + 1: false} {
 		if err := loc.CheckOwner(uid); (err == nil) != ok {
-			t.Errorf("user %d: %v", uid, err)
+			t.Errorf("CheckOwner(%d) = %v, want success: %t", uid, err, ok)
 		}
 	}
 }
 
 func TestBlockIDs(t *testing.T) {
 	if id, err := ParseShuffle([]byte("shuffle_1_2147483647_3")); err != nil || id != (ShuffleID{1, 2147483647, 3}) {
-		t.Errorf("%+v, %v", id, err)
+		t.Errorf("ParseShuffle = %+v, %v, want shuffle 1, map 2147483647, reduce 3", id, err)
 	}
 	if id, err := ParseRDD([]byte("rdd_7_42")); err != nil || id.Name() != "rdd_7_42" {
-		t.Errorf("%+v, %v", id, err)
+		t.Errorf("ParseRDD = %+v, %v, want an ID named rdd_7_42", id, err)
 	}
 	for _, bad := range []string{"", "shuffle", "shuffle_", "shuffle_1_2", "shuffle_1_2_3_4", "shuffle_1_2147483648_3", "shuffle_-1_2_3",
 		"shuffle_1__3", "shuffle_a_2_3", "shuffle_1_2_99999999999999999999", "rdd_1", "rdd_1_2_3", "rdd_1_x", "broadcast_1"} {
@@ -515,7 +515,7 @@ func FuzzBlockIDs(f *testing.F) {
 			}
 		}
 		if id, err := ParseShuffle(p); err == nil && (id.Shuffle < 0 || id.Map < 0 || id.Reduce < 0) {
-			t.Fatalf("%q became %+v", p, id)
+			t.Fatalf("ParseShuffle(%q) = %+v, want no negative numbers", p, id)
 		}
 	})
 }

@@ -55,7 +55,7 @@ func TestRemoveExecutorDir(t *testing.T) {
 			if known := ExecutorDir(dir, "app-1", allowed); known == "" {
 				must(t, RemoveDir(dir, id, allowed))
 			} else if err := RemoveExecutorDir(known, dir, id, allowed, true); errors.Is(err, ErrNotOurs) != c.kept || err != nil && !c.kept {
-				t.Error(err)
+				t.Errorf("RemoveExecutorDir = %v, want ErrNotOurs: %t, otherwise nil", err, c.kept)
 			}
 			for path, want := range map[string]bool{top + "/spark-app-1-ABC/blockmgr-2": !c.gone || c.name == "deleted by half", top + "/spark-app-1-2-A": true, own: !c.gone, own + "/spark-1/app.jar": !c.gone, dir: c.kept, victim + "/precious": true} {
 				if _, err := os.Lstat(path); (err == nil) != want {

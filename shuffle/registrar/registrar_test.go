@@ -96,7 +96,7 @@ func registered(t testing.TB, cfg registrar.Config, addr, app string, timeout, i
 	stop, ended = registering(t, r, addr, app, timeout, interval)
 	wait.Until(t, "the registration", func() bool {
 		if len(ended) > 0 {
-			t.Fatalf("Register: %v", <-ended)
+			t.Fatalf("Register returned %v, want it to keep running", <-ended)
 		}
 		return said.Contains("Successfully registered app")
 	})
@@ -180,7 +180,7 @@ func TestHeartbeatsFollowTheRegistration(t *testing.T) {
 		}
 	}
 	if err := stop(); !errors.Is(err, context.Canceled) {
-		t.Errorf("Register: %v", err)
+		t.Errorf("Register = %v, want context.Canceled", err)
 	}
 }
 
@@ -189,14 +189,14 @@ func TestALostServiceEndsRegister(t *testing.T) {
 	_, ended := registered(t, registrar.Config{}, addr, "app", time.Hour, time.Minute)
 	stop()
 	if err := <-ended; !errors.Is(err, registrar.ErrLost) {
-		t.Errorf("Register: %v", err)
+		t.Errorf("Register = %v, want ErrLost", err)
 	}
 }
 
 func TestAServiceThatIsNotThere(t *testing.T) {
 	err := newRegistrar(t, registrar.Config{}).Register(t.Context(), port.Addr(t), "app", time.Hour, time.Minute)
 	if !errors.Is(err, registrar.ErrConnect) {
-		t.Errorf("Register: %v", err)
+		t.Errorf("Register = %v, want ErrConnect", err)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestASilentService(t *testing.T) {
 		t.Run(name+" times out", func(t *testing.T) {
 			r := newRegistrar(t, registrar.Config{Secret: secret, Timeout: 20 * time.Millisecond})
 			if err := r.Register(t.Context(), ln.Addr().String(), "app", time.Hour, time.Minute); !errors.Is(err, registrar.ErrConnect) {
-				t.Errorf("Register: %v", err)
+				t.Errorf("Register = %v, want ErrConnect", err)
 			}
 			<-arrived
 		})
@@ -231,7 +231,7 @@ func TestASilentService(t *testing.T) {
 			stop, _ := registering(t, newRegistrar(t, registrar.Config{Secret: secret}), ln.Addr().String(), "app", time.Hour, time.Minute)
 			<-arrived
 			if err := stop(); !errors.Is(err, context.Canceled) {
-				t.Errorf("Register: %v", err)
+				t.Errorf("Register = %v, want context.Canceled", err)
 			}
 		})
 	}
@@ -260,7 +260,7 @@ func TestAuthentication(t *testing.T) {
 			dir := executor(t, addr, "app", handshake)
 			stop, _ := registered(t, c.client, addr, "app", 100*time.Millisecond, 5*time.Millisecond)
 			if err := stop(); !errors.Is(err, context.Canceled) {
-				t.Errorf("Register: %v", err)
+				t.Errorf("Register = %v, want context.Canceled", err)
 			}
 			// Only an application that was registered can be removed.
 			wait.Until(t, "removal", func() bool { return !exists(dir) })
@@ -270,7 +270,7 @@ func TestAuthentication(t *testing.T) {
 			addr, _ := service(t, func(cfg *shuffle.Config) { cfg.Auth = &c.server })
 			err := newRegistrar(t, c.client).Register(t.Context(), addr, "app", time.Hour, time.Minute)
 			if err == nil || errors.Is(err, registrar.ErrLost) || strings.Contains(fmt.Sprint(err), "wrong-secret") || strings.Contains(err.Error(), secret) {
-				t.Errorf("Register: %v", err)
+				t.Errorf("Register = %v, want an error other than ErrLost that reveals no secret", err)
 			}
 		})
 	}
@@ -283,7 +283,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 		timeout, interval time.Duration
 	}{{"", time.Hour, time.Minute}, {"app", time.Minute, time.Hour}, {"app", time.Minute, 0}, {"app", 0, time.Second}} {
 		if err := r.Register(t.Context(), "127.0.0.1:1", c.app, c.timeout, c.interval); err == nil || errors.Is(err, registrar.ErrConnect) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("Register(%+v) = %v, want the arguments refused before it connects", c, err)
 		}
 	}
 }

@@ -113,7 +113,7 @@ func TestRealSparkShuffleService(t *testing.T) {
 				select {
 				case err := <-ended:
 					if !errors.Is(err, registrar.ErrConnect) {
-						t.Fatalf("Register: %v", err)
+						t.Fatalf("Register = %v, want ErrConnect", err)
 					}
 					return false
 				case line := <-log:
@@ -128,7 +128,7 @@ func TestRealSparkShuffleService(t *testing.T) {
 			// application: the thread that does so in Spark starts before the table of
 			// applications exists, and sometimes crashes because of that.
 			if err := stop(); !errors.Is(err, context.Canceled) {
-				t.Errorf("Register: %v", err)
+				t.Errorf("Register = %v, want context.Canceled", err)
 			}
 		})
 	}

@@ -50,7 +50,7 @@ func TestRegistrationsSurviveRestart(t *testing.T) {
 	register(t, r, "app", "2", "/c")
 	register(t, r, "gone", "1", dir+"/gone")
 	if known, err := r.RegisterDriver("app", 1000); known || err != nil {
-		t.Fatal(known, err)
+		t.Fatalf("RegisterDriver of a new driver = %t, %v, want false, nil", known, err)
 	}
 	if _, err := r.Remove("gone", true); err != nil {
 		t.Fatal(err)
@@ -67,10 +67,10 @@ func TestRegistrationsSurviveRestart(t *testing.T) {
 	r = mustOpen(t, Config{Path: copied})
 	e, ok := r.Executor("app", "1")
 	if !ok || !slices.Equal(e.Location.Dirs, []string{dir, "/b"}) || e.Location.SubDirs != 64 || e.ShuffleManager != "sort" {
-		t.Fatalf("restored %+v, %v", e, ok)
+		t.Fatalf("restored executor = %+v, %t, want the directories %s and /b, 64 subdirectories and the manager sort", e, ok, dir)
 	}
 	if e.Location.IDs[0].Ino == 0 || e.Location.IDs[1].Ino != 0 {
-		t.Errorf("identities %+v", e.Location.IDs)
+		t.Errorf("directory identities = %+v, want an inode only for the first", e.Location.IDs)
 	}
 	if _, ok := r.Executor("gone", "1"); ok {
 		t.Error("a removed application came back")
@@ -109,7 +109,7 @@ func TestExpiryFollowsHeartbeats(t *testing.T) {
 	for _, s := range steps {
 		s.do()
 		if got := slices.Contains(r.Expired(), "app"); got != s.expired {
-			t.Fatalf("%s: expired %v", s.name, got)
+			t.Fatalf("%s: expired = %t, want %t", s.name, got, s.expired)
 		}
 	}
 	c.advance(1000 * time.Hour)
@@ -152,11 +152,11 @@ func TestAnApplicationThatCameBackIsNotRemoved(t *testing.T) {
 	r.RegisterDriver("app", 1000)
 	c.advance(2 * time.Second)
 	if got := r.Expired(); len(got) != 1 {
-		t.Fatal(got)
+		t.Fatalf("Expired = %v, want one application", got)
 	}
 	r.Heartbeat("app")
 	if removed, err := r.RemoveExpired("app"); removed != nil || err != nil {
-		t.Fatalf("removed %v, %v", removed, err)
+		t.Fatalf("RemoveExpired = %v, %v, want nothing removed", removed, err)
 	}
 }
 
@@ -166,15 +166,15 @@ func TestADirectoryBelongsToOneApplication(t *testing.T) {
 	register(t, r, "old", "2", "/d/blockmgr-1")
 	register(t, r, "other", "1", "/d/blockmgr-11")
 	if _, err := r.RegisterExecutor("new", "1", []string{"/mine", "/d/blockmgr-1"}, 64, "sort", -1); !errors.Is(err, ErrInvalid) {
-		t.Error(err)
+		t.Errorf("registering another application's directory = %v, want ErrInvalid", err)
 	}
 	removed, err := r.Remove("old", true)
 	if err != nil || len(removed) != 2 {
-		t.Fatal(removed, err)
+		t.Fatalf("Remove = %v, %v, want 2 executors", removed, err)
 	}
 	p := r.Pending()
 	if len(p) != 2 || p[0].Dir != "/d/blockmgr-1" || p[0].App != "old" {
-		t.Fatalf("pending %+v", p)
+		t.Fatalf("pending removals = %+v, want 2, starting with /d/blockmgr-1 of the application old", p)
 	}
 	register(t, r, "late", "1", "/d/blockmgr-1")
 	if !r.Claimed(p[0]) || r.Claimed(p[1]) {
@@ -240,7 +240,7 @@ func TestEqualRegistrationKeepsItsPointer(t *testing.T) {
 	}
 	old, err := r.RegisterExecutor("a", "1", []string{"/b"}, 64, "sort", -1)
 	if err != nil || old != first {
-		t.Errorf("replaced %v, %v", old, err)
+		t.Errorf("replaced registration = %v, %v, want the first one, %v", old, err, first)
 	}
 }
 
@@ -264,14 +264,14 @@ func TestDatabaseTrouble(t *testing.T) {
 		db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Put(keyVersion, []byte("2")) })
 		db.Close()
 		if _, err := Open(Config{Path: path}); !errors.Is(err, ErrVersion) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Open of another format version = %v, want ErrVersion", err)
 		}
 	})
 	t.Run("in use: refused", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "r.db")
 		mustOpen(t, Config{Path: path})
 		if _, err := Open(Config{Path: path}); !errors.Is(err, ErrLocked) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Open of a database in use = %v, want ErrLocked", err)
 		}
 	})
 	t.Run("closed under us: refused, nothing changed", func(t *testing.T) {
@@ -279,7 +279,7 @@ func TestDatabaseTrouble(t *testing.T) {
 		register(t, r, "a", "1", "/a")
 		r.db.db.Close()
 		if _, err := r.RegisterExecutor("a", "2", []string{"/a"}, 64, "", -1); !errors.Is(err, ErrStorage) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("RegisterExecutor with a closed database = %v, want ErrStorage", err)
 		}
 		if _, ok := r.Executor("a", "2"); ok {
 			t.Error("registered in memory only")

@@ -20,7 +20,7 @@ func TestRegistrationsOfAnEarlierReleaseOpen(t *testing.T) {
 	}
 	for _, id := range []string{"0", "1", "2"} {
 		if e, found := r.Executor("app-1", id); !found || e.ShuffleManager != "org.apache.spark.shuffle.sort.SortShuffleManager" {
-			t.Errorf("executor %s: %v, %+v", id, found, e)
+			t.Errorf("executor %s: found %t, %+v, want it found with Spark's SortShuffleManager", id, found, e)
 		}
 	}
 	if !r.Heartbeat("app-1") {

@@ -48,7 +48,7 @@ func TestMessagesMatchSparksBytes(t *testing.T) {
 		raw := unhex(t, v.hex)
 		got, err := DecodeMessage(raw)
 		if err != nil {
-			t.Errorf("%s: %v", v.m.Tag(), err)
+			t.Errorf("decoding the message %s: %v", v.m.Tag(), err)
 			continue
 		}
 		if u, ok := v.m.(Unsupported); ok {
@@ -91,7 +91,7 @@ func TestFramesMatchSparksBytes(t *testing.T) {
 			r := NewReader(bufio.NewReaderSize(iotest.OneByteReader(bytes.NewReader(raw)), bufSize), 1<<20, nil)
 			got, err := r.Next()
 			if err != nil {
-				t.Errorf("%s: %v", v.f.Type, err)
+				t.Errorf("reading the frame %s: %v", v.f.Type, err)
 				continue
 			}
 			if d := cmp.Diff(v.f, got); d != "" {
@@ -175,7 +175,7 @@ func TestUnfinishedFrameHoldsOnlyWhatArrived(t *testing.T) {
 		pw.CloseWithError(io.ErrClosedPipe)
 	}()
 	if _, err := r.Next(); !errors.Is(err, io.ErrClosedPipe) {
-		t.Fatal(err)
+		t.Fatalf("Next on a truncated frame = %v, want io.ErrClosedPipe", err)
 	}
 	if b.peak > 2*growStep {
 		t.Fatalf("1,000 bytes of a frame of 192 MiB reserved %d bytes", b.peak)

@@ -25,7 +25,7 @@ func TestOnlyChangesThatFreeSomethingConcernWaitingMembers(t *testing.T) {
 		"an executor ends":        {fsm.Change{App: app, Event: fsm.EventExecutorEnded}, true},
 	} {
 		if accounts := b.mayFree(&tc.change); len(accounts) > 0 != tc.frees {
-			t.Errorf("%s: %v", name, accounts)
+			t.Errorf("%s: mayFree = %v, want any accounts: %t", name, accounts, tc.frees)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestADriverRunsOnceWhateverHappensToTheLeader(t *testing.T) {
 			old.Start()
 			c.Same()
 			if tasks := m.Tasks(); len(tasks) != 1 {
-				t.Errorf("tasks: %v", tasks)
+				t.Errorf("tasks = %v, want 1", tasks)
 			}
 			if now := nodetest.URLs(c); !slices.Equal(now, urls) {
 				t.Errorf("the URLs have changed from %v to %v", urls, now)

@@ -52,7 +52,7 @@ func TestRecords(t *testing.T) {
 		for name, src := range map[string]io.Reader{"whole": strings.NewReader(in), "byte by byte": iotest.OneByteReader(strings.NewReader(in))} {
 			records, err := readRecords(src, 100)
 			if diff := cmp.Diff(want.records, records); diff != "" || !errors.Is(err, want.err) {
-				t.Errorf("%q, %s: %v, %s", in, name, err, diff)
+				t.Errorf("reading %q (%s) ended with %v, want %v; records (-want +got):\n%s", in, name, err, want.err, diff)
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func TestLargeRecordsGiveTheirBufferBack(t *testing.T) {
 	large := strings.Repeat("x", 3*keepRecordBuffer)
 	r := NewRecordReader(strings.NewReader(fmt.Sprintf("%d\n%s1\ny", len(large), large)), len(large))
 	if frame, err := r.ReadFrame(); err != nil || string(frame) != large {
-		t.Fatal(len(frame), err)
+		t.Fatalf("ReadFrame = %d bytes, %v, want the record of %d bytes", len(frame), err, len(large))
 	}
 	if frame, err := r.ReadFrame(); err != nil || string(frame) != "y" || cap(r.buf) > keepRecordBuffer {
 		t.Fatalf("%q %v, buffer of %d", frame, err, cap(r.buf))
@@ -93,7 +93,7 @@ func FuzzRecords(f *testing.F) {
 		}
 		got, err := readRecords(&stream, len(record))
 		if !errors.Is(err, io.EOF) || len(got) != 1 || got[0] != string(record) {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("read %q, %v, want only %q, then io.EOF", got, err, record)
 		}
 	})
 }

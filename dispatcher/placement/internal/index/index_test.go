@@ -64,7 +64,7 @@ func TestAttributesOfAnAgentAreReadOnce(t *testing.T) {
 	})
 	for i := range 100 {
 		if got := x.Matching(mesosutil.Constraints{{Attribute: "host", Values: []string{fmt.Sprint(i)}}}); got.Len() != 1 || !got.Has(i) {
-			t.Fatalf("host %d: %v", i, got)
+			t.Fatalf("agents matching host %d = %v, want only that one", i, got)
 		}
 	}
 	if reads != 100 {
