@@ -18,7 +18,7 @@ import (
 // to the log, but only the leader's talks to Mesos. All methods are safe for concurrent use.
 type Coarse struct {
 	application
-	registrees map[string]int64 // cores, by executor
+	registeredCores map[string]int64 // by executor
 }
 
 var _ SchedulerBackend = (*Coarse)(nil)
@@ -30,7 +30,7 @@ func New(cfg Config) (*Coarse, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Coarse{registrees: make(map[string]int64)}
+	c := &Coarse{registeredCores: make(map[string]int64)}
 	err = c.init(cfg, settings, func(s *framework.Session) framework.Policy { return newCoarsePolicy(&c.application, s) })
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (c *Coarse) ExecutorRegistered(executorID string, cores int64) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.registrees[executorID] = cores
+	c.registeredCores[executorID] = cores
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (c *Coarse) ExecutorRegistered(executorID string, cores int64) error {
 func (c *Coarse) ExecutorUnregistered(executorID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.registrees, executorID)
+	delete(c.registeredCores, executorID)
 }
 
 // SufficientResourcesRegistered reports whether the registered executors have enough cores for the
@@ -78,7 +78,7 @@ func (c *Coarse) SufficientResourcesRegistered() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var cores int64
-	for _, n := range c.registrees {
+	for _, n := range c.registeredCores {
 		cores += n
 	}
 	return float64(cores) >= float64(c.settings.CoresMax)*c.settings.MinRegisteredRatio

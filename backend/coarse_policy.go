@@ -151,7 +151,7 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		}
 	}
 	if a.Stopped || !d.wantsAny() || d.cores >= p.app.settings.MaxCores {
-		p.app.rest()
+		p.app.trimAgents()
 		return framework.DemandNone, nil
 	}
 	if answer.Blocked {
@@ -260,7 +260,7 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 		return err
 	}
 	for i := range accepts {
-		accepts[i].Tasks = only(accepts[i].Tasks, committed)
+		accepts[i].Tasks = committedTasks(accepts[i].Tasks, committed)
 	}
 	return p.session.Launch(ctx, accepts)
 }
@@ -313,7 +313,7 @@ func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan) (map[s
 	return committed, nil
 }
 
-// only returns the tasks whose intents are committed.
-func only(tasks []mesos.TaskInfo, committed map[string]bool) []mesos.TaskInfo {
+// committedTasks returns the tasks whose intents are committed.
+func committedTasks(tasks []mesos.TaskInfo, committed map[string]bool) []mesos.TaskInfo {
 	return slices.DeleteFunc(tasks, func(t mesos.TaskInfo) bool { return !committed[t.TaskID.Value] })
 }

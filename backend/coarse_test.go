@@ -305,7 +305,7 @@ func TestAStageWithGPUsChangesTheSubscription(t *testing.T) {
 		if second.Framework.ID == "" || second.Framework.ID != first.Framework.ID {
 			t.Errorf("framework ID = %q, then %q, want the same non-empty ID", first.Framework.ID, second.Framework.ID)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the subscription goes on without GPUs")
 	}
 	s.offer(offerOf("1", execMem, 1, gpusOf(2)))

@@ -58,8 +58,8 @@ func TestAnApplicationAtRestForgetsALargeCluster(t *testing.T) {
 		}
 		return agents
 	}
-	s.offer(manyOffers(2*maxAgentsAtRest, 1, 1)...)
-	wait.Until(t, "all agents to be known", func() bool { return known() == 2*maxAgentsAtRest })
+	s.offer(manyOffers(2*maxAgentsWhenIdle, 1, 1)...)
+	wait.Until(t, "all agents to be known", func() bool { return known() == 2*maxAgentsWhenIdle })
 	s.offer(offerOf("large", execMem, 1))
 	s.launched("olarge")
 	wait.Until(t, "them to be forgotten", func() bool { return known() == 0 })
@@ -76,7 +76,7 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 		apps[i].remember(&plan)
 		total += len(apps[i].agents)
 	}
-	wantEqual(t, "agents in total", total, 100_000+len(apps)*maxAgentsAtRest)
+	wantEqual(t, "agents in total", total, 100_000+len(apps)*maxAgentsWhenIdle)
 	first, last := &apps[0], &apps[len(apps)-1]
 	knows := func(c *application, agents int) {
 		t.Helper()
@@ -86,21 +86,21 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 		wantEqual(t, "partial", s.Partial, agents < maxAgents)
 	}
 	knows(first, maxAgents)
-	knows(last, maxAgentsAtRest)
+	knows(last, maxAgentsWhenIdle)
 
-	first.rest()
-	last.rest()
+	first.trimAgents()
+	last.trimAgents()
 	last.remember(&plan)
 	knows(last, maxAgents)
 }
 
 func TestAFineGrainedApplicationAtRestForgetsUnusedAgents(t *testing.T) {
 	s := newFineSuite(t, nil)
-	for agents, kept := range map[int]int{maxAgentsAtRest: maxAgentsAtRest, maxAgentsAtRest + 1: 0} {
+	for agents, kept := range map[int]int{maxAgentsWhenIdle: maxAgentsWhenIdle, maxAgentsWhenIdle + 1: 0} {
 		policy := newFinePolicy(s.Fine, nil)
 		p := sortOffers(new(fsm.App), s.settings, manyOffers(agents, execMem, 4), time.UnixMilli(1), func(string) bool { return false })
 		policy.noteChoice(&p, true)
-		policy.rest()
+		policy.trimAgents()
 		wantEqual(t, "unused agents", len(policy.unused), kept)
 	}
 }

@@ -32,11 +32,11 @@ var signals = map[string]int{
 	"Hangup": 1, "Interrupt": 2, "Illegal": 4, "Aborted": 6, "Bus": 7, "Killed": 9, "Segmentation": 11, "Terminated": 15,
 }
 
-// innocentCodes are those of Spark's ExecutorExitCode that the application does not cause:
+// infrastructureExitCodes are those of Spark's ExecutorExitCode that the application does not cause:
 // no local directory, heartbeat failure, and a refused return of the block manager. All
 // others count, as with Spark's standalone master. That includes 0, because an executor only
 // ends if it is told to, and signals, because nobody knows who sent them.
-var innocentCodes = []int{53, 56, 58}
+var infrastructureExitCodes = []int{53, 56, 58}
 
 // meanings are those of Spark's ExecutorExitCode, and of the shell that starts an executor.
 var meanings = map[int]string{
@@ -79,6 +79,6 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 		out.Code = 128 + n
 	}
 	out.Meaning = meanings[out.Code]
-	out.CausedByApp = out.CausedByApp || !slices.Contains(innocentCodes, out.Code)
+	out.CausedByApp = out.CausedByApp || !slices.Contains(infrastructureExitCodes, out.Code)
 	return out, true
 }

@@ -23,11 +23,11 @@ const messageLimit = 4 << 10
 // Mesos. All methods are safe for concurrent use.
 type Fine struct {
 	application
-	scheduler FineScheduler
-	async     AsyncScheduler // scheduler, if it is one; else nil
-	reporter  *reporter
-	silent    silentAgents
-	asked     atomic.Bool
+	scheduler    FineScheduler
+	async        AsyncScheduler // scheduler, if it is one; else nil
+	reporter     *reporter
+	unresponsive unresponsiveAgents
+	asked        atomic.Bool
 
 	customExecutor bool // Config.Executor is set
 }
@@ -66,7 +66,7 @@ func (f *Fine) Start(ctx context.Context) error {
 		return ErrOtherMode
 	}
 	before := f.cfg.State.View()
-	err := f.start(ctx, func(ctx context.Context) { f.changes(ctx, before, f.tellRemoved) }, &fsmpb.RegisterApp{
+	err := f.start(ctx, func(ctx context.Context) { f.changes(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
 		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.User, FrameworkId: f.settings.Framework.ID,
 	})
 	if a, found := f.app(); err == nil && found && len(a.Totals) > 0 {
@@ -119,7 +119,7 @@ func (f *Fine) ShutDown(agentIDs ...string) {
 	if len(agentIDs) == 0 {
 		return
 	}
-	f.silent.add(agentIDs)
+	f.unresponsive.add(agentIDs)
 	f.engine.Wake()
 }
 

@@ -48,17 +48,17 @@ func (f *finePolicy) want() share.Want {
 	return w
 }
 
-// rationing is what finePlan.ration depends on.
-type rationing struct {
+// planLimits is what finePlan.applyLimits depends on.
+type planLimits struct {
 	allowed share.Allowance
 	spread  bool              // new executors may be started although the limits don't allow all offers
 	unused  map[string]uint64 // agents for which the scheduler had no task; higher if more recently
 }
 
-// ration cuts the usable offers down to what the application may launch in total. If the limits don't allow
+// applyLimits cuts the usable offers down to what the application may launch in total. If the limits don't allow
 // all, agents with an executor come first, unless the scheduler has no use for them. It returns what the
 // remaining offers add up to. Its only side effect is on the plan.
-func (p *finePlan) ration(set *Settings, r rationing) (sum fsm.Usage) {
+func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
 	refuse := fineRefuse
 	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
 		if g.most = int(math.Floor(g.cpus(set) - r.allowed.Claimed[g.agentID] + 1e-9)); g.most < int(set.TaskCPUs) {
@@ -91,8 +91,8 @@ func (p *finePlan) ration(set *Settings, r rationing) (sum fsm.Usage) {
 	return sum
 }
 
-// ration applies the limits and the claims of other applications to a plan.
-func (f *finePolicy) ration(a *fsm.App, p *finePlan, allowed share.Allowance, now time.Time) {
+// applyLimits applies the limits and the claims of other applications to a plan.
+func (f *finePolicy) applyLimits(a *fsm.App, p *finePlan, allowed share.Allowance, now time.Time) {
 	set := f.fine.settings
 	if len(allowed.Limits)+len(allowed.Claimed) == 0 {
 		return
@@ -102,7 +102,7 @@ func (f *finePolicy) ration(a *fsm.App, p *finePlan, allowed share.Allowance, no
 	}
 	wait := f.spareSince.Add(spreadAfter).Sub(now)
 	spread := len(a.AgentExecutors) == 0 || wait <= 0
-	switch sum := p.ration(set, rationing{allowed, spread, f.unused}); {
+	switch sum := p.applyLimits(set, planLimits{allowed, spread, f.unused}); {
 	case !allowed.Allows(set.taskSize(true)):
 		f.spareSince = time.Time{}
 	case !allowed.Allows(sum.Plus(set.taskSize(true))):

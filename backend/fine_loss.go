@@ -25,19 +25,19 @@ type loss struct {
 	planned bool
 }
 
-// silentAgents are those whose executor does not respond to the scheduler. Safe for concurrent use.
-type silentAgents struct {
+// unresponsiveAgents are those whose executor does not respond to the scheduler. Safe for concurrent use.
+type unresponsiveAgents struct {
 	mu  sync.Mutex
 	ids []string
 }
 
-func (s *silentAgents) add(ids []string) {
+func (s *unresponsiveAgents) add(ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ids = append(s.ids, ids...)
 }
 
-func (s *silentAgents) take() []string {
+func (s *unresponsiveAgents) take() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ids := s.ids
@@ -49,9 +49,9 @@ func (s *silentAgents) take() []string {
 // exit.
 const shutdownWait = 20 * time.Second
 
-// endSilent ends the executors that do not respond to the scheduler.
-func (f *finePolicy) endSilent(ctx context.Context, a *fsm.App) {
-	for _, agent := range f.fine.silent.take() {
+// endUnresponsive ends the executors that do not respond to the scheduler.
+func (f *finePolicy) endUnresponsive(ctx context.Context, a *fsm.App) {
+	for _, agent := range f.fine.unresponsive.take() {
 		if a.OnAgent(agent) != nil && f.shutDown(ctx, agent) {
 			f.lose(agent, "it did not respond to the driver", shutdownWait)
 		}
@@ -67,13 +67,13 @@ func (f *finePolicy) shutDown(ctx context.Context, agentID string) bool {
 	return err == nil
 }
 
-// endRemains asks Mesos to end the executors whose end is committed, because they may still run. Call it before
+// shutDownOrphans asks Mesos to end the executors whose end is committed, because they may still run. Call it before
 // offers are used, or it could hit their successors. One that outlives this leader is ended at the next offer of its agent.
-func (f *finePolicy) endRemains(ctx context.Context) {
-	for _, agent := range f.remains {
+func (f *finePolicy) shutDownOrphans(ctx context.Context) {
+	for _, agent := range f.orphans {
 		f.shutDown(ctx, agent)
 	}
-	f.remains = nil
+	f.orphans = nil
 }
 
 // lose gives up the executor on an agent once its tasks have ended, or after wait.
@@ -181,7 +181,7 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 	if !found {
 		return nil
 	}
-	f.endSilent(ctx, a)
+	f.endUnresponsive(ctx, a)
 	for agent, l := range f.losses {
 		if x := a.OnAgent(agent); x == nil || x.First != l.first {
 			delete(f.losses, agent)

@@ -33,14 +33,14 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	if f.fine.reporter.openClaimed() {
 		f.catchUp(f.fine.cfg.State.View())
 	}
-	f.endRemains(ctx)
+	f.shutDownOrphans(ctx)
 	if f.fine.asked.Swap(false) {
 		f.session.Revive()
 	}
 	if f.fine.async != nil && !f.fine.async.HasTasks() {
 		f.fine.wantNothing()
 		f.spareSince = time.Time{}
-		f.rest()
+		f.trimAgents()
 		f.session.Decline(framework.MesosDefault, framework.OfferIDs(f.session.Offers())...)
 		return framework.DemandNone, nil
 	}
@@ -75,13 +75,13 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 	f.checkExecutors(ctx, &p)
 	infos := f.describe(a, &p, &problem)
 	f.fine.setProblem(problem)
-	f.ration(a, &p, allowed, now)
+	f.applyLimits(a, &p, allowed, now)
 	if p.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
 	}
 	if len(p.usable) > 0 {
 		worker := p.workerOffers(f.fine.settings)
-		tasks := f.fine.scheduler.ResourceOffers(ctx, f.shown(worker))
+		tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(worker))
 		for _, r := range p.assign(f.fine.settings, tasks, a.NextNumber) {
 			f.fine.cfg.Logger.Error("a task is not launched", "error", r.err)
 			f.fine.scheduler.TaskRefused(r.task, r.err)
@@ -143,7 +143,7 @@ func (f *finePolicy) launch(ctx context.Context, a *fsm.App, p *finePlan, infos 
 		}
 		p.accepts = append(p.accepts, left)
 		accepts = append(accepts, framework.Accept{
-			OfferIDs: g.ids(), AgentID: g.agentID, Host: g.host, Tasks: only(g.infos(infos[g.agentID].info, f.fine.settings.labels), committed),
+			OfferIDs: g.ids(), AgentID: g.agentID, Host: g.host, Tasks: committedTasks(g.infos(infos[g.agentID].info, f.fine.settings.labels), committed),
 			Refuse: fineRefuse, More: g.more,
 		})
 	}

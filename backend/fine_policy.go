@@ -17,7 +17,7 @@ type finePolicy struct {
 	fine    *Fine
 	session *framework.Session
 	losses  map[string]*loss // by agent
-	remains []string         // agents whose executor has ended in the log, but perhaps not in Mesos
+	orphans []string         // agents whose executor has ended in the log, but perhaps not in Mesos
 	adopted bool
 	checked map[executorKey]bool // see describe
 
@@ -68,7 +68,7 @@ func (f *finePolicy) catchUp(v *fsm.View) {
 // executorEnded reports the end of the executor on an agent, if it has ended, and frees the agent for another.
 func (f *finePolicy) executorEnded(agent, reason string) {
 	if f.fine.reporter.reportExecutorLost(agent, reason) {
-		f.remains = append(f.remains, agent)
+		f.orphans = append(f.orphans, agent)
 		f.session.Revive()
 	}
 }

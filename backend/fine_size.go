@@ -17,8 +17,8 @@ import (
 // maxFineAccept leaves room for JSON, in which data are a third longer.
 const maxFineAccept = mesossize.MaxCall / 2
 
-// shown returns the offers, limited to the cores that one batch of tasks of the recent size would use.
-func (f *finePolicy) shown(offers []WorkerOffer) []WorkerOffer {
+// limitToBatch returns the offers, limited to the cores that one batch of tasks of the recent size would use.
+func (f *finePolicy) limitToBatch(offers []WorkerOffer) []WorkerOffer {
 	out := slices.Clone(offers)
 	for i := range out {
 		if f.batchCores > 0 {
@@ -31,7 +31,7 @@ func (f *finePolicy) shown(offers []WorkerOffer) []WorkerOffer {
 // limitAccepts takes the tasks out of the plan that are too much for one ACCEPT, and tells the
 // scheduler that they are lost. offers are those of the plan.
 func (f *finePolicy) limitAccepts(p *finePlan, infos map[string]agentInfo, offers []WorkerOffer) {
-	shown := f.shown(offers)
+	shown := f.limitToBatch(offers)
 	f.batchCores = 0
 	for i, g := range p.usable {
 		if len(g.tasks) == 0 {

@@ -25,7 +25,7 @@ func TestTasksOutliveTheLeaderOnEachMesos(t *testing.T) {
 }
 
 func outlive(t *testing.T, master string) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	const n = 100
 	work, state, notes := newJobs(t, n, "20ms"), fsm.New(), t.TempDir()

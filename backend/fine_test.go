@@ -388,7 +388,7 @@ func TestTheModesAreNotMixed(t *testing.T) {
 func TestTheEndOfAFineGrainedApplication(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	s.do(s.Stop(ctx))
 	st := s.Status()

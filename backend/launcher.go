@@ -59,7 +59,7 @@ type handle struct {
 	named bool
 }
 
-func (c *application) tellLauncher(h *handle, a *fsm.App) {
+func (c *application) notifyLauncher(h *handle, a *fsm.App) {
 	if c.cfg.Launcher == nil {
 		return
 	}

@@ -93,7 +93,7 @@ func TestTasksAreOfferedTheirLimitsAndNoMore(t *testing.T) {
 		set := fineSettings(t, Context{SparkHome: "/p"}, "spark.task.cpus", rapid.SampledFrom([]string{"1", "2", "0.5", "1.5"}).Draw(rt, "task"),
 			"spark.mesos.mesosExecutor.cores", rapid.SampledFrom([]string{"0", "0.5", "1"}).Draw(rt, "executor"))
 		offers, a := drawOffers(rt), new(fsm.App)
-		r := rationing{allowed: drawAllowance(rt, offers), spread: rapid.Bool().Draw(rt, "spread"), unused: make(map[string]uint64)}
+		r := planLimits{allowed: drawAllowance(rt, offers), spread: rapid.Bool().Draw(rt, "spread"), unused: make(map[string]uint64)}
 		for _, o := range offers {
 			if rapid.Bool().Draw(rt, "has an executor") {
 				a.AgentExecutors = append(a.AgentExecutors, &fsm.AgentExecutor{AgentId: o.AgentID.Value})
@@ -102,7 +102,7 @@ func TestTasksAreOfferedTheirLimitsAndNoMore(t *testing.T) {
 		}
 		p := sortOffers(a, set, offers, time.UnixMilli(1), func(string) bool { return false })
 		before := slices.Clone(p.usable)
-		p.ration(set, r)
+		p.applyLimits(set, r)
 		if len(p.usable)+len(p.declines) != len(offers) {
 			rt.Fatalf("%d offers, %d usable and %d declined", len(offers), len(p.usable), len(p.declines))
 		}

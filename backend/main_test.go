@@ -29,9 +29,9 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	patience = time.Minute
-	execMem  = 1408.0 // 1 GiB and its overhead
-	unset    = framework.MesosDefault
+	waitTimeout = time.Minute
+	execMem     = 1408.0 // 1 GiB and its overhead
+	unset       = framework.MesosDefault
 )
 
 // suite is an application on a fake Mesos, as upstream's tests have it.
@@ -88,7 +88,7 @@ func (s *suite) begin(app interface {
 }) {
 	s.t.Helper()
 	s.t.Cleanup(app.Close)
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	s.do(app.Start(ctx))
 }

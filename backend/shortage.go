@@ -53,8 +53,8 @@ type seen struct {
 const (
 	// maxAgents bounds how many agents are remembered for each application. Hosted ones also share a bound.
 	maxAgents = 5000
-	// maxAgentsAtRest is the bound while it needs none, because a leader may host a thousand such applications.
-	maxAgentsAtRest = share.AgentsEach
+	// maxAgentsWhenIdle is the bound while it needs none, because a leader may host a thousand such applications.
+	maxAgentsWhenIdle = share.AgentsEach
 )
 
 // remember notes what a plan leaves of the offers.
@@ -89,20 +89,20 @@ func (c *application) forget(id string) {
 	c.member.Load().Remember(len(c.agents))
 }
 
-// rest forgets the agents of a large cluster. They are offered again when the application needs more.
-func (c *application) rest() {
+// trimAgents forgets the agents of a large cluster. They are offered again when the application needs more.
+func (c *application) trimAgents() {
 	c.mu.Lock()
-	large := c.partial || len(c.agents) > maxAgentsAtRest
+	large := c.partial || len(c.agents) > maxAgentsWhenIdle
 	c.mu.Unlock()
 	if large {
 		c.forget("")
 	}
 }
 
-// rest also forgets for which of these agents the scheduler had no task.
-func (f *finePolicy) rest() {
-	f.fine.rest()
-	if len(f.unused) > maxAgentsAtRest {
+// trimAgents also forgets for which of these agents the scheduler had no task.
+func (f *finePolicy) trimAgents() {
+	f.fine.trimAgents()
+	if len(f.unused) > maxAgentsWhenIdle {
 		f.unused = make(map[string]uint64)
 	}
 }

@@ -104,13 +104,13 @@ func (c *application) setProblem(err error) {
 func (c *application) holdBack(declines []Decline) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for run := range alike(declines) {
+	for run := range groupDeclines(declines) {
 		c.held[run[0].Reason] += uint64(len(run))
 	}
 }
 
-// alike yields the runs of declines with the same reason and refusal. In a large cluster, they are long.
-func alike(declines []Decline) iter.Seq[[]Decline] {
+// groupDeclines yields the runs of declines with the same reason and refusal. In a large cluster, they are long.
+func groupDeclines(declines []Decline) iter.Seq[[]Decline] {
 	return func(yield func([]Decline) bool) {
 		for rest := declines; len(rest) > 0; {
 			n := 1
@@ -129,7 +129,7 @@ func alike(declines []Decline) iter.Seq[[]Decline] {
 func (c *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
 	debug := c.cfg.Logger.Enabled(ctx, slog.LevelDebug)
 	ids := make([]string, 0, len(declines))
-	for run := range alike(declines) {
+	for run := range groupDeclines(declines) {
 		ids = ids[:0]
 		for _, d := range run {
 			if ids = append(ids, d.OfferID); debug {

@@ -58,30 +58,30 @@ func (c *application) Watch(ctx context.Context, visit func(ExecutorEvent) error
 
 // follow tells the task scheduler of executors that are over, and of the end of
 // the framework.
-func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.changes(ctx, from, c.tell) }
+func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.changes(ctx, from, c.notify) }
 
 // changes calls tell for each change after a view, and reports the application's state to the
 // launcher. Changes made before ctx ends are still delivered; if they come too fast, some are skipped.
-func (c *application) changes(ctx context.Context, from *fsm.View, tell func(*fsm.Change)) {
+func (c *application) changes(ctx context.Context, from *fsm.View, notify func(*fsm.Change)) {
 	feed, next := c.cfg.Feed, from.NextChange()
 	var h handle
 	a, _ := from.App(c.cfg.AppID)
-	c.tellLauncher(&h, a)
+	c.notifyLauncher(&h, a)
 	for ended := false; ; {
 		changes, lost, wake := feed.Since(next, 0)
 		if next += uint64(len(changes)); lost {
 			next = feed.Next()
 		}
 		for i := range changes {
-			tell(&changes[i])
+			notify(&changes[i])
 			if a := changes[i].App; a != nil && a.ID == c.cfg.AppID {
-				c.tellLauncher(&h, a)
+				c.notifyLauncher(&h, a)
 			}
 		}
 		switch {
 		case lost:
 			a, _ := c.app()
-			c.tellLauncher(&h, a)
+			c.notifyLauncher(&h, a)
 			continue
 		case len(changes) > 0:
 			continue
@@ -96,7 +96,7 @@ func (c *application) changes(ctx context.Context, from *fsm.View, tell func(*fs
 	}
 }
 
-func (c *Coarse) tell(ch *fsm.Change) {
+func (c *Coarse) notify(ch *fsm.Change) {
 	if ch.ID != c.cfg.AppID {
 		return
 	}
@@ -108,12 +108,12 @@ func (c *Coarse) tell(ch *fsm.Change) {
 			c.cfg.Scheduler.ExecutorLost(id, "Executor finished with state "+string(ch.Executor.State))
 		}
 	default:
-		c.tellRemoved(ch)
+		c.notifyRemoved(ch)
 	}
 }
 
-// tellRemoved tells the task scheduler of the end of the framework, on every node.
-func (c *application) tellRemoved(ch *fsm.Change) {
+// notifyRemoved tells the task scheduler of the end of the framework, on every node.
+func (c *application) notifyRemoved(ch *fsm.Change) {
 	if ch.App != nil && ch.ID == c.cfg.AppID && ch.Event == fsm.FrameworkRemove && c.cfg.Scheduler != nil {
 		c.cfg.Scheduler.Error("Mesos error: " + ch.Reason)
 	}

@@ -63,7 +63,7 @@ func (s *Service) advise(ctx context.Context, d *launch.Description, spec []byte
 	a.mu.Unlock()
 	w = warning{at: now}
 	var p api.Placement
-	if s.ask(ctx, question{Spec: spec}, &p) == nil && p.Never {
+	if s.ask(ctx, explainRequest{Spec: spec}, &p) == nil && p.Never {
 		w.text = "no known agent could ever run this driver: " + p.Reason
 	}
 	a.mu.Lock()

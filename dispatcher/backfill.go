@@ -23,7 +23,7 @@ func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Tim
 // BackfillIgnoringPause is RunSchedule for a backfill that no pause holds. If one is in progress, that also applies
 // to the times that it has already.
 func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
-	if err := s.allKnow(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
+	if err := s.requireCommandSet(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
 		return "", err
 	}
 	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), IgnorePause: true}, req, times...)

@@ -53,7 +53,7 @@ func mayBootstrap(d *fsm.Driver) bool {
 // vetBootstrap returns the check that turns the failure of a task into a dropped launch if the task could not
 // download the plug-in, or nil if that cannot be the cause.
 func (l *Leader) vetBootstrap(st *fsm.Status) func(context.Context) {
-	if st.State != int32(fsm.TaskFailed) || because(st, mesos.REASON_RECONCILIATION) || !bootstrap.MayHaveFailed(st.Message) {
+	if st.State != int32(fsm.TaskFailed) || hasReason(st, mesos.REASON_RECONCILIATION) || !bootstrap.MayHaveFailed(st.Message) {
 		return nil
 	}
 	a := l.svc.stillBootstrapping(st.TaskId)
@@ -81,7 +81,7 @@ func (l *Leader) vetBootstrap(st *fsm.Status) func(context.Context) {
 // the agent's own update is acknowledged, so that update is still to come.
 func (s *Service) awaitExitStatuses(all []*fsm.Status) {
 	for i, st := range all {
-		if st.State == int32(fsm.TaskFailed) && because(st, mesos.REASON_RECONCILIATION) {
+		if st.State == int32(fsm.TaskFailed) && hasReason(st, mesos.REASON_RECONCILIATION) {
 			if a := s.stillBootstrapping(st.TaskId); a != nil {
 				all[i] = proto.CloneOf(a.Last)
 			}

@@ -37,7 +37,7 @@ func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Durat
 				wait = time.Duration(d.Deadline()-now) * time.Millisecond
 				return false
 			}
-			if d.Seq > unreconciled || !mayHaveMovedOn(d) {
+			if d.Seq > unreconciled || !unchangedSinceRestore(d) {
 				due.DriverIds = append(due.DriverIds, d.ID)
 			}
 			return len(due.DriverIds) < expireAtOnce
@@ -51,8 +51,8 @@ func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Durat
 	}
 }
 
-// mayHaveMovedOn reports whether a driver comes from a backup, and has neither been launched nor ended since the restore.
-func mayHaveMovedOn(d *fsm.Driver) bool {
+// unchangedSinceRestore reports whether a driver comes from a backup, and has neither been launched nor ended since the restore.
+func unchangedSinceRestore(d *fsm.Driver) bool {
 	if d.State.Active() {
 		return d.Current().Restored
 	}

@@ -17,8 +17,8 @@ type planning struct {
 	plan placement.Plan // set before done is closed
 
 	// Only the session's goroutine uses these.
-	changes []fsm.Change // since the plan was begun; their effect depends on it
-	void    bool         // its offers belong to an earlier subscription
+	changes  []fsm.Change // since the plan was begun; their effect depends on it
+	obsolete bool         // its offers belong to an earlier subscription
 }
 
 // beginPlan starts to make a plan in the background. The session takes a step when it is done.
@@ -47,7 +47,7 @@ func (p *driverPolicy) awaitsPlan() bool {
 		return true
 	}
 	p.planning = nil
-	if !next.void {
+	if !next.obsolete {
 		p.adopt(&next.plan)
 	}
 	for i := range next.changes {

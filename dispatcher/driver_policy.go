@@ -60,7 +60,7 @@ func newDriverPolicy(l *Leader, s *framework.Session) *driverPolicy {
 
 // Recorded notes that Mesos has reported on a task. The changes say what became of its driver.
 func (p *driverPolicy) Recorded(st *mesos.TaskStatus, _ *fsmpb.StatusResult) {
-	p.leader.unheard.heard(st.TaskID.Value)
+	p.leader.unreconciledRuns.markReconciled(st.TaskID.Value)
 }
 
 // Failed forgets a lost agent. Mesos reports each of its tasks separately.
@@ -87,9 +87,9 @@ func (p *driverPolicy) Close() {
 func (p *driverPolicy) Subscribed(context.Context) error {
 	p.last = decision{Plan: placement.Plan{Hold: p.last.Hold}, stale: true}
 	if p.planning != nil {
-		p.planning.void = true
+		p.planning.obsolete = true
 	}
-	p.leader.unheard.reset(p.leader.svc.state.View(), p.leader.svc.cfg.Clock().Add(awaitStatusFor))
+	p.leader.unreconciledRuns.reset(p.leader.svc.state.View(), p.leader.svc.cfg.Clock().Add(awaitStatusFor))
 	return nil
 }
 

@@ -23,9 +23,9 @@ const (
 	askLimit = time.Second
 )
 
-// question is what a node asks the leader: why a driver or an application waits, or what would
+// explainRequest is what a node asks the leader: why a driver or an application waits, or what would
 // become of a submission.
-type question struct {
+type explainRequest struct {
 	// Mesos asks why the leader is not subscribed.
 	Mesos  bool   `json:"mesos,omitempty"`
 	Driver string `json:"driver,omitempty"`
@@ -39,12 +39,12 @@ type question struct {
 	// Fresh asks for an answer that is based on new offers.
 	Fresh bool `json:"fresh,omitempty"`
 	// Times asks for the times of a schedule.
-	Times *timesQuestion `json:"times,omitempty"`
+	Times *timesRequest `json:"times,omitempty"`
 }
 
 // Answer answers other nodes' questions about what only the leader knows; see raftstore.Config.Answer.
 func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
-	var q question
+	var q explainRequest
 	if err := json.Unmarshal(data, &q); err != nil {
 		return nil, fmt.Errorf("unknown question: %w", err)
 	}
@@ -199,7 +199,7 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 func (s *Service) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
 	switch d.State {
 	case fsm.DriverQueued, fsm.DriverRetrying:
-		p := s.placement(ctx, question{Driver: d.ID})
+		p := s.placement(ctx, explainRequest{Driver: d.ID})
 		return &p
 	case fsm.DriverRunning:
 		app := withoutExecutor(s.state.View(), d.Current())
@@ -232,7 +232,7 @@ func withoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
 // Reasons returns what each of these drivers is waiting for, if the leader responds within a second.
 // Without ids, it covers the queued drivers that no known agent could ever run.
 func (s *Service) Reasons(ctx context.Context, ids []string) (reasons map[string]string) {
-	if s.ask(ctx, question{Drivers: ids, Impossible: len(ids) == 0}, &reasons) != nil { // an older leader cannot answer
+	if s.ask(ctx, explainRequest{Drivers: ids, Impossible: len(ids) == 0}, &reasons) != nil { // an older leader cannot answer
 		return nil
 	}
 	return reasons
@@ -241,7 +241,7 @@ func (s *Service) Reasons(ctx context.Context, ids []string) (reasons map[string
 // WaitingApp explains why an application gets no more executors, or returns nil if it wants none.
 // It asks the leader and takes a second at most.
 func (s *Service) WaitingApp(ctx context.Context, id string) *api.Placement {
-	p := s.placement(ctx, question{App: id})
+	p := s.placement(ctx, explainRequest{App: id})
 	if p.Reason == "" {
 		return nil
 	}
@@ -249,7 +249,7 @@ func (s *Service) WaitingApp(ctx context.Context, id string) *api.Placement {
 }
 
 // placement asks the leader for a placement. If that fails, the error becomes the reason.
-func (s *Service) placement(ctx context.Context, q question) api.Placement {
+func (s *Service) placement(ctx context.Context, q explainRequest) api.Placement {
 	var p api.Placement
 	if err := s.ask(ctx, q, &p); err != nil {
 		p.Reason = "unknown, because the leader does not answer: " + err.Error()
@@ -263,7 +263,7 @@ func (s *Service) placement(ctx context.Context, q question) api.Placement {
 	return p
 }
 
-func (s *Service) ask(ctx context.Context, q question, answer any) error {
+func (s *Service) ask(ctx context.Context, q explainRequest, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	data, err := json.Marshal(q)
@@ -279,7 +279,7 @@ func (s *Service) ask(ctx context.Context, q question, answer any) error {
 // MesosProblem asks the leader why it is not subscribed to Mesos, which takes a second at most. It
 // returns "" if that is unknown.
 func (s *Service) MesosProblem(ctx context.Context) (why string) {
-	_ = s.ask(ctx, question{Mesos: true}, &why) // an older leader cannot answer
+	_ = s.ask(ctx, explainRequest{Mesos: true}, &why) // an older leader cannot answer
 	return why
 }
 
@@ -300,7 +300,7 @@ func (s *Service) DryRunAs(ctx context.Context, sub launch.Submission, user stri
 		return api.DryRun{}, err
 	}
 	cmd.User = user
-	out := api.DryRun{Warnings: make([]string, 0, len(warnings)), Placement: s.placement(ctx, question{Spec: cmd.Spec, User: user, Fresh: true})}
+	out := api.DryRun{Warnings: make([]string, 0, len(warnings)), Placement: s.placement(ctx, explainRequest{Spec: cmd.Spec, User: user, Fresh: true})}
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, w.String())
 	}

@@ -15,14 +15,14 @@ import (
 // After an attempt's failure is committed, its cause is read from the sandbox. Separate goroutines do this,
 // so an unresponsive agent delays nothing else. If there are too many failures, some remain unexplained.
 const (
-	failuresWaiting = 1024
-	failuresAtOnce  = 4
-	failureLimit    = 10 * time.Second // timeout for explaining one failure
-	failureAgain    = 500 * time.Millisecond
+	maxQueuedFailures = 1024
+	failuresAtOnce    = 4
+	failureLimit      = 10 * time.Second // timeout for explaining one failure
+	failureRetryDelay = 500 * time.Millisecond
 	// A new leader explains failures that are at most failureAge old, and looks at no more than
-	// failuresSought finished drivers and as many retrying ones.
-	failureAge     = time.Minute
-	failuresSought = 1000
+	// failureScanLimit finished drivers and as many retrying ones.
+	failureAge       = time.Minute
+	failureScanLimit = 1000
 )
 
 // noteFailure queues a failure to be explained. It never blocks.
@@ -44,7 +44,7 @@ func (l *Leader) findFailures() {
 				l.noteFailure(a.TaskID)
 			}
 			n++
-			return n < failuresSought
+			return n < failureScanLimit
 		})
 	}
 }

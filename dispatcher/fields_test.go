@@ -105,7 +105,7 @@ func TestEveryFieldOfAnImportedDriverIsPassedOn(t *testing.T) {
 }
 
 func TestEveryFieldOfAnInvalidSubmissionIsKept(t *testing.T) {
-	describe := func(in *ImportedDriver) *launch.Description { return asItWas(*in) }
+	describe := func(in *ImportedDriver) *launch.Description { return describeUnchecked(*in) }
 	fill.Reads(t, importedDriver, describe,
 		"ID SubmittedMs State Attempt TaskID AgentID FrameworkID LaunchedMs Retries WaitSeconds NotBeforeMs Last")
 	fill.Written(t, describe(importedDriver()), "Command OverheadMiB GPUs Ports Constraints") // only a launch needs them

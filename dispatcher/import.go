@@ -190,7 +190,7 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 			return nil, nil, err
 		}
 		// Its task is running and so must be tracked, even if it can't be launched again.
-		d = asItWas(in)
+		d = describeUnchecked(in)
 		warnings = append(warnings, "it is adopted but cannot be launched again: "+err.Error())
 	}
 	limits, wrong := limitsOf(d, s.defaults)
@@ -219,8 +219,8 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 	}, warnings, nil
 }
 
-// asItWas describes a submission without validating it.
-func asItWas(in ImportedDriver) *launch.Description {
+// describeUnchecked describes a submission without validating it.
+func describeUnchecked(in ImportedDriver) *launch.Description {
 	s := in.Submission
 	d := &launch.Description{
 		Name: s.Properties[launch.KeyAppName], AppResource: s.AppResource, MainClass: s.MainClass, Args: s.Args,

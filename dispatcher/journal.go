@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// eventsWaiting limits the events that wait for a leader.
-	eventsWaiting = 64
-	// lookEvery is how often the leader compares the nodes' health with the journal. A difference is recorded
-	// only after steadyLooks consecutive checks, so that a node that flaps or starts a little late does not
+	// maxQueuedEvents limits the events that wait for a leader.
+	maxQueuedEvents = 64
+	// journalCheckInterval is how often the leader compares the nodes' health with the journal. A difference is recorded
+	// only after steadyChecks consecutive checks, so that a node that flaps or starts a little late does not
 	// flood the journal.
-	lookEvery   = time.Second
-	steadyLooks = 3
-	// fullLooks is the number of checks between repeated reports of a full queue.
-	fullLooks = 60
+	journalCheckInterval = time.Second
+	steadyChecks         = 3
+	// fullQueueChecks is the number of checks between repeated reports of a full queue.
+	fullQueueChecks = 60
 )
 
 // event is an event for the journal, and when it happened.
@@ -40,7 +40,7 @@ func (s *Service) Record(e *fsm.ClusterEvent) {
 	select {
 	case s.events <- event{e, s.stamp("", "")}:
 	default:
-		s.missing(e, fmt.Errorf("%d others are waiting", eventsWaiting))
+		s.missing(e, fmt.Errorf("%d others are waiting", maxQueuedEvents))
 	}
 }
 
@@ -80,12 +80,12 @@ func (s *Service) hasJournal() bool {
 // keepJournal records leader elections, changes in node health, and a full queue in the journal.
 func (l *Leader) keepJournal(ctx context.Context, w *framework.Writer) {
 	differ, full := make(map[string]int), 0
-	for more := true; more; more = retry.Sleep(ctx, lookEvery) {
+	for more := true; more; more = retry.Sleep(ctx, journalCheckInterval) {
 		if !l.svc.hasJournal() {
 			continue
 		}
 		v, st := l.svc.state.View(), l.svc.log.Status()
-		for _, e := range slices.Concat(election(v, st.NodeID, w.Term), nodeNews(v, st.Members, differ), queueNews(v, &full)) {
+		for _, e := range slices.Concat(election(v, st.NodeID, w.Term), nodeEvents(v, st.Members, differ), queueEvents(v, &full)) {
 			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
 			}
@@ -114,43 +114,43 @@ func election(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent {
 	return []*fsm.ClusterEvent{{What: fsm.JournalLeaderElected, Node: leader, Message: message}}
 }
 
-// nodeNews returns an event for each node whose health differs from the journal's record. Comparing with the
+// nodeEvents returns an event for each node whose health differs from the journal's record. Comparing with the
 // journal lets a new leader continue where the last one stopped. differ counts, per node, the consecutive checks
 // that found a difference.
-func nodeNews(v *fsm.View, members []raftstore.Member, differ map[string]int) (news []*fsm.ClusterEvent) {
+func nodeEvents(v *fsm.View, members []raftstore.Member, differ map[string]int) (events []*fsm.ClusterEvent) {
 	for _, m := range members {
-		if m.Healthy != saidDown(v, m.ID) {
+		if m.Healthy != recordedAsDown(v, m.ID) {
 			differ[m.ID] = 0
 			continue
 		}
-		if differ[m.ID]++; differ[m.ID] < steadyLooks {
+		if differ[m.ID]++; differ[m.ID] < steadyChecks {
 			continue
 		}
 		e := &fsm.ClusterEvent{What: fsm.JournalNodeHealthy, Node: m.ID}
 		if !m.Healthy {
 			e.What, e.Message = fsm.JournalNodeUnhealthy, cmp.Or(m.Problem, "no response")
 		}
-		news = append(news, e)
+		events = append(events, e)
 	}
-	return news
+	return events
 }
 
-// queueNews reports a full queue periodically, so that the journal entry shows how long it stayed full. looks
+// queueEvents reports a full queue periodically, so that the journal entry shows how long it stayed full. checks
 // counts the consecutive checks that found it full.
-func queueNews(v *fsm.View, looks *int) []*fsm.ClusterEvent {
+func queueEvents(v *fsm.View, checks *int) []*fsm.ClusterEvent {
 	why := query.QueueFull(v)
 	if why == "" {
-		*looks = 0
+		*checks = 0
 		return nil
 	}
-	if *looks++; *looks%fullLooks != steadyLooks {
+	if *checks++; *checks%fullQueueChecks != steadyChecks {
 		return nil
 	}
 	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: why}}
 }
 
-// saidDown reports whether a node is down according to the journal.
-func saidDown(v *fsm.View, id string) (down bool) {
+// recordedAsDown reports whether a node is down according to the journal.
+func recordedAsDown(v *fsm.View, id string) (down bool) {
 	v.Journal(func(e *fsm.ClusterEvent) bool {
 		if e.Node != id {
 			return true

@@ -18,28 +18,28 @@ func TestLeadersTellWhatTheJournalLacks(t *testing.T) {
 		leader  string
 		term    uint64
 		healthy string
-		looks   int
+		checks  int
 		want    string
 	}{
 		{"n1", 2, "n1 n2", 1, "leader elected n1 term 2"},
-		{"n1", 2, "n1 n2", steadyLooks, ""},
-		{"n1", 2, "n1", steadyLooks - 1, ""},
+		{"n1", 2, "n1 n2", steadyChecks, ""},
+		{"n1", 2, "n1", steadyChecks - 1, ""},
 		{"n1", 2, "n1 n2", 1, ""}, // it was only slow
-		{"n1", 2, "n1", steadyLooks, "node unhealthy n2 no response"},
-		{"n1", 2, "n1", steadyLooks, ""},
-		{"n1", 3, "n1", steadyLooks, "leader elected n1 term 3"},
-		{"n2", 31, "n2", steadyLooks, "leader elected n2 term 31, after n1; node unhealthy n1 no response; node healthy again n2"},
-		{"n2", 31, "n2", steadyLooks, ""},
+		{"n1", 2, "n1", steadyChecks, "node unhealthy n2 no response"},
+		{"n1", 2, "n1", steadyChecks, ""},
+		{"n1", 3, "n1", steadyChecks, "leader elected n1 term 3"},
+		{"n2", 31, "n2", steadyChecks, "leader elected n2 term 31, after n1; node unhealthy n1 no response; node healthy again n2"},
+		{"n2", 31, "n2", steadyChecks, ""},
 		{"n2", 3, "n2", 1, "leader elected n2 term 3"},
 	} {
 		var told []string
-		for range c.looks {
+		for range c.checks {
 			var members []raftstore.Member
 			for _, id := range []string{"n1", "n2"} {
 				members = append(members, raftstore.Member{ID: id, Healthy: strings.Contains(c.healthy, id)})
 			}
 			v := s.View()
-			for _, e := range append(election(v, c.leader, c.term), nodeNews(v, members, differ)...) {
+			for _, e := range append(election(v, c.leader, c.term), nodeEvents(v, members, differ)...) {
 				told = append(told, strings.TrimSpace(e.What+" "+e.Node+" "+e.Message))
 				index++
 				stamp := fsm.Stamp{TimeMs: 1}

@@ -35,13 +35,13 @@ const endLimit = 10 * time.Second
 // Leader is the part of a node that is active while the node leads. It subscribes
 // to Mesos, places drivers, records their statuses and kills them.
 type Leader struct {
-	svc     *Service
-	logger  *slog.Logger
-	m       *metrics
-	engine  *framework.Engine
-	agents  *agents
-	needs   *needs
-	unheard *unheardRuns
+	svc              *Service
+	logger           *slog.Logger
+	m                *metrics
+	engine           *framework.Engine
+	agents           *agents
+	needs            *needs
+	unreconciledRuns *unreconciledRuns
 	// unreconciled is the Seq of the latest driver that may be running although a restored state shows it as
 	// waiting. Neither it nor earlier drivers are launched until Mesos has reported its tasks.
 	unreconciled atomic.Uint64
@@ -51,7 +51,7 @@ type Leader struct {
 
 // NewLeader returns the leader part of a node's service.
 func NewLeader(s *Service) (*Leader, error) {
-	l := &Leader{svc: s, logger: s.cfg.Logger.With("part", "leader"), failed: make(chan string, failuresWaiting), needs: newNeeds(s), agents: new(agents), unheard: new(unheardRuns)}
+	l := &Leader{svc: s, logger: s.cfg.Logger.With("part", "leader"), failed: make(chan string, maxQueuedFailures), needs: newNeeds(s), agents: new(agents), unreconciledRuns: new(unreconciledRuns)}
 	l.agents.begin(s.state.View())
 	m, err := newMetrics(s.cfg.Registerer, s.state, l.countImpossible)
 	if err != nil {
@@ -80,7 +80,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.agents.begin(l.svc.state.View())
-	l.unheard.reset(l.svc.state.View(), time.Time{})
+	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)
 	var work sync.WaitGroup
 	work.Go(func() { l.keepJournal(ctx, w) })

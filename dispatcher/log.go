@@ -28,7 +28,7 @@ type Log interface {
 // member does not support yet are refused.
 func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	if n.Since() > 1 {
-		if err := s.allKnow(ctx, n.Since(), "'"+n.Name()+"'"); err != nil {
+		if err := s.requireCommandSet(ctx, n.Since(), "'"+n.Name()+"'"); err != nil {
 			return nil, err
 		}
 	}
@@ -43,8 +43,8 @@ func (s *Service) commandSet() uint32 {
 	return s.log.Status().MinVersion
 }
 
-// allKnow returns an error unless all members support the command set.
-func (s *Service) allKnow(ctx context.Context, set uint32, what string) error {
+// requireCommandSet returns an error unless all members support the command set.
+func (s *Service) requireCommandSet(ctx context.Context, set uint32, what string) error {
 	known := func() bool { return set <= 1 || set <= s.commandSet() }
 	if !known() {
 		if err := s.fresh(ctx, Linearizable); err != nil { // this node may just be lagging

@@ -38,7 +38,7 @@ func (s *Service) endOf(ctx context.Context, file sandbox.File) (string, error) 
 		if err == nil {
 			end, _, err = s.Output(ctx, file, max(0, size-sandbox.PageSize))
 		}
-		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, failureAgain) {
+		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, failureRetryDelay) {
 			return string(end), err
 		}
 	}

@@ -28,7 +28,7 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		TotalCores: !take(&next.TotalCores, c.TotalCores), TotalMemMib: !take(&next.TotalMemMib, c.TotalMemoryMiB),
 	}
 	if next.TotalCores != 0 || next.TotalMemMib != 0 || c.User == fsm.AnyUser && (next.Running != 0 || next.Cores != 0 || next.Paused) {
-		if err := s.allKnow(ctx, commandset.SharingSince, "total and default limits"); err != nil {
+		if err := s.requireCommandSet(ctx, commandset.SharingSince, "total and default limits"); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ const maxFailedStarts = 5
 func (r record) Statuses(all []*fsm.Status) (fsm.Number, proto.Message) {
 	r.svc.awaitExitStatuses(all)
 	for _, st := range all {
-		drained := because(st, mesos.REASON_AGENT_DRAINING) && (st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator))
+		drained := hasReason(st, mesos.REASON_AGENT_DRAINING) && (st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator))
 		if drained { // nobody has killed the driver: it is lost with the agent
 			st.State = int32(fsm.TaskGoneByOperator)
 		}
@@ -56,16 +56,16 @@ func (r record) interrupted(d *fsm.Driver, st *fsm.Status) bool {
 	switch {
 	case st.State != int32(fsm.TaskFailed):
 		return false
-	case because(st, mesos.REASON_EXECUTOR_TERMINATED):
+	case hasReason(st, mesos.REASON_EXECUTOR_TERMINATED):
 		return true // its agent restarted while it was fetching files or preparing the container
-	case because(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // as for any file that cannot be fetched
+	case hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // as for any file that cannot be fetched
 		desc, err := r.svc.Description(d)
 		return err == nil && r.svc.cfg.Launch.FetchesPlugin(desc)
 	}
 	return false
 }
 
-func because(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
+func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 	return st.HasReason && st.Reason == int32(reason)
 }
 

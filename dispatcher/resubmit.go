@@ -9,8 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
-// repetition names the driver that a submission repeats. It is zero for a new submission.
-type repetition struct {
+// resubmitSource names the driver that a submission repeats. It is zero for a new submission.
+type resubmitSource struct {
 	id   string
 	once bool // unless it has been resubmitted already
 }
@@ -21,16 +21,16 @@ const notRemembered = "the cluster does not remember resubmissions until all nod
 // is a run for the same time, and waits for its turn under the overlap rule. Errors: ErrNotFound, and those
 // of Submit.
 func (s *Service) Resubmit(ctx context.Context, id string, req Request) (Receipt, error) {
-	return s.resubmit(ctx, repetition{id: id}, req)
+	return s.resubmit(ctx, resubmitSource{id: id}, req)
 }
 
 // ResubmitOnce is like Resubmit, but skips a driver that has been resubmitted already, even by a concurrent
 // request. Until all members support command set 7, it skips nothing, and warns about that.
 func (s *Service) ResubmitOnce(ctx context.Context, id string, req Request) (Receipt, error) {
-	return s.resubmit(ctx, repetition{id: id, once: true}, req)
+	return s.resubmit(ctx, resubmitSource{id: id, once: true}, req)
 }
 
-func (s *Service) resubmit(ctx context.Context, repeats repetition, req Request) (Receipt, error) {
+func (s *Service) resubmit(ctx context.Context, repeats resubmitSource, req Request) (Receipt, error) {
 	d, err := s.Driver(ctx, repeats.id, Linearizable)
 	if err != nil {
 		return Receipt{}, err
@@ -42,9 +42,9 @@ func (s *Service) resubmit(ctx context.Context, repeats repetition, req Request)
 	if _, err := launch.Task(s.cfg.Launch, desc, launch.Placement{}); err != nil {
 		return Receipt{}, err
 	}
-	switch err := s.allKnow(ctx, commandset.ResubmissionsSince, "resubmitting a run that depends on its time"); {
+	switch err := s.requireCommandSet(ctx, commandset.ResubmissionsSince, "resubmitting a run that depends on its time"); {
 	case errors.As(err, new(*fsm.RefusedError)) && (d.Run.Schedule == "" || !hasRunPlaceholders(d.Spec)):
-		out, err := s.submit(ctx, desc, nil, repetition{}, req)
+		out, err := s.submit(ctx, desc, nil, resubmitSource{}, req)
 		if err == nil && repeats.once {
 			out.Warnings = append(out.Warnings, notRemembered)
 		}

@@ -20,20 +20,20 @@ import (
 const (
 	// scheduleCheck is the longest that the leader sleeps between checks, because clocks can be adjusted.
 	scheduleCheck = time.Minute
-	// tryAgain is how soon a due run is looked at again if it could not be started.
-	tryAgain = 100 * time.Millisecond
+	// runRetryDelay is how soon a due run is looked at again if it could not be started.
+	runRetryDelay = 100 * time.Millisecond
 	// clockTolerance is how far a node's clock may differ from another one without a warning.
 	clockTolerance = 10 * time.Second
 )
 
 // runSchedules starts runs when their time comes. It only looks at schedules that are due or have changed.
 func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
-	feed, due := l.svc.state.Feed(), newAgenda()
+	feed, due := l.svc.state.Feed(), newScheduleQueue()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	seen := feed.Next()
 	var buffer []fsm.Change
-	// follow puts changed schedules on the agenda. It reports whether there were any, and returns a channel
+	// follow puts changed schedules in the queue. It reports whether there were any, and returns a channel
 	// that is closed at the next change.
 	follow := func() (changed bool, wake <-chan struct{}) {
 		changes, lost, wake := feed.SinceInto(buffer, seen, 0)
@@ -69,8 +69,8 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	}
 }
 
-// advanceFirst advances the first schedule on the agenda if it is due, or else returns how long to wait.
-func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *agenda) time.Duration {
+// advanceFirst advances the first schedule in the queue if it is due, or else returns how long to wait.
+func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *scheduleQueue) time.Duration {
 	l.commitPriorities(ctx, w)
 	name, atMs, some := due.first()
 	if !some {
@@ -155,7 +155,7 @@ func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedu
 	case step == nil:
 		return max(checkAt(s), in(time.Millisecond))
 	case step.RunMs != 0 && l.mayHaveEnded(v, s):
-		return in(tryAgain)
+		return in(runRetryDelay)
 	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunDue) != nil:
 		return in(scheduleCheck)
 	}
@@ -163,7 +163,7 @@ func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedu
 	switch {
 	case err != nil:
 		l.logger.Warn("cannot advance schedule; retrying", "schedule", s.Name, "error", err)
-		return in(tryAgain)
+		return in(runRetryDelay)
 	case fsm.Code(r.Code).Refused(): // changed concurrently, which makes it due again
 		l.logger.Debug("schedule was not advanced", "schedule", s.Name, "reason", r.Message)
 	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunCommitted) != nil:
@@ -181,13 +181,13 @@ func (l *Leader) mayHaveEnded(v *fsm.View, s *fsm.Schedule) bool {
 	}
 	return slices.ContainsFunc(query.Runs(v, s), func(d *fsm.Driver) bool {
 		return d.Run.Kind == fsm.RunRegular && d.State.Active() &&
-			(!l.engine.Status().Subscribed || l.unheard.has(d.Current().TaskID, l.svc.cfg.Clock()))
+			(!l.engine.Status().Subscribed || l.unreconciledRuns.has(d.Current().TaskID, l.svc.cfg.Clock()))
 	})
 }
 
-// unheardRuns has the tasks of runs that have had no status since the latest subscription. It is safe for
+// unreconciledRuns has the tasks of runs that have had no status since the latest subscription. It is safe for
 // concurrent use.
-type unheardRuns struct {
+type unreconciledRuns struct {
 	mu    sync.Mutex
 	tasks map[string]bool
 	until time.Time // zero before the first subscription of a term
@@ -197,7 +197,7 @@ type unheardRuns struct {
 const awaitStatusFor = 30 * time.Second
 
 // reset starts waiting for the statuses of all runs, until a deadline unless that is zero.
-func (u *unheardRuns) reset(v *fsm.View, until time.Time) {
+func (u *unreconciledRuns) reset(v *fsm.View, until time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.tasks, u.until = make(map[string]bool), until
@@ -209,13 +209,13 @@ func (u *unheardRuns) reset(v *fsm.View, until time.Time) {
 	})
 }
 
-func (u *unheardRuns) heard(task string) {
+func (u *unreconciledRuns) markReconciled(task string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.tasks, task)
 }
 
-func (u *unheardRuns) has(task string, now time.Time) bool {
+func (u *unreconciledRuns) has(task string, now time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.tasks[task] && (u.until.IsZero() || now.Before(u.until))

@@ -73,11 +73,11 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 		CatchUpMs: max(when.CatchUp, 0).Milliseconds(), JitterMs: when.Jitter.Milliseconds(),
 	}
 	if what := draft.newFeature(); what != "" {
-		if err := s.allKnow(ctx, commandset.ScheduleRunsSince, what); err != nil {
+		if err := s.requireCommandSet(ctx, commandset.ScheduleRunsSince, what); err != nil {
 			return nil, err
 		}
 	}
-	return draft, s.allKnowFields(ctx, cmd)
+	return draft, s.requireGatedFields(ctx, cmd)
 }
 
 // newFeature names a feature of the schedule that needs commandset.ScheduleRunsSince, or returns "".

@@ -85,8 +85,8 @@ func (s *Service) DeleteSchedule(ctx context.Context, name string, revision uint
 	return s.change(ctx, fsm.NumberDeleteSchedule, "delete schedule "+name, req, &fsmpb.DeleteSchedule{Name: name, Revision: revision, User: req.User})
 }
 
-// timesQuestion asks the leader for a schedule's run times, because nodes may have different time zone data.
-type timesQuestion struct {
+// timesRequest asks the leader for a schedule's run times, because nodes may have different time zone data.
+type timesRequest struct {
 	Schedule string    `json:"schedule"`
 	After    time.Time `json:"after"`
 	Until    time.Time `json:"until,omitzero"`
@@ -96,11 +96,11 @@ type timesQuestion struct {
 // ScheduleTimes returns up to limit run times of a schedule that are later than after and, unless
 // until is zero, no later than until.
 func (s *Service) ScheduleTimes(ctx context.Context, name string, after, until time.Time, limit int) (times []time.Time, err error) {
-	err = s.ask(ctx, question{Times: &timesQuestion{name, after, until, limit}}, &times)
+	err = s.ask(ctx, explainRequest{Times: &timesRequest{name, after, until, limit}}, &times)
 	return times, err
 }
 
-func (l *Leader) times(q *timesQuestion) ([]time.Time, error) {
+func (l *Leader) times(q *timesRequest) ([]time.Time, error) {
 	s, found := l.svc.state.View().Schedule(q.Schedule)
 	if !found {
 		return nil, ErrNotFound

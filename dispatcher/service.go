@@ -40,7 +40,7 @@ type Service struct {
 // NewService creates the service of one node from its log and its state.
 func NewService(cfg Config, log Log, state *fsm.State) *Service {
 	cfg = cfg.withDefaults()
-	return &Service{cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state, events: make(chan event, eventsWaiting), started: time.Now()}
+	return &Service{cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state, events: make(chan event, maxQueuedEvents), started: time.Now()}
 }
 
 // Submit puts a driver into the queue. When it returns without an error the
@@ -55,11 +55,11 @@ func (s *Service) Submit(ctx context.Context, sub launch.Submission, req Request
 	if err != nil {
 		return Receipt{}, err
 	}
-	return s.submit(ctx, d, warnings, repetition{}, req)
+	return s.submit(ctx, d, warnings, resubmitSource{}, req)
 }
 
 // submit proposes a driver.
-func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []launch.Warning, repeats repetition, req Request) (Receipt, error) {
+func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []launch.Warning, repeats resubmitSource, req Request) (Receipt, error) {
 	cmd, err := s.submission(d)
 	if err != nil {
 		return Receipt{}, err
@@ -71,12 +71,12 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 		return Receipt{}, err
 	}
 	if cmd.TimeLimits != nil {
-		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.allKnow(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
+		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
 			// A default must not stop all submissions during an upgrade.
 			cmd.TimeLimits, warnings = nil, append(warnings, defaultLimitsIgnored)
 		}
 	}
-	if err := s.allKnowFields(ctx, cmd); err != nil {
+	if err := s.requireGatedFields(ctx, cmd); err != nil {
 		return Receipt{}, err
 	}
 	stamp := s.stamp("submit", req.Key)
@@ -153,10 +153,10 @@ func gatedFields(c *fsmpb.SubmitDriver) (set []gatedField) {
 	return set
 }
 
-// allKnowFields refuses a submission with a field that some member would drop.
-func (s *Service) allKnowFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
+// requireGatedFields refuses a submission with a field that some member would drop.
+func (s *Service) requireGatedFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
 	for _, f := range gatedFields(c) {
-		if err := s.allKnow(ctx, f.since, f.what); err != nil {
+		if err := s.requireCommandSet(ctx, f.since, f.what); err != nil {
 			return err
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// queuedLooked is how much of the queue is searched for drivers that could never be launched.
-const queuedLooked = 2000
+// queueScanLimit is how much of the queue is searched for drivers that could never be launched.
+const queueScanLimit = 2000
 
 // impossible returns the drivers in the queue that no known agent could ever run or that are larger than
 // a limit, and why. Only a subscribed leader knows any.
@@ -62,14 +62,14 @@ func sampleOfQueue(v *fsm.View) (sample []*fsm.Driver) {
 	var next []*fsm.Driver
 	v.Groups(func(first *fsm.Driver, _ int) bool {
 		next = append(next, first)
-		return len(next) < queuedLooked
+		return len(next) < queueScanLimit
 	})
-	for len(next) > 0 && len(sample) < queuedLooked {
+	for len(next) > 0 && len(sample) < queueScanLimit {
 		sample = append(sample, next...)
 		for i, d := range next {
 			next[i] = v.NextInGroup(d)
 		}
 		next = slices.DeleteFunc(next, func(d *fsm.Driver) bool { return d == nil })
 	}
-	return sample[:min(len(sample), queuedLooked)]
+	return sample[:min(len(sample), queueScanLimit)]
 }

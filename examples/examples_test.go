@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
 
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // node is one process of an example.
 type node struct {
@@ -105,7 +105,7 @@ func (n *node) next() string {
 			n.t.Fatal("the process has ended")
 		}
 		return line
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		n.t.Fatal("the process says nothing")
 		return ""
 	}

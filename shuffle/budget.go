@@ -21,8 +21,8 @@ func (b *budget) inUse() int64 {
 	return b.used
 }
 
-// patience is how long a connection may hold memory without progress before it can be closed.
-const patience = time.Second
+// stallTimeout is how long a connection may hold memory without progress before it can be closed.
+const stallTimeout = time.Second
 
 // hold is one connection's share of a budget; see wire.Budget.
 type hold struct {
@@ -84,7 +84,7 @@ func (b *budget) closeSlowest(h *hold) bool {
 			slowest = o
 		}
 	}
-	if slowest == nil || time.Since(slowest.since) < patience {
+	if slowest == nil || time.Since(slowest.since) < stallTimeout {
 		return false
 	}
 	slowest.closed = true

@@ -231,7 +231,7 @@ func (e *engine) launch(info mesos.TaskInfo) {
 	e.tasks[id] = t
 	e.work.Go(func() {
 		defer t.end()
-		t.say(t.run())
+		t.sendStatus(t.run())
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		delete(e.tasks, id)
@@ -247,7 +247,7 @@ func (e *engine) kill(ev agent.Kill) {
 		return
 	}
 	if first := t.stop(t.grace(ev.Policy)); first && e.killing {
-		e.work.Go(func() { t.say(t.status(mesos.TASK_KILLING, "", nil)) })
+		e.work.Go(func() { t.sendStatus(t.status(mesos.TASK_KILLING, "", nil)) })
 	}
 }
 

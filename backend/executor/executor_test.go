@@ -77,8 +77,8 @@ func TestCommandsAreKilled(t *testing.T) {
 	s.launch("hard", executor.Command{Shell: "trap '' TERM; (sleep 1000) & echo $! > child; wait; sleep 1000"})
 	s.States("hard", starting, running)
 	child := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
-	s.KillTask("soft", patience)
-	s.KillTask("hard", patience)
+	s.KillTask("soft", waitTimeout)
+	s.KillTask("hard", waitTimeout)
 	wantText(t, s.Reaches("soft", killed), "Command exited with status 0")
 	s.KillTask("hard", 10*time.Millisecond) // a second KILL shortens the grace period of the first
 	wantText(t, s.Reaches("hard", killed), "Command terminated with signal Killed")
@@ -125,7 +125,7 @@ func TestRunners(t *testing.T) {
 func TestShutdown(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "words")
-	s.info.ShutdownGracePeriod = &mesos.DurationInfo{Nanoseconds: int64(patience)}
+	s.info.ShutdownGracePeriod = &mesos.DurationInfo{Nanoseconds: int64(waitTimeout)}
 	s.launch("a", "wait")
 	s.States("a", starting, running)
 	s.launch("b", "deaf", func(i *mesos.TaskInfo) {
@@ -146,7 +146,7 @@ func TestShutdown(t *testing.T) {
 // acknowledgements are lost. Still, every task ends, and every update reaches
 // the scheduler.
 func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
-	m := localmesos.ForTest(t, localmesos.Options{UpdateRetry: 50 * time.Millisecond, ExecutorReregistrationTimeout: patience})
+	m := localmesos.ForTest(t, localmesos.Options{UpdateRetry: 50 * time.Millisecond, ExecutorReregistrationTimeout: waitTimeout})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("first", executor.Command{Shell: "sleep 1000"})
 	s.States("first", starting, running)
@@ -199,7 +199,7 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 
 // If the agent does not come back, the executor ends its tasks.
 func TestAgentThatStaysAway(t *testing.T) {
-	m := localmesos.ForTest(t, localmesos.Options{RecoveryTimeout: 200 * time.Millisecond, ExecutorReregistrationTimeout: patience})
+	m := localmesos.ForTest(t, localmesos.Options{RecoveryTimeout: 200 * time.Millisecond, ExecutorReregistrationTimeout: waitTimeout})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("a", executor.Command{Shell: "echo $$ > pid; exec sleep 1000"})
 	s.States("a", starting, running)

@@ -78,7 +78,7 @@ func (words) Run(ctx context.Context, t *executor.Task) executor.Result {
 	return executor.Result{State: mesos.TASK_FAILED, Message: "what is " + string(t.Info.Data)}
 }
 
-const patience = time.Minute // reached only if something is wrong
+const waitTimeout = time.Minute // reached only if something is wrong
 
 // testFramework runs tasks on an executor that is this test's program.
 type testFramework struct {

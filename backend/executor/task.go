@@ -24,12 +24,12 @@ type Task struct {
 	cancel context.CancelFunc
 	limit  *time.Timer // of max_completion_time
 
-	saying sync.Mutex // orders the updates; held while one waits for space
-	said   mesos.TaskState
+	sendMu   sync.Mutex // orders the updates; held while one waits for space
+	lastSent mesos.TaskState
 
 	mu       sync.Mutex
 	running  bool // TASK_RUNNING was sent
-	over     bool
+	ended    bool
 	killed   bool
 	expired  bool
 	deadline time.Time
@@ -53,11 +53,11 @@ func (t *Task) Overdue() <-chan struct{} { return t.overdue }
 // Running reports that the task is running. It sends TASK_RUNNING once.
 func (t *Task) Running() {
 	t.mu.Lock()
-	first := !t.running && !t.killed && !t.over
+	first := !t.running && !t.killed && !t.ended
 	t.running = t.running || first
 	t.mu.Unlock()
 	if first {
-		t.say(t.status(mesos.TASK_RUNNING, "", nil))
+		t.sendStatus(t.status(mesos.TASK_RUNNING, "", nil))
 	}
 }
 
@@ -66,7 +66,7 @@ func (t *Task) Running() {
 // agent.
 func (t *Task) Report(data []byte) {
 	t.Running()
-	t.say(t.status(mesos.TASK_RUNNING, "", data))
+	t.sendStatus(t.status(mesos.TASK_RUNNING, "", data))
 }
 
 // Send sends a message to the scheduler once; Mesos may lose it. Errors:
@@ -75,12 +75,12 @@ func (t *Task) Send(ctx context.Context, data []byte) error {
 	return t.engine.client.Message(ctx, data)
 }
 
-// say sends an update, unless the task has already ended: goroutines next to
+// sendStatus sends an update, unless the task has already ended: goroutines next to
 // the Runner may be late.
-func (t *Task) say(s *mesos.TaskStatus) {
-	t.saying.Lock()
-	defer t.saying.Unlock()
-	switch t.said {
+func (t *Task) sendStatus(s *mesos.TaskStatus) {
+	t.sendMu.Lock()
+	defer t.sendMu.Unlock()
+	switch t.lastSent {
 	case mesos.TASK_FINISHED, mesos.TASK_FAILED, mesos.TASK_KILLED:
 		return
 	case mesos.TASK_KILLING:
@@ -88,13 +88,13 @@ func (t *Task) say(s *mesos.TaskStatus) {
 			return
 		}
 	}
-	t.said = s.GetState()
+	t.lastSent = s.GetState()
 	t.engine.update(s)
 }
 
 // run calls the Runner and returns the last status.
 func (t *Task) run() *mesos.TaskStatus {
-	t.say(t.status(mesos.TASK_STARTING, "", nil))
+	t.sendStatus(t.status(mesos.TASK_STARTING, "", nil))
 	if limit := t.Info.GetMaxCompletionTime(); limit != nil {
 		t.limit = time.AfterFunc(max(0, time.Duration(limit.Nanoseconds)), t.expire)
 		defer t.limit.Stop()
@@ -105,7 +105,7 @@ func (t *Task) run() *mesos.TaskStatus {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.over = true
+	t.ended = true
 	switch {
 	case t.expired:
 		s := t.status(mesos.TASK_FAILED, "exceeded its max_completion_time: "+result.Message, result.Data)
@@ -156,7 +156,7 @@ func (t *Task) grace(policy *mesos.KillPolicy) time.Duration {
 func (t *Task) stop(grace time.Duration) (first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.over {
+	if t.ended {
 		return false
 	}
 	first = !t.killed
@@ -168,7 +168,7 @@ func (t *Task) stop(grace time.Duration) (first bool) {
 func (t *Task) expire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.over && !t.killed {
+	if !t.ended && !t.killed {
 		t.expired = true
 		t.endIn(0)
 	}
@@ -201,7 +201,7 @@ func (t *Task) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel()
-	t.over = true
+	t.ended = true
 	if t.timer != nil {
 		t.timer.Stop()
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// errOver ends the stream of an application that has ended.
-var errOver = errors.New("the application has ended")
+// errAppEnded ends the stream of an application that has ended.
+var errAppEnded = errors.New("the application has ended")
 
 // Tasks connects the driver of a fine-grained application to this node, which must be the leader. It
 // calls write to send messages, and without arguments to send a heartbeat. Tasks returns nil when the
@@ -26,7 +26,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 	err = tasks.stream(ctx, c, func(batch ...api.TaskMessage) error {
 		a, found := h.cfg.State.App(id)
 		if !found {
-			return errOver
+			return errAppEnded
 		}
 		// Nothing else about the application is of interest to its driver.
 		if now := stateOf(a) + " " + strings.Join(h.nodes(), " "); now != shown {
@@ -38,7 +38,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		if err := write(batch...); err != nil || !a.Over() {
 			return err
 		}
-		return errOver
+		return errAppEnded
 	})
 	if a, found := h.cfg.State.App(id); errors.Is(err, raftstore.ErrNotLeader) && found && a.Over() {
 		st, err := h.App(h.cfg.State.View(), id)
@@ -47,7 +47,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		}
 		return write(api.TaskMessage{App: &st})
 	}
-	if errors.Is(err, errOver) {
+	if errors.Is(err, errAppEnded) {
 		return nil
 	}
 	return err

@@ -22,7 +22,7 @@ const silentFor = "its driver was not heard of for "
 // silence is how long this leader has not heard from a driver.
 type silence struct {
 	heard   uint64 // heartbeats by then
-	lasting time.Duration
+	elapsed time.Duration
 }
 
 // watchDrivers stops applications whose drivers stay away.
@@ -42,7 +42,7 @@ func (l *leading) watchDrivers(ctx context.Context) {
 		// If the leader itself was stalled, that time does not count against the drivers.
 		passed := min(max(now.Sub(last), 0), 2*planned)
 		last = now
-		due, shortest := l.listen(silences, passed)
+		due, shortest := l.checkHeartbeats(silences, passed)
 		for _, a := range due {
 			l.expire(ctx, a)
 		}
@@ -74,9 +74,9 @@ func (l *leading) leavesOrphans(d *fsm.Driver) bool {
 	return last.EndedMs != 0 && l.ofAttempt[last.TaskID] > 0
 }
 
-// listen adds the time that passed to each silence, and returns the applications
+// checkHeartbeats adds the time that passed to each silence, and returns the applications
 // whose drivers have been silent for too long, and the shortest timeout.
-func (l *leading) listen(silences map[string]silence, passed time.Duration) (due []*fsm.App, shortest time.Duration) {
+func (l *leading) checkHeartbeats(silences map[string]silence, passed time.Duration) (due []*fsm.App, shortest time.Duration) {
 	shortest = checksPerTimeout * longestCheck
 	there := make(map[string]bool)
 	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
@@ -91,9 +91,9 @@ func (l *leading) listen(silences map[string]silence, passed time.Duration) (due
 			silences[a.ID] = silence{heard: a.Heard}
 			return true
 		}
-		s.lasting += passed
+		s.elapsed += passed
 		silences[a.ID] = s
-		if s.lasting >= timeout {
+		if s.elapsed >= timeout {
 			due = append(due, a)
 		}
 		return true

@@ -54,8 +54,8 @@ func (f *appFeed) publish(c fsm.Change) {
 	f.wake = make(chan struct{})
 }
 
-// lose drops the kept changes after some were missed, so that Since reports the loss to every reader.
-func (f *appFeed) lose() {
+// invalidate drops the kept changes after some were missed, so that Since reports the loss to every reader.
+func (f *appFeed) invalidate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.first, f.kept = f.next()+1, nil

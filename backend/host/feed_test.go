@@ -24,7 +24,7 @@ func TestTheFeedOfOneApplication(t *testing.T) {
 	if none, lost, _ := f.Since(next, 0); lost || len(none) != 0 {
 		t.Errorf("Since(next, 0) = %v, lost %t, want no changes and no loss", none, lost)
 	}
-	f.lose()
+	f.invalidate()
 	if _, lost, _ := f.Since(next, 0); !lost {
 		t.Error("a reader must learn that changes were missed")
 	}

@@ -123,13 +123,13 @@ func (h *Host) run(a *fsm.App, e *entry) error {
 		err = h.runAs(a, spec, e)
 	}
 	if err != nil && a.Stopped {
-		err = h.runAs(a, remainder(a, spec), e)
+		err = h.runAs(a, teardownSpec(a, spec), e)
 	}
 	return err
 }
 
-// remainder returns the minimum that Mesos must know about an application in order to end it.
-func remainder(a *fsm.App, spec *api.Application) *api.Application {
+// teardownSpec returns the minimum that Mesos must know about an application in order to end it.
+func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	out := &api.Application{
 		ID: a.ID, Name: cmp.Or(a.Name, a.ID), DriverURL: "spark://CoarseGrainedScheduler@stopped:1", SparkHome: "/",
 		Properties: make(map[string]string),

@@ -486,21 +486,21 @@ func TestOnlyTimeInWhichTheLeaderListenedCounts(t *testing.T) {
 	f.register(a)
 	silences := make(map[string]silence)
 	l := &leading{host: f.Host}
-	listen := func(passed time.Duration) int {
-		due, shortest := l.listen(silences, passed)
+	check := func(passed time.Duration) int {
+		due, shortest := l.checkHeartbeats(silences, passed)
 		if shortest != 10*time.Second {
 			t.Errorf("shortest timeout = %v, want 10s", shortest)
 		}
 		return len(due)
 	}
-	got := []int{listen(time.Hour), listen(6 * time.Second)}
+	got := []int{check(time.Hour), check(6 * time.Second)}
 	f.do(f.Heard(t.Context(), "a"))
-	got = append(got, listen(6*time.Second), listen(6*time.Second), listen(4*time.Second), listen(0))
+	got = append(got, check(6*time.Second), check(6*time.Second), check(4*time.Second), check(0))
 	if fmt.Sprint(got) != "[0 0 0 0 1 1]" {
 		t.Errorf("applications timed out at each check = %v, want [0 0 0 0 1 1]", got)
 	}
 	f.do(f.Stop(t.Context(), "a", "", api.Request{}))
-	if due, _ := l.listen(silences, time.Hour); len(due) != 0 || len(silences) != 0 {
+	if due, _ := l.checkHeartbeats(silences, time.Hour); len(due) != 0 || len(silences) != 0 {
 		t.Errorf("after Stop, %v timed out and %v is tracked, want both empty", due, silences)
 	}
 }

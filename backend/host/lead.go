@@ -54,12 +54,12 @@ func (l *leading) follow(ctx context.Context) {
 		if next += uint64(len(changes)); lost {
 			next = feed.Next()
 			l.board.Rescan()
-			l.loseAll()
+			l.invalidateFeeds()
 			l.startAll(ctx)
 		}
 		l.board.Changed(changes)
 		for i := range changes {
-			l.pass(ctx, &changes[i])
+			l.dispatch(ctx, &changes[i])
 		}
 		if len(changes) > 0 || lost {
 			continue
@@ -72,7 +72,7 @@ func (l *leading) follow(ctx context.Context) {
 	}
 }
 
-func (l *leading) pass(ctx context.Context, c *fsm.Change) {
+func (l *leading) dispatch(ctx context.Context, c *fsm.Change) {
 	if c.Driver != nil && l.leavesOrphans(c.Driver) {
 		l.checkDrivers()
 	}
@@ -112,7 +112,7 @@ func (l *leading) start(ctx context.Context, a *fsm.App) {
 		return
 	}
 	if !a.Stopped && !l.host.cfg.allows(a.User) {
-		l.work.Go(func() { l.dismiss(ctx, a) })
+		l.work.Go(func() { l.stopDisallowed(ctx, a) })
 	}
 	l.running[a.ID] = e
 	var task string // of its driver
@@ -139,9 +139,9 @@ func (l *leading) start(ctx context.Context, a *fsm.App) {
 	})
 }
 
-// dismiss stops an application whose user was allowed when it was registered, and is
+// stopDisallowed stops an application whose user was allowed when it was registered, and is
 // no longer.
-func (l *leading) dismiss(ctx context.Context, a *fsm.App) {
+func (l *leading) stopDisallowed(ctx context.Context, a *fsm.App) {
 	reason := "executors may no longer run as " + a.User
 	l.host.cfg.Logger.Warn("stopping an application: "+reason, "app", a.ID)
 	l.write(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: a.ID, Reason: reason})
@@ -157,10 +157,10 @@ func (l *leading) write(ctx context.Context, n fsm.Number, body proto.Message) {
 	}
 }
 
-func (l *leading) loseAll() {
+func (l *leading) invalidateFeeds() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.running {
-		e.feed.lose()
+		e.feed.invalidate()
 	}
 }

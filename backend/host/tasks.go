@@ -113,12 +113,12 @@ func (r *remoteTasks) StatusUpdateAsync(up backend.TaskUpdate, received func()) 
 		received()
 		return
 	}
-	r.push(api.TaskMessage{Update: &api.TaskUpdate{ID: up.ID, State: string(r.blame(up)), Data: up.Data, Message: up.Message}}, received)
+	r.push(api.TaskMessage{Update: &api.TaskUpdate{ID: up.ID, State: string(r.sparkState(up)), Data: up.Data, Message: up.Message}}, received)
 }
 
-// blame returns the task state to report to the driver, which counts a failed task as a failure but simply
+// sparkState returns the task state to report to the driver, which counts a failed task as a failure but simply
 // retries a lost one. Spark's own mapping has these two cases the other way around.
-func (r *remoteTasks) blame(up backend.TaskUpdate) mesosutil.SparkTaskState {
+func (r *remoteTasks) sparkState(up backend.TaskUpdate) mesosutil.SparkTaskState {
 	e, found := r.state.Executor(r.app, strconv.FormatInt(up.ID, 10))
 	if !found || !up.State.Finished() || up.State == mesosutil.TaskKilled {
 		return up.State

@@ -25,13 +25,13 @@ var (
 	color = regexp.MustCompile(`\x1b\[[\d;]*m`)
 	// mesosLog matches the prefix of the lines that Mesos' fetcher and executor write to the same file.
 	mesosLog = regexp.MustCompile(`^([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ \S+\.[ch]pp:\d+\] (?:EXIT with status \d+: )?`)
-	// quiet matches a log line below the error level, and continued matches its continuation lines.
-	quiet     = regexp.MustCompile(`^(?:\S+ ){0,4}(?:TRACE|DEBUG|INFO|WARN)\b`)
-	continued = regexp.MustCompile(`^(?:\s|Caused by: |Driver stacktrace:$|\w+(?:Error|Exception)\b)`)
-	frame     = regexp.MustCompile(`^\s+at \S.*\(.*\)`)
-	className = regexp.MustCompile(`^(?:[\w$]+\.)+[\w$]+(?::|$)`)
-	errorLine = regexp.MustCompile(`\b(?:ERROR|FATAL)\b|^Error: `)
-	inThread  = regexp.MustCompile(`^Exception in thread "[^"]*" `)
+	// nonErrorLog matches a log line below the error level, and continued matches its continuation lines.
+	nonErrorLog = regexp.MustCompile(`^(?:\S+ ){0,4}(?:TRACE|DEBUG|INFO|WARN)\b`)
+	continued   = regexp.MustCompile(`^(?:\s|Caused by: |Driver stacktrace:$|\w+(?:Error|Exception)\b)`)
+	frame       = regexp.MustCompile(`^\s+at \S.*\(.*\)`)
+	className   = regexp.MustCompile(`^(?:[\w$]+\.)+[\w$]+(?::|$)`)
+	errorLine   = regexp.MustCompile(`\b(?:ERROR|FATAL)\b|^Error: `)
+	inThread    = regexp.MustCompile(`^Exception in thread "[^"]*" `)
 	// stageFailure matches the prefix that Spark adds to the reason for a task failure.
 	stageFailure = regexp.MustCompile(`^\S+: Job aborted due to stage failure: .* most recent failure: Lost task .*? \(TID \d+\) \([^)]*\): `)
 )
@@ -50,11 +50,11 @@ const (
 // reports no error. stderr may begin in the middle of a line.
 func Stderr(stderr string) *fsm.Failure {
 	lines := linesOf(stderr)
-	loud := withoutQuiet(lines)
-	if len(loud) == 0 {
+	kept := withoutNonErrorLogs(lines)
+	if len(kept) == 0 {
 		return failure("", lastLines(lines))
 	}
-	return explain(loud)
+	return explain(kept)
 }
 
 // Both is like Stderr for a driver that may also print its errors to stdout. A PySpark driver's stdout
@@ -104,15 +104,15 @@ func linesOf(output string) (lines []string) {
 	return lines
 }
 
-// withoutQuiet drops the log entries below the error level.
-func withoutQuiet(lines []string) (loud []string) {
-	inQuiet := false
+// withoutNonErrorLogs drops the log entries below the error level.
+func withoutNonErrorLogs(lines []string) (kept []string) {
+	inNonError := false
 	for _, line := range lines {
-		if inQuiet = quiet.MatchString(line) || inQuiet && continued.MatchString(line); !inQuiet {
-			loud = append(loud, line)
+		if inNonError = nonErrorLog.MatchString(line) || inNonError && continued.MatchString(line); !inNonError {
+			kept = append(kept, line)
 		}
 	}
-	return loud
+	return kept
 }
 
 // text decodes invalid UTF-8 bytes as Latin-1.

@@ -180,7 +180,7 @@ func (f sparkForm) file(name string) string {
 // must not appear in a command line. Neither must the variables that the placeholders in expanded refer to.
 func (b *builder) properties() (shown, hidden, expanded []KV) {
 	for _, p := range b.layered() {
-		if !handedOn(p.Key) {
+		if !isForwarded(p.Key) {
 			continue
 		}
 		isSecret := func(key string) bool { return sparkconf.RedactValue(b.conf.Redaction, key, p.Value) != p.Value }
@@ -206,10 +206,10 @@ func (b *builder) layered() []KV {
 	return sortedKV(sparkconf.New(b.conf.DriverDefaults).With(AsMap(b.d.Properties)).Map())
 }
 
-// handedOn reports whether a property is passed on to the driver. The driver needs neither the address that
+// isForwarded reports whether a property is passed on to the driver. The driver needs neither the address that
 // the client submitted to nor our extensions for the dispatcher, and file lists are passed as separate
 // options.
-func handedOn(key string) bool {
+func isForwarded(key string) bool {
 	switch key {
 	case sparkconf.Jars.Name, sparkconf.Files.Name, sparkconf.Archives.Name, sparkconf.DeployMode.Name, sparkconf.Master.Name:
 		return false

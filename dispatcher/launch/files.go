@@ -169,9 +169,9 @@ func places(uris []string) map[string]bool {
 // applicationCopy is where the agent puts an application that an unpacked archive could overwrite.
 const applicationCopy = ".spark-application"
 
-// shieldsApplication reports whether unpacking a Python file or a jar could overwrite the application.
+// mayOverwriteApplication reports whether unpacking a Python file or a jar could overwrite the application.
 // Fetching the application last would not help, because Mesos doesn't preserve the order.
-func (b *builder) shieldsApplication() bool {
+func (b *builder) mayOverwriteApplication() bool {
 	archive := func(uri string) bool { return unpackedByMesos.MatchString(mesosutil.URIFileName(uri)) }
 	return fetched(b.d.AppResource) != "" && !b.localInContainer() && !archive(b.d.AppResource) && slices.ContainsFunc(b.opened(), archive)
 }
@@ -179,7 +179,7 @@ func (b *builder) shieldsApplication() bool {
 // restoreApplication returns the command that copies a shielded application back to its own name. A failure
 // stops the launch.
 func (b *builder) restoreApplication(f sparkForm) string {
-	if !b.shieldsApplication() {
+	if !b.mayOverwriteApplication() {
 		return ""
 	}
 	file := f.sandbox + "/" + mesosutil.ShellWord(mesosutil.URIFileName(b.d.AppResource))

@@ -19,7 +19,7 @@ func (d *Description) DisplayName(pattern *regexp.Regexp) string {
 // repeatedInName returns the parts of the description from which the name may repeat a secret. Every submission and
 // launch needs the name, and searching all parts for secrets would double their cost.
 func (d *Description) repeatedInName() *Description {
-	var pieces pieceSet
+	var pieces substringFilter
 	pieces.add(d.Name)
 	related := func(text string) bool { return pieces.anyIn(text) || strings.Contains(text, "%") } // a password in a URL is also decoded
 	out := &Description{Command: d.Command}
@@ -43,17 +43,17 @@ func (d *Description) repeatedInName() *Description {
 	return out
 }
 
-// pieceSet is a Bloom filter of substrings of length repeatedLength.
-type pieceSet [1 << 10]uint64
+// substringFilter is a Bloom filter of substrings of length repeatedLength.
+type substringFilter [1 << 10]uint64
 
-// nextPiece shifts a byte into a piece, and returns the piece's place in a pieceSet.
+// nextPiece shifts a byte into a piece, and returns the piece's place in a substringFilter.
 func nextPiece(piece *uint64, c byte) (word, bit uint64) {
 	*piece = (*piece<<8 | uint64(c)) & (1<<(8*repeatedLength) - 1)
 	hash := *piece * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
 	return hash / 64, 1 << (hash % 64)
 }
 
-func (s *pieceSet) add(text string) {
+func (s *substringFilter) add(text string) {
 	var piece uint64
 	for i := range len(text) {
 		if word, bit := nextPiece(&piece, text[i]); i >= repeatedLength-1 {
@@ -63,7 +63,7 @@ func (s *pieceSet) add(text string) {
 }
 
 // anyIn reports whether a text may contain one of the pieces.
-func (s *pieceSet) anyIn(text string) bool {
+func (s *substringFilter) anyIn(text string) bool {
 	var piece uint64
 	for i := range len(text) {
 		if word, bit := nextPiece(&piece, text[i]); s[word]&bit != 0 {

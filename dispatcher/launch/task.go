@@ -133,7 +133,7 @@ func (b *builder) uris() ([]mesos.CommandInfo_URI, error) {
 	if b.d.Command != "" {
 		return uris, invalid(err, sparkconf.FetcherCache.Name)
 	}
-	if b.shieldsApplication() {
+	if b.mayOverwriteApplication() {
 		uris[0].OutputFile = new(applicationCopy)
 	}
 	return b.keepArchives(append(uris, b.listedURIs(cache)...)), invalid(err, sparkconf.FetcherCache.Name)
@@ -164,7 +164,7 @@ func (b *builder) environment(secretProperties string) ([]mesos.Environment_Vari
 		add(e.Key, e.Value)
 	}
 	env := AsMap(b.d.Environment)
-	for _, name := range b.ofTheClient() {
+	for _, name := range b.clientOnlyVariables() {
 		delete(env, name)
 	}
 	env["SPARK_SUBMIT_OPTS"] += " -D" + mesosutil.FrameworkIDKey + "=" + b.p.FrameworkID
@@ -181,10 +181,10 @@ func (b *builder) environment(secretProperties string) ([]mesos.Environment_Vari
 	return append(out, secrets...), err
 }
 
-// ofTheClient returns the variables that only apply on the client's host. Requests for Spark's standalone
+// clientOnlyVariables returns the variables that only apply on the client's host. Requests for Spark's standalone
 // master contain SPARK_ENV_LOADED, which would make Spark skip the agent's spark-env.sh. The standalone
 // master removes the other variables too.
-func (b *builder) ofTheClient() []string {
+func (b *builder) clientOnlyVariables() []string {
 	switch {
 	case b.d.Command != "":
 		return nil

@@ -28,7 +28,7 @@ import (
 const (
 	executorPath = "/api/v1/executor"
 	maxRetry     = 10 * time.Minute
-	leastPause   = 20 * time.Millisecond // between attempts to reach an agent that does not respond
+	minPause     = 20 * time.Millisecond // between attempts to reach an agent that does not respond
 )
 
 // Client connects an executor to its Mesos agent over the v1 executor API: call
@@ -127,7 +127,7 @@ func (c *Client) Run(ctx context.Context) error {
 		if left <= 0 {
 			return fmt.Errorf("%w: it did not come back within %v: %w", ErrAgentLost, c.cfg.RecoveryTimeout, err)
 		}
-		pause := leastPause + rand.N(c.cfg.SubscriptionBackoffMax+1)
+		pause := minPause + rand.N(c.cfg.SubscriptionBackoffMax+1)
 		retry.Sleep(ctx, min(pause, left))
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-const patience = time.Minute // only stops tests that hang; measures nothing
+const waitTimeout = time.Minute // only stops tests that hang; measures nothing
 
 // fakeAgent does what its test tells it; by default it accepts everything and
 // acknowledges nothing.
@@ -149,7 +149,7 @@ func receive[T any](t *testing.T, c <-chan T, what string) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("timed out waiting for: %s", what)
 		panic("unreachable")
 	}

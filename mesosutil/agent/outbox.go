@@ -28,7 +28,7 @@ type outbox struct {
 type outgoing struct {
 	status  mesos.TaskStatus
 	size    int
-	home    *list.List // sent or unsent
+	queue   *list.List // sent or unsent
 	retryAt time.Time  // when to resend an update that was sent
 	pause   time.Duration
 }
@@ -48,7 +48,7 @@ func (o *outbox) add(ctx context.Context, s mesos.TaskStatus, size int) error {
 			o.mu.Unlock()
 			return ErrDone
 		case len(o.byUUID) == 0, len(o.byUUID) < o.maxCount && o.bytes+size <= o.maxBytes:
-			u := &outgoing{status: s, size: size, home: o.unsent}
+			u := &outgoing{status: s, size: size, queue: o.unsent}
 			o.byUUID[string(s.UUID)] = o.unsent.PushBack(u)
 			o.bytes += size
 			o.mu.Unlock()
@@ -79,7 +79,7 @@ func (o *outbox) acknowledged(uuid []byte) {
 	if e, ok := o.byUUID[string(uuid)]; ok {
 		u := e.Value.(*outgoing)
 		delete(o.byUUID, string(uuid))
-		u.home.Remove(e)
+		u.queue.Remove(e)
 		o.bytes -= u.size
 		o.broadcast()
 	}
@@ -107,7 +107,7 @@ func (o *outbox) all(retry time.Duration) (updates []executor.Call_Update) {
 
 func (o *outbox) move(e *list.Element, retry time.Duration) {
 	u := o.unsent.Remove(e).(*outgoing)
-	u.home, u.retryAt, u.pause = o.sent, time.Now().Add(retry), retry
+	u.queue, u.retryAt, u.pause = o.sent, time.Now().Add(retry), retry
 	o.byUUID[string(u.status.UUID)] = o.sent.PushBack(u)
 }
 
@@ -139,7 +139,7 @@ func (o *outbox) accepted(u *outgoing, retry time.Duration) {
 	e, ok := o.byUUID[string(u.status.UUID)]
 	switch {
 	case !ok: // acknowledged meanwhile
-	case u.home == o.unsent:
+	case u.queue == o.unsent:
 		o.move(e, retry)
 	default:
 		u.pause = min(2*u.pause, maxRetry)

@@ -197,7 +197,7 @@ func receiveClosed(t *testing.T, c <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-c:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("never closed")
 	}
 }

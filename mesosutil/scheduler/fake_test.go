@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
 
-const patience = time.Minute // only stops tests that hang; measures nothing
+const waitTimeout = time.Minute // only stops tests that hang; measures nothing
 
 // fakeMaster does what its test tells it; by default it accepts everything. It
 // responds in the codec of the request.
@@ -180,7 +180,7 @@ func (s *fakeStream) raw(frame string) {
 	select {
 	case s.frames <- []byte(frame):
 	case <-s.ended: // the client has left, so nothing can arrive any more
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		s.t.Fatal("the stream accepts no more events")
 	}
 }
@@ -229,7 +229,7 @@ func newDriver(t *testing.T, masters string, change func(*Config)) *Client {
 	must(t, err)
 	cfg := Config{
 		Master: masters, Framework: info, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
-		CallTimeout: patience, Logger: slog.New(slog.DiscardHandler),
+		CallTimeout: waitTimeout, Logger: slog.New(slog.DiscardHandler),
 	}
 	if change != nil {
 		change(&cfg)
@@ -304,7 +304,7 @@ func receive[T any](t *testing.T, from <-chan T, what string) T {
 			t.Fatalf("closed while waiting for %s", what)
 		}
 		return v
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("no sign of %s", what)
 	}
 	panic("unreachable")

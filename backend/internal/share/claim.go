@@ -33,8 +33,8 @@ const (
 	firstTurn   = time.Minute
 	longestTurn = 32 * time.Minute
 	pause       = 30 * time.Second
-	// offersCountFor is how long an offer is remembered. Mesos repeats a declined one after 5 s.
-	offersCountFor = 15 * time.Second
+	// offerTTL is how long an offer is remembered. Mesos repeats a declined one after 5 s.
+	offerTTL = 15 * time.Second
 	// tooSmallFor is how long an agent is not claimed again after it has proved too small.
 	tooSmallFor = 10 * time.Minute
 
@@ -44,29 +44,29 @@ const (
 
 // wait is the time for which a member wants to launch and has nothing running.
 type wait struct {
-	ticket   uint64 // lower for those that began earlier
-	since    time.Time
-	agents   map[string]*candidate
-	tooSmall map[string]sighting
-	hopeful  bool // the end of tasks would make room under its limits
+	ticket       uint64 // lower for those that began earlier
+	since        time.Time
+	agents       map[string]*candidate
+	tooSmall     map[string]freeSample
+	mayFitLimits bool // the end of tasks would make room under its limits
 
 	agent   string // of its latest claim
 	turn    time.Duration
 	turnEnd time.Time
 }
 
-// sighting is how many cores were free on an agent at some time.
-type sighting struct {
+// freeSample is how many cores were free on an agent at some time.
+type freeSample struct {
 	free float64
 	at   time.Time
 }
 
 // candidate is an agent that has room for a launch once its tasks have ended.
 type candidate struct {
-	sighting
-	size    fsm.Usage
-	reach   float64 // the free cores plus those of tasks
-	drained int     // how many offers in a row were too small although no task was left
+	freeSample
+	size           fsm.Usage
+	potentialCores float64 // the free cores plus those of tasks
+	drained        int     // how many offers in a row were too small although no task was left
 }
 
 func (c *candidate) missing() float64 { return max(c.size.TotalCores-c.free, 0) }
@@ -82,7 +82,7 @@ func (m *Member) Declined(agent string, free float64, size fsm.Usage) {
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	w, seen, tasks := m.wait, sighting{free, b.now()}, b.taskCores[agent]
+	w, seen, tasks := m.wait, freeSample{free, b.now()}, b.taskCores[agent]
 	if w == nil {
 		return
 	}
@@ -91,7 +91,7 @@ func (m *Member) Declined(agent string, free float64, size fsm.Usage) {
 	}
 	switch old := w.agents[agent]; {
 	case thousandths(free)+tasks >= thousandths(size.TotalCores):
-		w.add(agent, &candidate{sighting: seen, size: size, reach: float64(thousandths(free)+tasks) / 1000})
+		w.add(agent, &candidate{freeSample: seen, size: size, potentialCores: float64(thousandths(free)+tasks) / 1000})
 	case old != nil && tasks == 0:
 		// Offers and the log learn of a task's end at different times, so its cores may have been counted twice.
 		if old.drained++; old.drained > 1 {
@@ -104,11 +104,11 @@ func (m *Member) Declined(agent string, free float64, size fsm.Usage) {
 // add remembers a candidate, if necessary in place of a worse one.
 func (w *wait) add(agent string, c *candidate) {
 	if w.agents == nil {
-		w.agents, w.tooSmall = make(map[string]*candidate), make(map[string]sighting)
+		w.agents, w.tooSmall = make(map[string]*candidate), make(map[string]freeSample)
 	}
 	if w.agents[agent] == nil && len(w.agents) >= maxAgents {
 		for id, other := range w.agents {
-			if id != w.agent && (other.missing() > c.missing() || c.at.Sub(other.at) >= offersCountFor) {
+			if id != w.agent && (other.missing() > c.missing() || c.at.Sub(other.at) >= offerTTL) {
 				delete(w.agents, id)
 				break
 			}
@@ -144,14 +144,14 @@ func (b *Board) review() {
 			break
 		}
 		room := allowanceOf(v, m.want.Accounts, claims, tasks)
-		hoped := w.hopeful
-		w.hopeful = m.fitting(room) > 0
+		hoped := w.mayFitLimits
+		w.mayFitLimits = m.fitting(room) > 0
 		agent := w.choose(room, now)
 		if agent != "" {
 			claims = append(claims, claim{w.ticket, m.want.Accounts, agent, w.agents[agent].size})
 		}
 		// A member with a claim keeps asking for offers, in case Mesos prefers others.
-		if agent != "" || w.hopeful != hoped && m.fit == 0 {
+		if agent != "" || w.mayFitLimits != hoped && m.fit == 0 {
 			m.revive()
 		}
 	}
@@ -200,9 +200,9 @@ func (w *wait) choose(room Allowance, now time.Time) (best string) {
 	}
 	for id, c := range w.agents {
 		switch {
-		case now.Sub(c.at) >= offersCountFor:
+		case now.Sub(c.at) >= offerTTL:
 			delete(w.agents, id)
-		case !room.Allows(c.size) || thousandths(c.reach-room.Claimed[id]) < thousandths(c.size.TotalCores):
+		case !room.Allows(c.size) || thousandths(c.potentialCores-room.Claimed[id]) < thousandths(c.size.TotalCores):
 		case best == "" || cmp.Or(cmp.Compare(rank(id), rank(best)), cmp.Compare(id, best)) < 0:
 			best = id
 		}

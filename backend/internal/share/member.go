@@ -55,7 +55,7 @@ func (m *Member) Ask(w Want) Answer {
 	}
 	m.fit = m.fitting(out.Allowance)
 	m.setWaiting(m.fit < len(w.Sizes))
-	out.Blocked = m.waiting && m.fit == 0 && (m.wait == nil || !m.wait.hopeful)
+	out.Blocked = m.waiting && m.fit == 0 && (m.wait == nil || !m.wait.mayFitLimits)
 	out.Revive, m.woken = m.woken || wasShort && m.fit > before, false
 	return out
 }
