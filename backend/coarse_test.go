@@ -41,7 +41,7 @@ func TestPlansReachMesos(t *testing.T) {
 	wantEqual(t, "capability", s.mesos.Framework.GPUs, true)
 }
 
-func TestTheFrameworkIsSparks(t *testing.T) {
+func TestFrameworkInfoMatchesSpark(t *testing.T) {
 	f := newSuite(t, "spark.mesos.role", "eng", "spark.mesos.driver.frameworkId", "preset", "spark.mesos.driver.failoverTimeout", "3600.0").mesos.Framework
 	if f.Name != "test-mesos-dynamic-alloc" || f.User != "u" || f.Hostname != "dhost" {
 		t.Errorf("name, user and host = %q, %q, %q, want test-mesos-dynamic-alloc, u, dhost", f.Name, f.User, f.Hostname)
@@ -190,7 +190,7 @@ func TestImpossibleRequestsAreRefused(t *testing.T) {
 	}
 }
 
-func TestBeforeStart(t *testing.T) {
+func TestRequestsBeforeStartAreRefused(t *testing.T) {
 	state := fsm.New()
 	c, err := New(Config{State: state, Log: &fake.Log{State: state}, Master: "m:5050", Context: contextWith(), Logger: testLogger()})
 	if err != nil {
@@ -244,7 +244,7 @@ func TestStopKillsAndTearsDown(t *testing.T) {
 	}
 }
 
-func TestStopDoesNotWaitForEver(t *testing.T) {
+func TestStopDoesNotWaitForever(t *testing.T) {
 	s := newSuite(t, "spark.mesos.coarse.shutdownTimeout", "50ms")
 	s.offer(offerOf("1", execMem, 4))
 	s.launched("o1")
@@ -372,7 +372,7 @@ func TestARaisedTotalRevivesOffersAndAnIdleApplicationSuppressesThem(t *testing.
 	s.called("REVIVE", 1)
 }
 
-func TestTheSchedulerIsToldOfExecutorsThatAreOver(t *testing.T) {
+func TestEndedExecutorsAreReportedToTheScheduler(t *testing.T) {
 	tasks := new(fakeTasks)
 	s := suiteWith(t, func(c *Config) { c.Scheduler = tasks })
 	s.offer(offerOf("1", execMem, 4))
@@ -381,7 +381,7 @@ func TestTheSchedulerIsToldOfExecutorsThatAreOver(t *testing.T) {
 	tasks.wantTold(t, "executors lost", lostTo, "0: Executor finished with state LOST")
 }
 
-func TestWatch(t *testing.T) {
+func TestWatchReportsExistingExecutorsAndThenChanges(t *testing.T) {
 	s := newSuite(t)
 	s.offer(offerOf("1", execMem, 4))
 	s.launched("o1")

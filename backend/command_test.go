@@ -24,7 +24,7 @@ func settingsOf(t testing.TB, change func(*Context), pairs ...string) *Settings 
 }
 
 // The lines are those that the classes of Spark 3.5.1 gave, but for exec.
-func TestTheCommandIsSparks(t *testing.T) {
+func TestExecutorCommandMatchesSpark(t *testing.T) {
 	spec := ExecutorSpec{AppID: "FW", ExecutorID: "0", Host: "h1", Cores: 5}
 	const tail = " --driver-url spark://CoarseGrainedScheduler@dhost:34041 --executor-id 0 --cores 5 --app-id FW"
 	const class = "org.apache.spark.executor.CoarseGrainedExecutorBackend"
@@ -73,7 +73,7 @@ func TestTheCommandIsSparks(t *testing.T) {
 	}
 }
 
-func TestTheEnvironmentIsSparks(t *testing.T) {
+func TestExecutorEnvironmentMatchesSpark(t *testing.T) {
 	s := settingsOf(t, func(c *Context) { c.User = "me" },
 		"spark.executor.extraClassPath", "/cp", "spark.executor.defaultJavaOptions", "-Dd", "spark.executor.extraJavaOptions", "-Da={{APP_ID}} -De={{EXECUTOR_ID}}",
 		"spark.executor.memory", "2g", "spark.executorEnv.B", "2", "spark.executorEnv.A", "1", "spark.task.cpus", "3")
@@ -101,7 +101,7 @@ func TestTheEnvironmentIsSparks(t *testing.T) {
 }
 
 // Properties on the left, and the part of the task that Mesos gets for them on the right.
-func TestTheTaskIsSparks(t *testing.T) {
+func TestExecutorTaskMatchesSpark(t *testing.T) {
 	const docker, secret = "spark.mesos.executor.docker.", "spark.mesos.executor.secret."
 	for _, c := range []struct{ conf, want string }{
 		{"", `"name":"app 7"`},
@@ -187,7 +187,7 @@ func TestSettingsThatCannotBeUsedAreNamed(t *testing.T) {
 	})
 }
 
-func TestMemoryHasItsOverhead(t *testing.T) {
+func TestExecutorMemoryIncludesOverhead(t *testing.T) {
 	for _, c := range []struct {
 		conf []string
 		want int64
@@ -213,7 +213,7 @@ func fineSettings(t testing.TB, sc Context, pairs ...string) *Settings {
 }
 
 // The same for the executor of fine-grained tasks.
-func TestTheExecutorOfTasksIsSparks(t *testing.T) {
+func TestFineGrainedExecutorMatchesSpark(t *testing.T) {
 	const program, docker = "bin/spark-class org.apache.spark.executor.MesosExecutorBackend", "spark.mesos.executor.docker."
 	for _, c := range []struct{ conf, want string }{
 		{"", `"value":" /opt/spark/` + program},

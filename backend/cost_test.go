@@ -50,7 +50,7 @@ func TestAnUnusedOfferTakesNoAllocation(t *testing.T) {
 	}
 }
 
-func TestAnApplicationAtRestForgetsALargeCluster(t *testing.T) {
+func TestAnIdleApplicationForgetsALargeCluster(t *testing.T) {
 	s := newSuite(t, "spark.executor.cores", "1", "spark.cores.max", "1")
 	known := func() (agents int) {
 		for _, n := range s.Shortage().Agents {
@@ -94,7 +94,7 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 	knows(last, maxAgents)
 }
 
-func TestAFineGrainedApplicationAtRestForgetsUnusedAgents(t *testing.T) {
+func TestAnIdleFineGrainedApplicationForgetsUnusedAgents(t *testing.T) {
 	s := newFineSuite(t, nil)
 	for agents, kept := range map[int]int{maxAgentsWhenIdle: maxAgentsWhenIdle, maxAgentsWhenIdle + 1: 0} {
 		policy := newFinePolicy(s.Fine, nil)
@@ -106,7 +106,7 @@ func TestAFineGrainedApplicationAtRestForgetsUnusedAgents(t *testing.T) {
 }
 
 // The dispatcher parses the settings for each submission that uses the plug-in.
-func TestAllocationsOfParseSettings(t *testing.T) {
+func TestParseSettingsAllocatesLittle(t *testing.T) {
 	sc := Context{AppName: "a", SparkHome: "/s", Conf: props("spark.executor.cores", "2")}
 	n := testing.AllocsPerRun(10, func() {
 		if _, err := ParseSettings(sc); err != nil {

@@ -43,7 +43,7 @@ func free(cpus ...float64) (offers []mesos.Offer) {
 }
 
 // Most of these cases are upstream's.
-func TestWhatBecomesOfOffers(t *testing.T) {
+func TestOffersAreUsedOrDeclinedAccordingToTheSettings(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	exclude := func(x *fsm.Exclusion) func(*Situation) {
 		return func(s *Situation) { s.App.Exclusions = []*fsm.Exclusion{x} }

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
-func TestTheURLOfTheDriverAsGiven(t *testing.T) {
+func TestAnExplicitDriverURLIsValidatedAndUsedUnchanged(t *testing.T) {
 	for text, host := range map[string]string{
 		"spark://CoarseGrainedScheduler@h1:7000":                    "h1",
 		"spark://Other@[::1]:1":                                     "::1",

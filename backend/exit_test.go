@@ -10,7 +10,7 @@ import (
 
 // The messages are those of Mesos' executors. Spark's standalone master blames the application
 // for the same exit codes.
-func TestTheApplicationIsToBlameForTheEndOfAProcess(t *testing.T) {
+func TestExitStatusDecidesWhetherTheApplicationCausedAnExit(t *testing.T) {
 	const memory = "often because the host or the container ran out of memory"
 	for _, c := range []struct {
 		what    string

@@ -9,7 +9,7 @@ import (
 )
 
 // Spark's script starts a class that it does not know.
-func TestTheExecutorWithoutLibmesos(t *testing.T) {
+func TestFineGrainedExecutorStartsWithoutLibmesos(t *testing.T) {
 	home, sandbox := t.TempDir(), t.TempDir()
 	if err := os.Mkdir(filepath.Join(home, "bin"), 0o755); err != nil {
 		t.Fatal(err)

@@ -158,9 +158,9 @@ func TestNothingIsLaunchedThatAMemberWouldNotUnderstand(t *testing.T) {
 	wantEqual(t, "held back", s.Status().HeldBack[ReasonVersion], 1)
 }
 
-// TestOffersSayWhichExecutorsThereAre: the end of an executor is told once, to
+// TestOffersRevealWhichExecutorsAreRunning: the end of an executor is told once, to
 // whoever is subscribed then, and an agent that was away may come back with one.
-func TestOffersSayWhichExecutorsThereAre(t *testing.T) {
+func TestOffersRevealWhichExecutorsAreRunning(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
 	s.status(1, "1", mesos.TASK_FINISHED)

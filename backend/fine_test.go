@@ -49,7 +49,7 @@ func TestTheExecutorIsAddedOnce(t *testing.T) {
 	}
 }
 
-func TestAStatusIsToldBeforeItIsAcknowledged(t *testing.T) {
+func TestAStatusIsReportedBeforeItIsAcknowledged(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
 	s.status(1, "1", mesos.TASK_RUNNING)
@@ -67,7 +67,7 @@ func TestAStatusIsToldBeforeItIsAcknowledged(t *testing.T) {
 	wantEqual(t, "first update", s.tasks.updates[0].State, mesosutil.TaskRunning)
 }
 
-func TestMesosStatesAreToldInSparksWords(t *testing.T) {
+func TestMesosStatesAreReportedAsSparkStates(t *testing.T) {
 	s := newFineSuite(t, nil)
 	for i, c := range []struct {
 		state mesos.TaskState
@@ -86,8 +86,8 @@ func TestMesosStatesAreToldInSparksWords(t *testing.T) {
 	}
 }
 
-// TestATaskIDThatIsNoNumberIsNoEnd: Spark's driver stops at it.
-func TestATaskIDThatIsNoNumberIsNoEnd(t *testing.T) {
+// TestAStatusWithANonNumericTaskIDIsAcknowledgedAndIgnored: Spark's driver stops at it.
+func TestAStatusWithANonNumericTaskIDIsAcknowledgedAndIgnored(t *testing.T) {
 	s := newFineSuite(t, nil)
 	for _, id := range []string{"x", "", "-1", "01", "1 ", "99999999999999999999", "7"} {
 		s.mesos.Stream <- scheduler.EventUpdate{Status: mesos.TaskStatus{TaskID: mesos.TaskID{Value: id}, State: new(mesos.TASK_RUNNING), UUID: []byte(id + "u")}}
@@ -139,7 +139,7 @@ func TestAResultThatIsOnItsWayIsNotLostWithTheExecutor(t *testing.T) {
 	wantEqual(t, "held back", s.Status().HeldBack[ReasonLost], 1)
 }
 
-func TestAStatusThatSaysThatTheExecutorIsGone(t *testing.T) {
+func TestAnExecutorEndsWhenATaskStatusReportsItTerminated(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.LossWait = 10 * time.Millisecond })
 	s.run(1, "1")
 	s.status(1, "1", mesos.TASK_FAILED) // by itself
@@ -209,7 +209,7 @@ func TestBeforeAMaintenanceExecutorsFinishTheirTasksAndEnd(t *testing.T) {
 	})
 }
 
-func TestTheShortageOfTasksIsWhatTheLatestOffersHaveLeft(t *testing.T) {
+func TestTheTaskShortageReflectsTheLatestOffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFineSuite(t, nil)
 		s.offer(offerOf("1", execMem, 2))
@@ -229,7 +229,7 @@ func TestTasksCanHaveFractionsOfCores(t *testing.T) {
 	wantEqual(t, "cpus", mesosutil.ScalarSum(s.run(1, "1").Resources, "cpus"), 0.5)
 }
 
-func TestTheLossOfAnExecutorIsToldIfItsChangeWasMissed(t *testing.T) {
+func TestALostExecutorIsReportedEvenIfItsEventWasMissed(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.LossWait, c.Feed = time.Millisecond, fake.Overrun{Feed: c.State.Feed()} })
 	s.run(1, "1")
 	s.mesos.Stream <- scheduler.EventFailure{AgentID: "s1"}
@@ -262,7 +262,7 @@ func TestALaunchThatIsDroppedStartsNoExecutor(t *testing.T) {
 	})
 }
 
-func TestKillTask(t *testing.T) {
+func TestKillTaskKillsKnownTasksAndRefusesOthers(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.KillAgain = 5 * time.Millisecond })
 	ctx := t.Context()
 	for _, id := range []int64{0, 7, -1, math.MaxInt64} {
@@ -279,7 +279,7 @@ func TestKillTask(t *testing.T) {
 	s.do(s.KillTask(ctx, 1))
 }
 
-func TestReviveOffers(t *testing.T) {
+func TestOffersAreRevivedOnRequest(t *testing.T) {
 	s := newFineSuite(t, nil)
 	revived := func() int { return len(s.mesos.Calls("REVIVE")) }
 	wait.Until(t, "the first REVIVE of the subscription", func() bool { return revived() == 1 })
@@ -308,7 +308,7 @@ func TestAgentsThatDoNotMeetTheConstraintsStayRefused(t *testing.T) {
 	wait.Until(t, "REVIVE", func() bool { return len(s.mesos.Calls("REVIVE")) == 2 })
 }
 
-func TestTheSettingsOfFineGrainedMode(t *testing.T) {
+func TestFineGrainedSettingsAreValidated(t *testing.T) {
 	s := newFineSuite(t, nil)
 	wantEqual(t, "parallelism", s.DefaultParallelism(), 8)
 	wantEqual(t, "concurrent tasks", s.MaxNumConcurrentTasks(), 0)
@@ -332,9 +332,9 @@ func TestTheSettingsOfFineGrainedMode(t *testing.T) {
 	}
 }
 
-// TestAnExecutorOfOtherSettingsIsReplaced: Mesos takes no task that describes its
+// TestAnExecutorWithDifferentSettingsIsReplaced: Mesos takes no task that describes its
 // executor in another way than the one that runs.
-func TestAnExecutorOfOtherSettingsIsReplaced(t *testing.T) {
+func TestAnExecutorWithDifferentSettingsIsReplaced(t *testing.T) {
 	word := "old"
 	s := newFineSuite(t, func(c *Config) {
 		c.Executor = func(AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
@@ -369,7 +369,7 @@ func (s *fineSuite) restarted(change func()) {
 	wait.Until(s.t, "the subscription", func() bool { return s.Status().Subscribed })
 }
 
-func TestTheModesAreNotMixed(t *testing.T) {
+func TestAnApplicationCannotStartInTheOtherMode(t *testing.T) {
 	s := newFineSuite(t, nil)
 	ctx := t.Context()
 	n, body := fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Name: "n", Totals: []*fsm.ProfileTotal{{Total: 1}}}
@@ -385,7 +385,7 @@ func TestTheModesAreNotMixed(t *testing.T) {
 	}
 }
 
-func TestTheEndOfAFineGrainedApplication(t *testing.T) {
+func TestStopTearsDownAFineGrainedApplication(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
@@ -401,7 +401,7 @@ func TestTheEndOfAFineGrainedApplication(t *testing.T) {
 	}
 }
 
-func TestARemovedFrameworkIsTold(t *testing.T) {
+func TestARemovedFrameworkIsReportedToTheScheduler(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
 	_, err := s.resolve(t.Context(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
@@ -412,9 +412,9 @@ func TestARemovedFrameworkIsTold(t *testing.T) {
 	s.ended(1, mesosutil.TaskLost)
 }
 
-// TestAResultThatNobodyHadIsWaitedFor: the leader committed the end of a task and
+// TestAnUndeliveredResultIsAwaitedBeforeItsTaskIsReported: the leader committed the end of a task and
 // died before it could tell of it. Mesos sends the status again.
-func TestAResultThatNobodyHadIsWaitedFor(t *testing.T) {
+func TestAnUndeliveredResultIsAwaitedBeforeItsTaskIsReported(t *testing.T) {
 	for _, again := range []bool{true, false} {
 		s := newFineSuite(t, func(c *Config) {
 			if c.LaunchQuiet = time.Hour; !again {
@@ -435,7 +435,7 @@ func TestAResultThatNobodyHadIsWaitedFor(t *testing.T) {
 }
 
 // The answer to a question says how a task ended, and not what came of it.
-func TestAResultIsNotLostOverAnAnswerThatOvertakesIt(t *testing.T) {
+func TestAResultSurvivesAStatusThatOvertakesIt(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.LaunchQuiet = time.Hour })
 	for i, state := range []mesos.TaskState{mesos.TASK_FINISHED, mesos.TASK_FAILED} {
 		id := int64(i)
@@ -446,7 +446,7 @@ func TestAResultIsNotLostOverAnAnswerThatOvertakesIt(t *testing.T) {
 	}
 }
 
-func TestATakeOverAdoptsWhatThereIs(t *testing.T) {
+func TestANewLeaderAdoptsExistingTasksAndExecutors(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
 	s.run(4, "2")

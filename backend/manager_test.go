@@ -21,7 +21,7 @@ func contextWith(pairs ...string) Context {
 }
 
 // The cases of upstream's MesosClusterManagerSuite.
-func TestMesosClusterManagerSuite(t *testing.T) {
+func TestClusterManagerCreatesTheBackendOfTheConfiguredMode(t *testing.T) {
 	for _, c := range []struct {
 		name, url, coarse, master string
 		fine                      bool
@@ -59,7 +59,7 @@ func TestMesosClusterManagerSuite(t *testing.T) {
 	})
 }
 
-func TestURLsOfTheClusterManager(t *testing.T) {
+func TestClusterManagerRequiresAMesosMasterURL(t *testing.T) {
 	m := manager()
 	for url, want := range map[string]bool{
 		"mesos": true, "mesos://h:5050": true, "mesosphere": true, "Mesos://h": false, "spark://h:7077": false, "local": false, "": false, "xmesos://h": false,
@@ -87,7 +87,7 @@ func TestURLsOfTheClusterManager(t *testing.T) {
 	}
 }
 
-func TestManagersFindTheOneThatFits(t *testing.T) {
+func TestExactlyOneManagerMustMatchAURL(t *testing.T) {
 	var all Managers
 	if _, err := all.For("mesos://h"); !errors.Is(err, ErrNoManager) {
 		t.Errorf("For without managers = %v, want ErrNoManager", err)
@@ -106,7 +106,7 @@ func TestManagersFindTheOneThatFits(t *testing.T) {
 	}
 }
 
-func TestInitializeBindsTheTwo(t *testing.T) {
+func TestInitializeGivesTheSchedulerItsBackend(t *testing.T) {
 	m, ts := manager(), new(fakeTasks)
 	b, err := m.CreateSchedulerBackend(contextWith(), "mesos://h:5050", ts)
 	if err != nil {

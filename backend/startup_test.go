@@ -42,7 +42,7 @@ func TestExecutorsGetWhatTheyNeedToReachTheirDriver(t *testing.T) {
 	}
 }
 
-func TestTheFirstTotal(t *testing.T) {
+func TestTheInitialExecutorTotalFollowsTheSettings(t *testing.T) {
 	for _, c := range []struct {
 		conf []string
 		want int64

@@ -36,7 +36,7 @@ func (m *tokenMint) share(_ context.Context, data []byte) error {
 	return nil
 }
 
-func TestDelegationTokens(t *testing.T) {
+func TestDelegationTokensAreRenewedBeforeTheyExpire(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		mint tokenMint

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-func TestWhatADriverWaitsFor(t *testing.T) {
+func TestAWaitingDriverReportsWhatItWaitsFor(t *testing.T) {
 	onStage(t, func(c *dispatcher.Config) { c.Role = "spark" }, func(t *testing.T, s *stage, m *fake.Mesos) {
 		want := func(id, text string) {
 			t.Helper()
@@ -83,7 +83,7 @@ func TestWhatADriverWaitsFor(t *testing.T) {
 	})
 }
 
-func TestSubmissionsThatNoAgentCouldRun(t *testing.T) {
+func TestSubmissionsThatNoAgentCouldRunGetAWarning(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		offers(m, "o1")
 		s.want(m, "DECLINE")

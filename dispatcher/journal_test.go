@@ -11,7 +11,7 @@ import (
 )
 
 // A leader looks at the nodes again and again. Each look shows which of them are healthy.
-func TestLeadersTellWhatTheJournalLacks(t *testing.T) {
+func TestLeadersRecordOnlyEventsThatTheJournalLacks(t *testing.T) {
 	s, index := fsm.New(), uint64(0)
 	differ := make(map[string]int)
 	for i, c := range []struct {

@@ -49,7 +49,7 @@ func TestOffersAreDeclinedAndSuppressedWhileNothingWaits(t *testing.T) {
 	})
 }
 
-func TestReviveOncePerNewNeed(t *testing.T) {
+func TestOffersAreRevivedOncePerNewRequirement(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		offers(m, "o1")
 		s.want(m, "DECLINE")
@@ -63,7 +63,7 @@ func TestReviveOncePerNewNeed(t *testing.T) {
 	})
 }
 
-func TestTheEndOfATurnRevives(t *testing.T) {
+func TestTheEndOfATurnRevivesOffers(t *testing.T) {
 	onStage(t, func(c *dispatcher.Config) { c.HoldAfter, c.HoldFor = time.Millisecond, time.Hour }, func(t *testing.T, s *stage, m *fake.Mesos) {
 		if err := s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Cores: new(2.0)}, dispatcher.Request{}); err != nil {
 			t.Fatal(err)
@@ -87,7 +87,7 @@ func TestTheEndOfATurnRevives(t *testing.T) {
 
 // Two drivers fall due one after the other, and each one triggers a REVIVE. The
 // offers that arrived for the first were declined for two minutes.
-func TestEachDueRetryRevives(t *testing.T) {
+func TestEachDueRetryRevivesOffers(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		var ids []string
 		for range 2 {
@@ -109,7 +109,7 @@ func TestEachDueRetryRevives(t *testing.T) {
 	})
 }
 
-func TestIntentBeforeAcceptAndCommitBeforeAcknowledge(t *testing.T) {
+func TestCommitsPrecedeAcceptAndAcknowledge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, nil)
 		s.onCall = func(c fake.Call) error {
@@ -135,7 +135,7 @@ func TestIntentBeforeAcceptAndCommitBeforeAcknowledge(t *testing.T) {
 	})
 }
 
-func TestFailedAccept(t *testing.T) {
+func TestAFailedAcceptIsRetriedOrReconciled(t *testing.T) {
 	fails := func(kind error) func(fake.Call) error {
 		done := false
 		return func(c fake.Call) error {
@@ -179,7 +179,7 @@ func TestFailedAccept(t *testing.T) {
 }
 
 // If a plan is truncated, the rest of an accepted offer is wanted back at once.
-func TestMoreDriversThanOnePlanHolds(t *testing.T) {
+func TestDriversBeyondOnePlanLaunchOnTheNextOffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := withQueue(t, 4100)
 		all := func(id string) scheduler.EventOffers {
@@ -197,7 +197,7 @@ func TestMoreDriversThanOnePlanHolds(t *testing.T) {
 }
 
 // A log that hangs must not keep a deposed leader from stopping.
-func TestDeposedWhileTheLogHangs(t *testing.T) {
+func TestADeposedLeaderStopsEvenIfTheLogHangs(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		s.submit(nil)
 		asked := make(chan struct{}, 10)
@@ -226,7 +226,7 @@ func TestDeposedWhileTheLogHangs(t *testing.T) {
 
 // If it is unknown whether an intent or status was committed, the session ends at
 // once, and the next one starts from the state.
-func TestUnknownOutcomeInTheLoops(t *testing.T) {
+func TestADriverIsLaunchedAfterACommitWithUnknownOutcome(t *testing.T) {
 	for _, done := range []bool{true, false} {
 		t.Run(fmt.Sprintf("carried out=%v", done), staged(func(c *dispatcher.Config) { c.Resubscribe = time.Hour }, func(t *testing.T, s *stage, m *fake.Mesos) {
 			id := s.submit(nil)
@@ -406,7 +406,7 @@ func TestDriversFromABackupWaitUntilMesosKnowsAllTasks(t *testing.T) {
 }
 
 // An operator drains the agent: Mesos reports its tasks as killed.
-func TestADrainedAgentIsALostOne(t *testing.T) {
+func TestADrainedAgentCountsAsLost(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		supervised := map[string]string{"spark.driver.supervise": "true"}
 		restarts, killed, ends := s.launch(m, supervised), s.launch(m, supervised), s.launch(m, nil)

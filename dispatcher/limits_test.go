@@ -59,7 +59,7 @@ func (s *stage) schedule(name, cron string) {
 }
 
 // The state accepts no times after the year 9999. A leader whose clock is there asks once a minute.
-func TestARefusedTimeOfAScheduleIsNotRepeatedAtOnce(t *testing.T) {
+func TestARefusedScheduledRunIsNotRetriedAtOnce(t *testing.T) {
 	end := time.UnixMilli(fsm.MaxTimeMs)
 	onStage(t, func(c *dispatcher.Config) { c.Clock = func() time.Time { return end } }, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		var tries atomic.Int32

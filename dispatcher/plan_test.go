@@ -63,7 +63,7 @@ func during(s *stage, f func()) {
 // A plan is one decision but takes several log entries. Each agent still gets a
 // single ACCEPT with all of its drivers, since the rest of an accepted offer
 // returns only later.
-func TestPlanOfSeveralLogEntries(t *testing.T) {
+func TestALargePlanIsCommittedInSeveralLogEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := withQueue(t, 900)
 		m.Stream <- rooms(9, 100)
@@ -97,7 +97,7 @@ func TestLargeDriversAreLaunchedInSmallParts(t *testing.T) {
 	})
 }
 
-func TestOfferRescindedWhileThePlanIsCarriedOut(t *testing.T) {
+func TestAnOfferRescindedDuringAPlanIsNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := withQueue(t, 900)
 		revived := len(m.Calls("REVIVE"))
@@ -121,7 +121,7 @@ func TestOfferRescindedWhileThePlanIsCarriedOut(t *testing.T) {
 
 // If the subscription ends, the rest of the plan launches nothing, so nothing has
 // to be undone.
-func TestSubscriptionLostWhileThePlanIsCarriedOut(t *testing.T) {
+func TestALostSubscriptionAbandonsTheRestOfThePlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := withQueue(t, 900)
 		during(s, func() {

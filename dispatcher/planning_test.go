@@ -74,7 +74,7 @@ func (p slowPlan) declines(offer string) {
 	}
 }
 
-func TestWhileAPlanIsMade(t *testing.T) {
+func TestEventsAreHandledWhileAPlanIsComputed(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, slowPlan){
 		"statuses and kills do not wait": func(_ *testing.T, p slowPlan) {
 			p.m.Update(p.running, "agent", mesos.TASK_RUNNING)

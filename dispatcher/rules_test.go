@@ -80,7 +80,7 @@ func TestNoDriverStartsWhereMaintenanceIsNear(t *testing.T) {
 
 // Spark loses part of the offer, and keeps a record without a reason that breaks
 // its page.
-func TestADriverThatCannotBeBuiltEndsWithItsReasonAndTakesNothingAlong(t *testing.T) {
+func TestADriverWhoseTaskCannotBeBuiltFailsWithoutAffectingOthers(t *testing.T) {
 	badLabels, err := dispatcher.EncodeSpec(&launch.Description{
 		Name: "d", Command: "true", Cores: 1, MemoryMiB: 100, Queue: "default",
 		Properties: []launch.KV{{Key: launch.KeyLabels, Value: "nocolon"}},
@@ -132,7 +132,7 @@ func (s *stage) launched(n int) (tasks []string) {
 }
 
 // Spark asks about all drivers in a single message, and only when it registers.
-func TestEverySubscriptionAsksExplicitlyInBatchesThenImplicitly(t *testing.T) {
+func TestEverySubscriptionReconcilesExplicitlyInBatchesThenImplicitly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, func(c *dispatcher.Config) {
 			c.ReconcileAgain = time.Hour
@@ -198,7 +198,7 @@ func TestNothingOvertakesAnAccept(t *testing.T) {
 	}
 }
 
-func TestUpstreamsThreeGauges(t *testing.T) {
+func TestSparksThreeGaugesCountDrivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		s := newStage(t, func(c *dispatcher.Config) { c.Registerer = reg })
@@ -334,7 +334,7 @@ func TestASubmissionLimitsItsOwnRetries(t *testing.T) {
 }
 
 // After a long idle time, Spark's dispatcher still receives offers and declines them.
-func TestSuppressedOffersStaySoOverAKillOfWhatNeverRan(t *testing.T) {
+func TestKillingTheOnlyQueuedDriverSuppressesOffersAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, func(c *dispatcher.Config) { c.SuppressAfter = 5 * time.Millisecond })
 		m := s.session()
@@ -369,7 +369,7 @@ func TestEachStatusIsLoggedWithTheReasonThatMesosGave(t *testing.T) {
 	})
 }
 
-func TestASubscriptionThatEndsIsTriedAgainAndSaidMeanwhile(t *testing.T) {
+func TestAnEndedSubscriptionIsReportedAndRetried(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		wait.Until(s.t, "subscribed", func() bool { return s.leader.Status().Subscribed })
 		m.End <- fmt.Errorf("framework is not authorized: %w", errBroken)

@@ -231,7 +231,7 @@ func (h *history) check() {
 }
 
 // Every time is run, skipped, missed or uncertain exactly once, unless it falls into a pause.
-func TestNoTimeIsLostOrDoubled(t *testing.T) {
+func TestNoScheduledRunIsLostOrDuplicated(t *testing.T) {
 	for seed := range *seeds {
 		h := &history{Rand: rand.New(rand.NewPCG(seed, 41)), t: t, state: fsm.New(), ran: make(map[int64]int), unsure: make(map[int64]bool)}
 		// The clocks of one of the zones are changed on the next day.

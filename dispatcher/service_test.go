@@ -39,7 +39,7 @@ func unknownOnce(err error) func() error {
 
 // The first attempt is executed but its response is lost. The second one finds
 // the result.
-func TestLostAnswerIsFoundAgain(t *testing.T) {
+func TestASubmissionWhoseResponseIsLostIsNotDuplicated(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.log.Intercept(nil, unknownOnce(nil))
 		r, err := s.svc.Submit(t.Context(), command, dispatcher.Request{})
@@ -73,7 +73,7 @@ func TestALongNameIsKeptOnlyInTheSubmission(t *testing.T) {
 }
 
 // Whoever may read sees the names of drivers, and spark-submit takes them from pre-signed links.
-func TestANameShowsNoSignature(t *testing.T) {
+func TestADriverNameHidesURLSignatures(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		r, err := s.svc.Submit(t.Context(), launch.Submission{
 			AppResource: "https://bucket/pi.py?X-Amz-Signature=hush", Properties: map[string]string{"spark.app.name": "pi.py?X-Amz-Signature=hush"},
@@ -106,7 +106,7 @@ func TestUnknownOutcomeStaysUnknown(t *testing.T) {
 	}
 }
 
-func TestNotReadyBeforeTheFirstSubscription(t *testing.T) {
+func TestRequestsAreRefusedBeforeTheFirstSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, nil)
 		s.session()
@@ -180,7 +180,7 @@ func TestTheClusterSaysWhenItsQueueIsFull(t *testing.T) {
 	})
 }
 
-func TestTheJournalTellsOfLostAgents(t *testing.T) {
+func TestTheJournalRecordsLostAgents(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		go s.svc.WriteEvents(t.Context())
 		s.submit(nil)
@@ -196,7 +196,7 @@ func TestTheJournalTellsOfLostAgents(t *testing.T) {
 	})
 }
 
-func TestKeyNamesOneSubmission(t *testing.T) {
+func TestAnIdempotencyKeyIdentifiesOneSubmission(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		key := dispatcher.Request{Key: "k"}
 		a, err := s.svc.Submit(t.Context(), command, key)
@@ -270,7 +270,7 @@ func TestDriverIDsHaveTheLocalTimeAndANumber(t *testing.T) {
 	})
 }
 
-func TestDescriptionRules(t *testing.T) {
+func TestAStoredDriverMatchesItsSubmission(t *testing.T) {
 	onStage(t, configured(t, nil), func(t *testing.T, s *stage, _ *fake.Mesos) {
 		r, err := s.svc.Submit(t.Context(), launch.Submission{
 			AppResource: "http://h/app.jar", MainClass: "Main", Args: []string{"a", ""}, ClientSparkVersion: "3.5.1",

@@ -51,7 +51,7 @@ func (s *stage) queue() (ids []string) {
 	return ids
 }
 
-func TestUpstreamQueue(t *testing.T) {
+func TestDriversAreQueuedAsInSpark(t *testing.T) {
 	t.Run("can queue drivers", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		offers(m, "o")
 		s.want(m, "DECLINE") // from now on, Mesos withholds it
@@ -104,7 +104,7 @@ func TestUpstreamQueue(t *testing.T) {
 	}))
 }
 
-func TestUpstreamOffers(t *testing.T) {
+func TestOffersAreUsedAsInSpark(t *testing.T) {
 	t.Run("can handle multiple roles", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		r := func(name, role string, v float64) mesos.Resource {
 			return mesosutil.NewScalarResource(name, v, role, nil)
@@ -146,7 +146,7 @@ func TestUpstreamOffers(t *testing.T) {
 	}))
 }
 
-func TestUpstreamSupervision(t *testing.T) {
+func TestDriversAreSupervisedAsInSpark(t *testing.T) {
 	supervised := props{"spark.driver.supervise": "true"}
 	t.Run("can kill supervised drivers", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		id := s.launch(m, supervised)

@@ -133,7 +133,7 @@ func (n *node) kill() {
 	}
 }
 
-func TestCoarse(t *testing.T) {
+func TestTheCoarseExampleKeepsItsExecutorsAcrossAFailover(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{Agents: 2})
 	nodes := start(t, build(t, "coarse"), "-master", m.Addr(), "-command", "exec sleep 100000")
 	executors := func() map[string]int {

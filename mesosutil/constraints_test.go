@@ -9,7 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-func TestParseConstraintsGrammar(t *testing.T) {
+func TestParseConstraintsAcceptsValidForms(t *testing.T) {
 	for text, want := range map[string]Constraints{
 		"":                                      nil,
 		"os:centos7;zone:us-east-1a,us-east-1b": {{"os", []string{"centos7"}}, {"zone", []string{"us-east-1a", "us-east-1b"}}},
@@ -125,7 +125,7 @@ func TestConstraintsMatchByAttributeType(t *testing.T) {
 	}
 }
 
-func TestUnmetTellsTheFirstConstraintThatFails(t *testing.T) {
+func TestUnmetReturnsTheFirstConstraintThatFails(t *testing.T) {
 	cs, _ := ParseConstraints("a:1;b:2;c:3")
 	c, unmet := cs.Unmet([]mesos.Attribute{textAttr("a", "1"), textAttr("b", "x")})
 	if !unmet || c.Attribute != "b" {

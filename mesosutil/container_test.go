@@ -25,7 +25,7 @@ func TestContainerWithoutImageIsAnEmptyMesosContainer(t *testing.T) {
 	}
 }
 
-func TestDockerContainer(t *testing.T) {
+func TestDockerSettingsReachTheContainerInfo(t *testing.T) {
 	got := containerOf(t, map[string]string{
 		DockerImageKey: "some_image", DockerForceKey: "true",
 		DockerVolumesKey: "/host_vol:/container_vol:ro", DockerPortMapsKey: "8080:80:tcp", DockerParamsKey: "a=1,b=2,c=3",
@@ -94,7 +94,7 @@ func TestParseContainerNamesTheKeyOfABadValue(t *testing.T) {
 	}
 }
 
-func TestFetchURIs(t *testing.T) {
+func TestFetchURIsTrimsEntriesAndSetsTheCacheFlag(t *testing.T) {
 	yes := true
 	got := FetchURIs([]string{" http://a ", "", "hdfs://b"}, true)
 	if diff := cmp.Diff([]mesos.CommandInfo_URI{{Value: "http://a", Cache: &yes}, {Value: "hdfs://b", Cache: &yes}}, got); diff != "" {
@@ -134,7 +134,7 @@ func TestFilesAreFetchedFromTheRightPlaceUnderTheRightName(t *testing.T) {
 	}
 }
 
-func TestPackageNames(t *testing.T) {
+func TestPackageNamesAreDerivedFromTheURI(t *testing.T) {
 	for uri, want := range map[string][3]string{
 		"s3a://b/spark-3.5.1-bin.tgz":   {"spark-3.5.1-bin.tgz", "spark-3", "cd spark-3*"},
 		"hdfs:///test-app-1.0.0.tgz":    {"test-app-1.0.0.tgz", "test-app-1", "cd test-app-1*"},

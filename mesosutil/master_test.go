@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-func TestParseMaster(t *testing.T) {
+func TestParseMasterAcceptsHostsAndZooKeeperURLs(t *testing.T) {
 	for in, want := range map[string]Master{
 		"host":                         {Hosts: []string{"host:5050"}},
 		" host:1 ":                     {Hosts: []string{"host:1"}},
@@ -33,7 +33,7 @@ func TestParseMaster(t *testing.T) {
 	}
 }
 
-func TestParseMasterRefuses(t *testing.T) {
+func TestParseMasterRefusesMalformedURLs(t *testing.T) {
 	var many []string
 	for i := range 65 {
 		many = append(many, fmt.Sprintf("h%d", i))

@@ -30,7 +30,7 @@ func TestWantedPortsAreTheFixedOnesInKeyOrder(t *testing.T) {
 	}
 }
 
-func TestCheckPorts(t *testing.T) {
+func TestCheckPortsRequiresTheWantedPortsToBeOffered(t *testing.T) {
 	offered := []mesos.Value_Range{{Begin: 3000, End: 3001}, {Begin: 4000, End: 4000}}
 	for _, tc := range []struct {
 		wanted []uint64
@@ -52,7 +52,7 @@ func TestCheckPorts(t *testing.T) {
 	}
 }
 
-func TestPartitionPortResources(t *testing.T) {
+func TestPartitionPortResourcesSplitsOffTheWantedPorts(t *testing.T) {
 	mine, other := portsOf("my_role", 3000, 5000), portsOf("other_role", 2000, 2500)
 	tests := map[string]struct {
 		wanted          []uint64

@@ -151,7 +151,7 @@ func TestResourceRoleReadsTheReservationStack(t *testing.T) {
 	}
 }
 
-func TestResolveRole(t *testing.T) {
+func TestResolveRoleAppliesTheDefaultAndRefusesInvalidNames(t *testing.T) {
 	for in, want := range map[string]string{"": "*", "*": "*", "prod": "prod", "a/b": "a/b"} {
 		if got, err := ResolveRole(in); err != nil || got != want {
 			t.Errorf("ResolveRole(%q) = %q, %v, want %q", in, got, err, want)
@@ -164,7 +164,7 @@ func TestResolveRole(t *testing.T) {
 	}
 }
 
-func TestMemoryOverhead(t *testing.T) {
+func TestMemoryOverheadIsExplicitOrDerivedFromTheHeap(t *testing.T) {
 	ptr := func(v int64) *int64 { return &v }
 	for _, tc := range []struct {
 		heap     int64

@@ -12,7 +12,7 @@ import (
 
 func label(k, v string) mesos.Label { return mesos.Label{Key: k, Value: &v} }
 
-func TestParseLabelsGrammar(t *testing.T) {
+func TestParseLabelsAcceptsValidForms(t *testing.T) {
 	for text, want := range map[string][]mesos.Label{
 		"":                        nil,
 		"key:value":               {label("key", "value")},
@@ -65,7 +65,7 @@ func volume(host, container string, mode mesos.Volume_Mode) mesos.Volume {
 	return v
 }
 
-func TestParseVolumesGrammar(t *testing.T) {
+func TestParseVolumesAcceptsValidForms(t *testing.T) {
 	got, err := ParseVolumes(SplitList("/a,/b:/b,/c:/c:rw,/d:ro,/e:/e:ro, /f:rw,, /host_vol:/container_vol:ro"))
 	want := []mesos.Volume{
 		volume("", "/a", mesos.RW), volume("/b", "/b", mesos.RW), volume("/c", "/c", mesos.RW), volume("", "/d", mesos.RO),
@@ -91,7 +91,7 @@ func TestVolumesStrictRefusesAndLenientSkips(t *testing.T) {
 	}
 }
 
-func TestParsePortMappingsGrammar(t *testing.T) {
+func TestParsePortMappingsAcceptsOnlyValidForms(t *testing.T) {
 	tcp := "tcp"
 	got, err := ParsePortMappings(SplitList("80:8080,53:53:udp,8080:80:tcp"))
 	want := []PortMapping{
@@ -130,7 +130,7 @@ func TestParametersLenientSkipsWhatHasNoValue(t *testing.T) {
 	}
 }
 
-func TestParseParametersGrammar(t *testing.T) {
+func TestParseParametersAcceptsOnlyValidForms(t *testing.T) {
 	got, err := ParseParameters([]string{"env=A=b", "x="})
 	if diff := cmp.Diff([]mesos.Parameter{{Key: "env", Value: "A=b"}, {Key: "x"}}, got); diff != "" {
 		t.Errorf("ParseParameters (-want +got):\n%s", diff)
@@ -242,7 +242,7 @@ func TestRefuseDurationsFallBack(t *testing.T) {
 	}
 }
 
-func TestDeclineText(t *testing.T) {
+func TestDeclineTextDescribesTheOfferAndTheReason(t *testing.T) {
 	offer := &mesos.Offer{ID: mesos.OfferID{Value: "o1"}, Attributes: []mesos.Attribute{textAttr("os", "x")},
 		Resources: []mesos.Resource{scalarOf("cpus", "", 1.5), scalarOf("mem", "", 1024), portsOf("*", 1, 2)}}
 	if got, want := DeclineText(offer, "unmet", new(120*time.Second)), "Declining offer: o1 with attributes: os:x mem: 1024 cpu: 1.5 port: [1-2] for 120 s (reason: unmet)"; got != want {
@@ -253,7 +253,7 @@ func TestDeclineText(t *testing.T) {
 	}
 }
 
-func TestWithoutFrameworkIDCopies(t *testing.T) {
+func TestWithoutFrameworkIDReturnsACopy(t *testing.T) {
 	in := map[string]string{FrameworkIDKey: "x", "a": "b"}
 	if got := WithoutFrameworkID(in); !cmp.Equal(got, map[string]string{"a": "b"}) || len(in) != 2 {
 		t.Errorf("got %v, input %v", got, in)

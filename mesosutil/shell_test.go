@@ -38,7 +38,7 @@ func TestShellEscapeWritesSparksBytes(t *testing.T) {
 	}
 }
 
-func TestShellEscapeClosesSparksGaps(t *testing.T) {
+func TestShellEscapeQuotesWhatSparkMisses(t *testing.T) {
 	for in, want := range map[string]string{
 		`"a";cmd;"b"`:    `"\"a\";cmd;\"b\""`,
 		"'a';cmd;'b'":    `"'a';cmd;'b'"`,
@@ -72,7 +72,7 @@ func TestShellEscapeSurvivesTheShell(t *testing.T) {
 	}
 }
 
-func TestAShellWordIsTheTextItself(t *testing.T) {
+func TestShellWordSurvivesTheShell(t *testing.T) {
 	for _, w := range []string{"", `""`, `"a b"`, `'a b'`, `"$HOME"`, "'$HOME'", `"{\"a\": 1}"`, `{"a": 1}`, "'a' or 'b'", "plain", "a\nb", `\`, "!", "-n"} {
 		if got := shellWords(t, ShellWord(w)); len(got) != 1 || got[0] != w {
 			t.Errorf("the shell read ShellWord(%q) as %q, want the same single word", w, got)
@@ -89,7 +89,7 @@ func shellWords(t *testing.T, line string) []string {
 	return strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
 }
 
-func TestLibraryPathPrefix(t *testing.T) {
+func TestLibraryPathPrefixExtendsTheLibraryPath(t *testing.T) {
 	for want, paths := range map[string][]string{
 		"": nil,
 		`LD_LIBRARY_PATH="/el:/l1:/l2:$LD_LIBRARY_PATH"`:             {"/el", "/l1", "/l2"},

@@ -201,7 +201,7 @@ func TestOneWayMessagesReleaseTheirMemory(t *testing.T) {
 	wait.Until(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
 }
 
-func TestTheUserAtTheOtherEnd(t *testing.T) {
+func TestTheUserOfALocalPeerIsIdentified(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
 		l, err := net.Listen("tcp", address)
 		if err != nil {

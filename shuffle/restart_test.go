@@ -76,7 +76,7 @@ func (c *child) kill() {
 	}
 }
 
-func TestKillAndRestartInTheMiddleOfAStream(t *testing.T) {
+func TestBlocksAreServedAgainAfterAKillInMidStream(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	service := startChild(t, dir, port.Addr(t), nil)
 	c := dialAddr(t, service.addr, nil)

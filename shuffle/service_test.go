@@ -117,9 +117,9 @@ func TestBlocksArriveWhicheverWayTheyAreAskedFor(t *testing.T) {
 	}
 }
 
-// TestGoldenBytes sends the exact bytes that Spark sends, and compares the
+// TestRepliesMatchTheGoldenBytes sends the exact bytes that Spark sends, and compares the
 // exact bytes of the response.
-func TestGoldenBytes(t *testing.T) {
+func TestRepliesMatchTheGoldenBytes(t *testing.T) {
 	s := start(t, nil)
 	c := dial(t, s, nil)
 	e := newExecutor(t, "app", "1")
@@ -198,7 +198,7 @@ func TestRefusalsKeepTheConnection(t *testing.T) {
 	}
 }
 
-func TestChunkRules(t *testing.T) {
+func TestChunksMustBeFetchedInOrder(t *testing.T) {
 	s := start(t, nil)
 	c := dial(t, s, nil)
 	e := newExecutor(t, "app", "1")
@@ -249,7 +249,7 @@ func TestChunkRules(t *testing.T) {
 	}
 }
 
-func TestOtherRequests(t *testing.T) {
+func TestRequestsOtherThanFetchesAreAnswered(t *testing.T) {
 	s := start(t, nil)
 	c := dial(t, s, nil)
 	e := newExecutor(t, "app", "1")
@@ -407,7 +407,7 @@ func TestSilentApplicationsAreRemovedWithTheirFiles(t *testing.T) {
 	}
 }
 
-func TestHealthAndMetrics(t *testing.T) {
+func TestHealthAndMetricsAreServedOverHTTP(t *testing.T) {
 	s := start(t, func(c *shuffle.Config) { c.HTTPAddr = "127.0.0.1:0" })
 	c := dial(t, s, nil)
 	e := newExecutor(t, "app", "1")

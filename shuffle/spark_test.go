@@ -207,10 +207,10 @@ const (
 	blocksServed = "ha_dispatcher_shuffle_blocks_served_total"
 )
 
-// TestRealSparkJobs runs shuffles of several shapes, each with and without the
+// TestRealSparkJobsShuffleThroughTheService runs shuffles of several shapes, each with and without the
 // service. With it, all executors are killed between map and reduce: the
 // results must be the same, and no map task may run again.
-func TestRealSparkJobs(t *testing.T) {
+func TestRealSparkJobsShuffleThroughTheService(t *testing.T) {
 	three, four := sparkfixture.Require(t), sparkfixture.Require4(t)
 	encrypted := map[string]string{"spark.authenticate": "true", "spark.authenticate.secret": "s3cret", "spark.network.crypto.enabled": "true"}
 	jobs := []job{

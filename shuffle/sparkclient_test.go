@@ -78,9 +78,9 @@ func sparkClient(t *testing.T, spark *sparkfixture.Spark, s *shuffle.Service, e 
 	return nil, nil
 }
 
-// TestRealSparkShuffleClient makes the client classes of Spark 3.5 and 4 send every
+// TestRealSparkShuffleClientFetchesBlocks makes the client classes of Spark 3.5 and 4 send every
 // request they know, with each kind of authentication.
-func TestRealSparkShuffleClient(t *testing.T) {
+func TestRealSparkShuffleClientFetchesBlocks(t *testing.T) {
 	engine := func(more ...string) map[string]string {
 		m := map[string]string{"spark.authenticate": "true", "spark.network.crypto.enabled": "true"}
 		for i := 0; i < len(more); i += 2 {
@@ -168,9 +168,9 @@ func checkSparkClient(t *testing.T, spark *sparkfixture.Spark, s *shuffle.Servic
 	}
 }
 
-// TestRealSparkMesosDriver checks the driver's side of Spark on Mesos: it registers,
+// TestRealSparkMesosDriverKeepsItsFilesWhileItSendsHeartbeats checks the driver's side of Spark on Mesos: it registers,
 // its heartbeats keep the application, and its death removes it.
-func TestRealSparkMesosDriver(t *testing.T) {
+func TestRealSparkMesosDriverKeepsItsFilesWhileItSendsHeartbeats(t *testing.T) {
 	spark := sparkfixture.Require(t)
 	s := start(t, func(c *shuffle.Config) { c.CleanerInterval = 50 * time.Millisecond })
 	e := newExecutor(t, "app", "1")

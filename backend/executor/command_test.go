@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 )
 
-func TestParseCommand(t *testing.T) {
+func TestParseCommandAcceptsOnlyValidCommands(t *testing.T) {
 	for data, wrong := range map[string]string{
 		`{"argv":["date"]}`: "",
 		`{"shell":"date","env":{"A":""},"timeout":"1h30m"}`: "",

@@ -31,7 +31,7 @@ const (
 	killed   = mesos.TASK_KILLED
 )
 
-func TestCommands(t *testing.T) {
+func TestCommandsRunAndReportTheirOutcome(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("ok", executor.Command{Argv: []string{"sh", "-c", "echo out; echo err >&2; pwd; echo $WHO; env"}, Env: map[string]string{"WHO": "me"}})
@@ -91,7 +91,7 @@ func TestCommandsAreKilled(t *testing.T) {
 	}
 }
 
-func TestRunners(t *testing.T) {
+func TestRunnersReportProgressResultsAndPanics(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "words")
 	s.launch("panic", "panic")
@@ -122,7 +122,7 @@ func TestRunners(t *testing.T) {
 
 // SHUTDOWN ends all tasks. When the executor exits with 0, the agent has their
 // last updates.
-func TestShutdown(t *testing.T) {
+func TestShutdownKillsAllTasksAndExitsCleanly(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	s := schedule(t, m.Addr(), "words")
 	s.info.ShutdownGracePeriod = &mesos.DurationInfo{Nanoseconds: int64(waitTimeout)}
@@ -198,7 +198,7 @@ func TestNothingIsLostWhenTheAgentRestarts(t *testing.T) {
 }
 
 // If the agent does not come back, the executor ends its tasks.
-func TestAgentThatStaysAway(t *testing.T) {
+func TestTasksEndWhenTheAgentDoesNotReturn(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{RecoveryTimeout: 200 * time.Millisecond, ExecutorReregistrationTimeout: waitTimeout})
 	s := schedule(t, m.Addr(), "commands")
 	s.launch("a", executor.Command{Shell: "echo $$ > pid; exec sleep 1000"})

@@ -6,7 +6,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-func TestTheFeedOfOneApplication(t *testing.T) {
+func TestAnApplicationsFeedKeepsRecentChangesAndReportsGaps(t *testing.T) {
 	f := newAppFeed()
 	_, _, wake := f.Since(f.Next(), 0)
 	for i := range feedLength + 10 {

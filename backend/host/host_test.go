@@ -76,7 +76,7 @@ func TestAnOperatorIsToldApartFromTheOwner(t *testing.T) {
 	}
 }
 
-func TestTheLifeOfAnApplication(t *testing.T) {
+func TestAnApplicationRegistersScalesAndStops(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	f := newFixture(t, func(c *Config) { c.Registerer = reg })
 	if first, known := f.register(app("pi")); first.ID != "pi" || known || first.State != api.AppStarting {
@@ -119,7 +119,7 @@ func TestTheLifeOfAnApplication(t *testing.T) {
 	})
 }
 
-func TestWhyAnApplicationGetsNoExecutor(t *testing.T) {
+func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Role = "spark" })
 	for name, c := range map[string]struct {
 		properties []string
@@ -166,7 +166,7 @@ func TestWhyAnApplicationGetsNoExecutor(t *testing.T) {
 }
 
 // A full agent offers nothing any more, so its exclusion must not wait for an offer to be known.
-func TestAFullAgentIsExcluded(t *testing.T) {
+func TestExplainReportsTheExclusionOfAFullAgent(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a", "spark.executor.cores", "9"))
 	f.do(f.SetTotals(t.Context(), "a", executors(1), api.Request{}))
@@ -186,7 +186,7 @@ func TestAFullAgentIsExcluded(t *testing.T) {
 	}
 }
 
-func TestMesosIsToldOfTheApplicationAsItWants(t *testing.T) {
+func TestAnApplicationsSettingsOverrideTheFrameworkDefaults(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Role = "cluster" })
 	f.register(app("plain", "spark.mesos.driver.failoverTimeout", "30"))
 	f.register(app("own", "spark.mesos.role", "mine", "spark.mesos.driver.failoverTimeout", "7200"))
@@ -207,7 +207,7 @@ func TestMesosIsToldOfTheApplicationAsItWants(t *testing.T) {
 	}
 }
 
-func TestRequestsAboutWhatIsNotThere(t *testing.T) {
+func TestRequestsForUnknownApplicationsReturnNotFound(t *testing.T) {
 	f := newFixture(t, nil)
 	ctx := t.Context()
 	// One that a program runs by itself on the same log.
@@ -234,7 +234,7 @@ func TestRequestsAboutWhatIsNotThere(t *testing.T) {
 	}
 }
 
-func TestImpossibleRequests(t *testing.T) {
+func TestInvalidRequestsAreRefusedWithTheirField(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a", "spark.cores.max", "4"))
 	ctx := t.Context()
@@ -288,7 +288,7 @@ func TestARequestWithAKeyIsCarriedOutOnce(t *testing.T) {
 	}
 }
 
-func TestTheSameIdForAnotherApplication(t *testing.T) {
+func TestAnIDCannotBeReusedForAnotherApplication(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.MaxApplications = 2 })
 	f.register(app("a"))
 	if _, _, err := f.Register(t.Context(), app("a", "spark.mesos.secret", "s3cret", "spark.mesos.principal", "p"), api.Request{}); code(err) != fsm.CodeConflict || strings.Contains(err.Error(), "s3cret") {
@@ -385,9 +385,9 @@ func TestAnApplicationWhoseFrameworkIsGoneWaitsQuietly(t *testing.T) {
 	})
 }
 
-// TestManyApplications: a hundred of them do not wake each other, and all of them go
+// TestAChangeReachesOnlyItsOwnApplicationAmongMany: a hundred of them do not wake each other, and all of them go
 // on with the next leader.
-func TestManyApplications(t *testing.T) {
+func TestAChangeReachesOnlyItsOwnApplicationAmongMany(t *testing.T) {
 	f := newFixture(t, nil)
 	stop := f.lead()
 	const many = 100
@@ -425,7 +425,7 @@ func TestManyApplications(t *testing.T) {
 	}
 }
 
-func TestASignOfLifeKeepsAnApplicationAndSilenceEndsIt(t *testing.T) {
+func TestAnApplicationEndsWhenItsHeartbeatsStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, func(c *Config) { c.Clock = time.Now })
 		for _, id := range []string{"heard", "silent"} {
@@ -479,7 +479,7 @@ func TestAnApplicationEndsWithItsAttemptOfADriver(t *testing.T) {
 	})
 }
 
-func TestOnlyTimeInWhichTheLeaderListenedCounts(t *testing.T) {
+func TestHeartbeatTimeoutCountsOnlyTimeThatTheLeaderObserved(t *testing.T) {
 	f := newFixture(t, nil)
 	a := app("a")
 	a.FailoverTimeoutMs = 10_000

@@ -72,7 +72,7 @@ func TestPreferredHostsComeWithTheTotals(t *testing.T) {
 
 // An hour before its agent goes down, the driver hears of it for each executor there, and
 // no other executor is launched.
-func TestTheDriverHearsOfMaintenance(t *testing.T) {
+func TestTheDriverIsNotifiedOfMaintenance(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a"))
 	defer f.lead()()
@@ -125,7 +125,7 @@ func beginning(at time.Time) *mesos.Unavailability {
 }
 
 // What an operator has excluded stays so, whatever the driver does, and the other way round.
-func TestAnOperatorAndADriverExcludeHostsApart(t *testing.T) {
+func TestOperatorAndDriverExclusionsAreIndependent(t *testing.T) {
 	f := newFixture(t, nil)
 	f.register(app("a"))
 	ctx, everything := t.Context(), api.AppExclude{Host: backend.AnyHost, Reason: "repairs"}
@@ -174,7 +174,7 @@ func TestTheStatusNamesWhoRegistered(t *testing.T) {
 }
 
 // During an upgrade, and after it, the absence of a driver may be recorded as its predecessors did.
-func TestADriverReturnsToAnUpgradedCluster(t *testing.T) {
+func TestADriverThatReturnsAfterAnUpgradeClearsItsExclusion(t *testing.T) {
 	set := uint32(fsm.AwaySince - 1)
 	f := newFixture(t, func(c *Config) { c.CommandSet = func() uint32 { return set } })
 	f.register(app("a"))

@@ -132,7 +132,7 @@ func (s *sharing) wantReason(id, want string) {
 	}
 }
 
-func TestAnApplicationAtItsLimitRestsUntilThereIsRoom(t *testing.T) {
+func TestAnApplicationAtItsLimitIsIdleUntilThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSharing(t, 32, 64000)
 		s.endless = true

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-func TestWhatCannotBeRegistered(t *testing.T) {
+func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 	f := newFixture(t, func(c *Config) {
 		c.Users = []string{"ann"}
 		c.Shuffle = func(map[string]string) (backend.ShuffleRegistrar, error) { return nil, errors.New("no secret") }
@@ -92,7 +92,7 @@ func TestWhatCannotBeRegistered(t *testing.T) {
 }
 
 // Tasks would wait for ever, or their executors would not start.
-func TestWhatFineGrainedModeRefuses(t *testing.T) {
+func TestFineGrainedModeRefusesUnsupportedSettings(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
 	for key, value := range map[string]string{
 		"spark.io.encryption.enabled": "true", "spark.shuffle.service.enabled": "true", "spark.executor.resource.gpu.amount": "1",
@@ -104,7 +104,7 @@ func TestWhatFineGrainedModeRefuses(t *testing.T) {
 	}
 }
 
-func TestASecretIsInNoError(t *testing.T) {
+func TestRegistrationErrorsHideSecrets(t *testing.T) {
 	const secret = "s3cret"
 	f := newFixture(t, nil)
 	for _, key := range []string{
@@ -118,7 +118,7 @@ func TestASecretIsInNoError(t *testing.T) {
 	}
 }
 
-func TestWhatAnApplicationLeavesOpen(t *testing.T) {
+func TestUnsetApplicationFieldsGetDefaults(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Users = []string{"ann"}; c.FailoverTimeout = time.Hour })
 	for _, c := range []struct {
 		name    string

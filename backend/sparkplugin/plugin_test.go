@@ -56,7 +56,7 @@ func contents(t *testing.T) map[string][]byte {
 	return files
 }
 
-func TestTheJarIsOfTheseSources(t *testing.T) {
+func TestTheJarWasBuiltFromTheCurrentSources(t *testing.T) {
 	sum := sha256.New()
 	for _, path := range sources(t) {
 		content, err := os.ReadFile(path)
@@ -73,7 +73,7 @@ func TestTheJarIsOfTheseSources(t *testing.T) {
 }
 
 // During an upgrade, tasks still carry it, in base64. This leaves about 25 KB for a driver's arguments.
-func TestTheDriversPartIsSmall(t *testing.T) {
+func TestTheDriverAndExecutorJarsAreSmall(t *testing.T) {
 	driver, err := Driver()
 	if err != nil || len(driver) > 72_000 {
 		t.Errorf("the driver's jar = %d bytes, %v, want at most 72000", len(driver), err)
@@ -96,7 +96,7 @@ func TestTheBootstrapIsOneSmallClass(t *testing.T) {
 }
 
 // An executor of each kind of resource profile gets what it would get on Kubernetes.
-func TestResourceProfilesAreThoseOfRealSparks(t *testing.T) {
+func TestResourceProfilesMatchRealSparkVersions(t *testing.T) {
 	for version, spark := range map[string]*sparkfixture.Spark{"3": sparkfixture.Require(t), "4": sparkfixture.Require4(t)} {
 		dir := t.TempDir()
 		jar := filepath.Join(dir, "plugin.jar")
@@ -128,7 +128,7 @@ func TestResourceProfilesAreThoseOfRealSparks(t *testing.T) {
 }
 
 // The jar is compiled against one Spark, and uses classes that Spark does not promise to keep.
-func TestAllThatThePluginCallsIsInRealSparks(t *testing.T) {
+func TestEverythingThePluginCallsExistsInRealSparkVersions(t *testing.T) {
 	const jar = "ha-dispatcher-spark.jar"
 	for _, spark := range []*sparkfixture.Spark{sparkfixture.Require4(t), sparkfixture.RequireNewest(t)} {
 		cmd := exec.Command(filepath.Join(spark.JavaHome(), "bin", "java"), "-cp", jar+":"+filepath.Join(spark.Home(), "jars", "*"), "testdata/Unresolved.java", jar)
@@ -142,7 +142,7 @@ func TestAllThatThePluginCallsIsInRealSparks(t *testing.T) {
 }
 
 // The jar contains exactly the classes that the compiler generates from the sources.
-func TestTheJarHoldsWhatTheRealCompilerMakes(t *testing.T) {
+func TestTheJarMatchesTheRealCompilersOutput(t *testing.T) {
 	spark := sparkfixture.Require(t)
 	classes := t.TempDir()
 	args := []string{"--release", "8", "-g:lines,source", "-nowarn", "-proc:none", "-cp", filepath.Join(spark.Home(), "jars", "*"), "-d", classes}

@@ -56,7 +56,7 @@ Failed to synchronize with agent (it's probably exited)
 )
 
 // PySpark writes what Python writes to stderr to the driver's stdout.
-func TestWhyAPythonDriverFailed(t *testing.T) {
+func TestStderrFindsWhyAPythonDriverFailed(t *testing.T) {
 	const raised = "Traceback (most recent call last):\n  File \"job.py\", line 6, in <module>\n    {}[\"amount\"]\nKeyError: 'amount'"
 	for name, c := range map[string]struct{ stderr, stdout, reason, shown string }{
 		"an exception":   {lostTask + bye, "sum 6\n" + raised, "KeyError: 'amount'", raised},
@@ -70,7 +70,7 @@ func TestWhyAPythonDriverFailed(t *testing.T) {
 	}
 }
 
-func TestWhyADriverFailed(t *testing.T) {
+func TestStderrFindsWhyADriverFailed(t *testing.T) {
 	for name, c := range map[string]struct{ stderr, reason, shown string }{
 		"an exception with a cause": {uncaught, "java.nio.file.NoSuchFileException: /data/in.csv, which caused org.apache.spark.SparkException: Job aborted",
 			`Exception in thread "main" org.apache.spark.SparkException: Job aborted
@@ -128,7 +128,7 @@ func FuzzStderr(f *testing.F) {
 	})
 }
 
-func TestColorsHideNoReason(t *testing.T) {
+func TestStderrIgnoresColorCodes(t *testing.T) {
 	got := diagnose.Stderr("\x1b[1;31mTraceback (most recent call last):\x1b[0m\n  File \"job.py\", line 6\n\x1b[1;35mKeyError\x1b[0m: 'amount'\n")
 	if !strings.HasPrefix(got.Reason, "KeyError: 'amount'") {
 		t.Errorf(`reason = %q, want the prefix "KeyError: 'amount'"`, got.Reason)

@@ -25,7 +25,7 @@ func TestSecretsStayOutOfTheCommandLineUnlessAskedFor(t *testing.T) {
 	}
 }
 
-func TestConfFromAMapOrAFile(t *testing.T) {
+func TestConfIsReadFromAMapOrAFile(t *testing.T) {
 	properties := map[string]string{"spark.master": "m:1"}
 	fromMap := NewConf(properties)
 	clear(properties)

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-func TestSecretsOfADescription(t *testing.T) {
+func TestSecretsAreFoundInArgumentsPropertiesAndEnvironment(t *testing.T) {
 	d := &Description{
 		Args: []string{"--password", "in args", "token=t-1", "https://u:p%40ss@h/x?day=today", "plain"},
 		Properties: []KV{

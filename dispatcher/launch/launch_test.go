@@ -67,7 +67,7 @@ func wantInvalid(t *testing.T, err error, key string) {
 	}
 }
 
-func TestWholeTaskWithAnExecutorURI(t *testing.T) {
+func TestATaskWithAnExecutorURIFetchesAndRunsThatSpark(t *testing.T) {
 	c := conf(t, props{"spark.master": "localhost:5050", "spark.mesos.uris": " http://c/1 ,http://c/2",
 		"spark.mesos.dispatcher.driverDefault.spark.foo": "bar", "spark.mesos.dispatcher.driverDefault.spark.jars": "no", "spark.executor.extraLibraryPath": "/el"})
 	s := Submission{
@@ -145,7 +145,7 @@ func TestLocalJarIsResolvedOnTheHostOrInTheContainer(t *testing.T) {
 	}
 }
 
-func TestFetcherCacheOfSubmissionThenDispatcher(t *testing.T) {
+func TestFetcherCacheIsSetByTheSubmissionOrElseTheDispatcher(t *testing.T) {
 	on := conf(t, props{"spark.master": "m:1", "spark.home": "/s", "spark.mesos.fetcherCache.enable": "true"})
 	for _, tc := range []struct {
 		c    DispatcherConf
@@ -162,7 +162,7 @@ func TestFetcherCacheOfSubmissionThenDispatcher(t *testing.T) {
 	}
 }
 
-func TestContainerSecretsNetworkAndKillPolicy(t *testing.T) {
+func TestATaskGetsItsSecretsNetworkAndKillPolicy(t *testing.T) {
 	got := task(t, home(t), submission(props{
 		"spark.mesos.network.name": "n", "spark.mesos.driver.secret.values": "user,password",
 		"spark.mesos.driver.secret.envkeys": "USER,PASSWORD", "spark.mesos.driver.secret.filenames": "/whoami,/mypassword", KeyKillGracePeriod: "90s",
@@ -291,7 +291,7 @@ func TestDescriptionIsPlainSortedData(t *testing.T) {
 
 // --conf contains the dispatcher's defaults, overridden by the submission's
 // properties, sorted by key, without those that a driver does not need.
-func TestDriverDefaultsLieUnderTheSubmission(t *testing.T) {
+func TestTheSubmissionOverridesDriverDefaults(t *testing.T) {
 	const d = "spark.mesos.dispatcher.driverDefault."
 	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", d + "spark.b": "default", d + "spark.c": "default",
 		d + "spark.executor.uri": "http://not/used.tgz", d + "spark.executor.memory": "9g"})
@@ -304,7 +304,7 @@ func TestDriverDefaultsLieUnderTheSubmission(t *testing.T) {
 	}
 }
 
-func TestTheApplicationsURILosesWhatOnlyTheDriverUnderstands(t *testing.T) {
+func TestFileAndLocalSchemesAreStrippedForTheFetcher(t *testing.T) {
 	for resource, want := range (props{
 		"http://h/x/app.jar": "http://h/x/app.jar", "file:///srv/app.jar": "///srv/app.jar", "file:/srv/app.jar": "/srv/app.jar",
 		"local:/opt/app.jar": "/opt/app.jar", "local:///opt/app.jar": "///opt/app.jar", "/srv/app.jar": "/srv/app.jar",
@@ -337,7 +337,7 @@ func TestEnvironmentKeepsItsOrderAndRepeatedNames(t *testing.T) {
 
 // Requests for the standalone master say that the environment of Spark is loaded, and may have the
 // address of the client.
-func TestVariablesThatOnlyTheClientNeedsStayThere(t *testing.T) {
+func TestClientOnlyVariablesAreNotForwarded(t *testing.T) {
 	for master, want := range (props{"spark://h:6066": "SPARK_SUBMIT_OPTS", "mesos://h:7077": "SPARK_LOCAL_IP SPARK_SUBMIT_OPTS"}) {
 		s := submission(props{"spark.master": master})
 		s.Environment = props{"SPARK_ENV_LOADED": "1", "SPARK_LOCAL_IP": "10.0.0.9"}
@@ -352,7 +352,7 @@ func TestVariablesThatOnlyTheClientNeedsStayThere(t *testing.T) {
 }
 
 // The first of these counts. Only an unpacked package needs the path of its libraries.
-func TestImageGoesBeforeURIBeforeHome(t *testing.T) {
+func TestSparkComesFromTheImageThenTheURIThenTheHome(t *testing.T) {
 	all := props{"spark.mesos.executor.docker.image": "i", "spark.executor.uri": "http://e/spark-1.tgz", "spark.mesos.executor.home": "/my spark",
 		"spark.driver.extraLibraryPath": "/l", "spark.submit.pyFiles": "http://p/b c.py"}
 	env := props{"SPARK_EXECUTOR_URI": "http://e/my;spark.tgz"}

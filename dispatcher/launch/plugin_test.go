@@ -88,7 +88,7 @@ func TestTasksCarryThePlugin(t *testing.T) {
 
 // The operator may have copied the plug-in to the agents. A submission that was always accepted
 // still is, though its task has no room for the plug-in.
-func TestPluginsThatAreFetched(t *testing.T) {
+func TestThePluginIsFetchedIfConfiguredOrTheTaskIsLarge(t *testing.T) {
 	c := conf(t, props{"spark.master": "m:1", "spark.home": "/s", KeyDriverMaster: PluginScheme})
 	c.Plugin = make([]byte, 40_000)
 	text := base64.StdEncoding.EncodeToString(c.Plugin)

@@ -116,7 +116,7 @@ func zipped(t *testing.T, name string) []byte {
 	return b.Bytes()
 }
 
-func TestArgumentsAreData(t *testing.T) {
+func TestArgumentsReachTheDriverUnchanged(t *testing.T) {
 	s := submission(nil)
 	s.Args = []string{`"Lisbon"`, `'x'`, `"$HOME"`, `$HOME`, `{"a": 1}`, `"{\"a\": 1}"`, "a b", `'a' or 'b'`, "", `""`, "*", "a\nb", `\`, "--conf", "é", "{{HOME}}"}
 	if diff := cmp.Diff(s.Args, mustRun(t, s).Args[len(mustRun(t, s).Args)-len(s.Args):]); diff != "" {

@@ -8,7 +8,7 @@ import (
 
 // People send Python applications to Spark's standalone master in this form, because its own
 // spark-submit refuses to.
-func TestACallOfSparkSubmitIsTheApplicationItself(t *testing.T) {
+func TestASubmissionOfSparkSubmitIsUnwrapped(t *testing.T) {
 	type want struct {
 		resource, class string
 		args            []string

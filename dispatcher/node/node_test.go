@@ -93,7 +93,7 @@ func TestANodeOnAnyPortAdvertisesThatPort(t *testing.T) {
 	}
 }
 
-func TestTLSAndTokens(t *testing.T) {
+func TestANodeServesTLSAndRequiresAToken(t *testing.T) {
 	const token = "0123456789abcdef0123456789abcdef"
 	cfg, ca := config(t), storetest.NewAuthority(t)
 	cfg.Raft.TLS = ca.Issue(t.TempDir(), "n1")

@@ -12,10 +12,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// TestPlacementProperties checks that no agent gets more than it has offered,
+// TestRandomPlansKeepThePlacementInvariants checks that no agent gets more than it has offered,
 // that the same input yields the same plan, that no driver is placed twice, and
 // that no driver is left out for which there is still room.
-func TestPlacementProperties(t *testing.T) {
+func TestRandomPlansKeepThePlacementInvariants(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		q := newQueue(t)
 		n := rapid.IntRange(0, 40).Draw(rt, "drivers")
@@ -94,7 +94,7 @@ func TestPlacementProperties(t *testing.T) {
 }
 
 // Offers that Least rules out would not have been used.
-func TestLeastRulesOutOnlyWhatIsOfNoUse(t *testing.T) {
+func TestTheLeastNeedRulesOutOnlyUnusableOffers(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		q := newQueue(t)
 		some := func(name string) (cpus, mem float64) {

@@ -131,7 +131,7 @@ func wantPlan(t *testing.T, p placement.Plan, want ...string) {
 	}
 }
 
-func TestFirstFitInOrderOfAcceptance(t *testing.T) {
+func TestDriversArePlacedFirstFitInSubmissionOrder(t *testing.T) {
 	q := newQueue(t)
 	a, b, c := q.submit(0, needs(2, 100)), q.submit(0, needs(1, 100)), q.submit(0, needs(2, 100)) // in the same millisecond
 	p := q.decide(offer("o1", "x", scalars(3, 1000)...), offer("o2", "y", scalars(2, 1000)...))
@@ -161,7 +161,7 @@ func TestGPUsAndPortsAreTaken(t *testing.T) {
 	}
 }
 
-func TestRetryStandsWhereItStoodWhenDue(t *testing.T) {
+func TestADueRetryKeepsItsPlaceInTheQueue(t *testing.T) {
 	q := newQueue(t)
 	first := q.submit(0, needs(1, 100))
 	second := q.submit(0, needs(1, 100))

@@ -29,7 +29,7 @@ func threeAgents() []mesos.Offer {
 	}
 }
 
-func TestWhyADriverIsNotPlaced(t *testing.T) {
+func TestExplainSaysWhyADriverIsNotPlaced(t *testing.T) {
 	with := func(r launch.Requirements, change func(*launch.Requirements)) launch.Requirements {
 		change(&r)
 		return r
@@ -82,7 +82,7 @@ func TestWhyADriverIsNotPlaced(t *testing.T) {
 }
 
 // Otherwise, the same question would get another answer each time.
-func TestTheLargestOfSeveralFullAgents(t *testing.T) {
+func TestExplainReportsTheLargestOfSeveralFullAgents(t *testing.T) {
 	m := placement.NewAgents(newQueue(t).state.View())
 	var offers []mesos.Offer
 	for i, mem := range []float64{1, 2, 3, 4, 5, 6, 7, 8} {
@@ -99,7 +99,7 @@ func TestTheLargestOfSeveralFullAgents(t *testing.T) {
 }
 
 // What our own drivers take does not count against an agent for ever.
-func TestAFullAgentMayHaveRoomOneDay(t *testing.T) {
+func TestAFullAgentIsNotRuledOutForever(t *testing.T) {
 	q := newQueue(t)
 	q.launch(q.submit(0, needs(4, 1000)), "s1")
 	m := placement.NewAgents(q.state.View())
@@ -123,7 +123,7 @@ func TestAFullAgentMayHaveRoomOneDay(t *testing.T) {
 	explain("", false)
 }
 
-func TestHowManyDriversAreAhead(t *testing.T) {
+func TestDriversAheadInTheQueueAreCounted(t *testing.T) {
 	q := newQueue(t)
 	submit := func(queue string, priority float64) *fsm.Driver {
 		d, _ := q.state.Driver(q.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d", Queue: queue, Priority: priority}).DriverId)
@@ -163,7 +163,7 @@ func TestAnAgentThatGoesDownSoonHoldsADriverBack(t *testing.T) {
 }
 
 // Mesos counts thousandths, so a third of a cpu is 0.333.
-func TestPlacedWhereTheExplanationSaysThatThereIsRoom(t *testing.T) {
+func TestPlacementAgreesWithTheExplanation(t *testing.T) {
 	q := newQueue(t)
 	third := needs(1.0/3, 100)
 	d := q.submit(0, third)

@@ -87,7 +87,7 @@ func TestAnOfferThatWasJustDeclinedIsRoomForAnExecutor(t *testing.T) {
 	wantPlan(t, placement.Decide(s))
 }
 
-func TestAnExecutorThatWaitsDelaysOnlyItsAgentsAndNotForEver(t *testing.T) {
+func TestAWaitingExecutorDelaysOnlyItsAgentsAndNotForever(t *testing.T) {
 	q := newQueue(t)
 	q.launch(q.spark(needs(8, 1024)), "small")
 	id, idle := q.spark(needs(1, 1024)), []mesos.Offer{cores("large", 8), cores("small", 4)}

@@ -171,7 +171,7 @@ func BenchmarkOwedExecutors(b *testing.B) {
 	}
 }
 
-func TestAllocationsForAnOwedExecutor(t *testing.T) {
+func TestPlanningForAnOwedExecutorAllocatesLittle(t *testing.T) {
 	const owed = 100
 	allocs := func(s placement.Situation) float64 { return testing.AllocsPerRun(3, func() { placement.Decide(s) }) }
 	for cpus, most := range map[float64]float64{4: 12, 1: 8} {
@@ -266,7 +266,7 @@ func TestCacheNeverChangesAPlan(t *testing.T) {
 }
 
 // A scrape asks this for each shape, and in a busy cluster the free resources always differ from the last time.
-func TestNeverIsKeptWhileFreeResourcesChange(t *testing.T) {
+func TestANeverFitsResultStaysCachedWhileFreeResourcesChange(t *testing.T) {
 	c := newCrowd(t, 200, 0, 500, false)
 	c.agents.Offered(c.offers)
 	mem := 0.0

@@ -355,7 +355,7 @@ func TestBurstsDeadlockWithoutTheReserve(t *testing.T) {
 	t.Error("no deadlock")
 }
 
-func TestNobodyWaitsForEverBehindLaterJobs(t *testing.T) {
+func TestNoJobStarvesBehindLaterJobs(t *testing.T) {
 	for seed := range *seeds {
 		s := newSimulation(t, seed)
 		stream := func() {

@@ -20,7 +20,7 @@ func parse(t testing.TB, expression, zone string) *Times {
 
 // The expected times are written with their offsets, as time zone databases have them for these
 // nights. They must not change with another version of the parser.
-func TestTimesAroundClockChanges(t *testing.T) {
+func TestRunTimesFollowClockChanges(t *testing.T) {
 	for _, c := range []struct {
 		zone, expression, from string
 		want                   string
@@ -81,7 +81,7 @@ func TestEachDayHasOneRun(t *testing.T) {
 	})
 }
 
-func TestWhatIsDueAfterAnOutage(t *testing.T) {
+func TestDueAtCatchesUpOrCountsMissedRunsAfterAnOutage(t *testing.T) {
 	start := time.Date(2026, 12, 21, 2, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		name, expression string

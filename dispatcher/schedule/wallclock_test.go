@@ -56,7 +56,7 @@ func TestEachTimeOfDayComesOnceWhenClocksChange(t *testing.T) {
 	}
 }
 
-func TestDaysOfTheMonthAndIntervals(t *testing.T) {
+func TestSpecialDaysOfTheMonthAndIntervalsAreSupported(t *testing.T) {
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for cron, want := range map[string]string{
 		"0 0 L * *": "Jan-31 Feb-28 Mar-31", "0 0 15W * *": "Jan-15 Feb-16 Mar-16", "0 0 LW * *": "Jan-30 Feb-27 Mar-31",

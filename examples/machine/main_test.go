@@ -110,7 +110,7 @@ func upgradeAndGoBack(t *testing.T, commit string) {
 	}
 }
 
-func TestItGoesOnWithoutItsLeader(t *testing.T) {
+func TestTheClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	launch := starter(t)
 	start := func(id string) *node { return launch(os.Args[0], id) }
 	nodes := map[string]*node{"n1": start("n1"), "n2": start("n2"), "n3": start("n3")}

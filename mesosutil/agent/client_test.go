@@ -183,7 +183,7 @@ func oldest(t *testing.T, d *Client) (s mesos.TaskStatus) {
 
 // The agent disappears with unacknowledged updates. The next agent gets exactly
 // those, and the tasks without an acknowledged update.
-func TestExecutorSubscribesWithWhatIsLeft(t *testing.T) {
+func TestExecutorResubscribesWithUnacknowledgedUpdatesAndTasks(t *testing.T) {
 	a := startAgent(t)
 	d, _ := startExecutor(t, a, nil)
 	s := receive(t, a.streams, "subscription")
@@ -231,7 +231,7 @@ func TestExecutorSubscribesWithWhatIsLeft(t *testing.T) {
 }
 
 // Updates stay in order even when calls fail.
-func TestExecutorUpdatesInOrder(t *testing.T) {
+func TestExecutorSendsUpdatesInOrder(t *testing.T) {
 	a := startAgent(t)
 	n := 0
 	a.onCall = func(c *executor.Call) (int, string) {
@@ -310,7 +310,7 @@ func TestExecutorWaitsForItsAgentToStart(t *testing.T) {
 	receive(t, a.streams, "subscription")
 }
 
-func TestExecutorEnds(t *testing.T) {
+func TestExecutorEndsOnUnrecoverableErrors(t *testing.T) {
 	shutdown := &executor.Event{Type: executor.Event_SHUTDOWN}
 	for name, c := range map[string]struct {
 		script func(*fakeAgent)
@@ -357,7 +357,7 @@ func agentSays(status int, text string) func(*executor.Call) (int, string) {
 	return func(*executor.Call) (int, string) { return status, text }
 }
 
-func TestExecutorShutdown(t *testing.T) {
+func TestExecutorResendsPendingUpdatesDuringShutdown(t *testing.T) {
 	a := startAgent(t)
 	d, done := startExecutor(t, a, nil)
 	s := receive(t, a.streams, "subscription")
@@ -415,7 +415,7 @@ func TestExecutorFindsItsAgentAmongSeveralOnOnePort(t *testing.T) {
 	wait.Until(t, "the update arrives", func() bool { return len(a.taken()) == 1 })
 }
 
-func TestExecutorConfigFromEnv(t *testing.T) {
+func TestExecutorConfigIsReadFromTheEnvironment(t *testing.T) {
 	good := map[string]string{
 		"MESOS_FRAMEWORK_ID": "f", "MESOS_EXECUTOR_ID": "e", "MESOS_AGENT_ENDPOINT": "h:5051", "MESOS_SANDBOX": "/s",
 		"MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD": "5secs", "MESOS_CHECKPOINT": "1", "MESOS_RECOVERY_TIMEOUT": "15mins",

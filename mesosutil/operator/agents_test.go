@@ -48,7 +48,7 @@ func master(t *testing.T, secured bool, registry string) *Client {
 	return &Client{Master: func() string { return server.URL + "/" }}
 }
 
-func TestAllAgentsThatAMasterKnows(t *testing.T) {
+func TestAgentsListsActiveDownGoneAndUnreachableAgents(t *testing.T) {
 	agents, err := master(t, false, registryReply).Agents(t.Context())
 	if err != nil || len(agents) != 4 {
 		t.Fatalf("Agents = %+v, %v, want 4 agents", agents, err)
@@ -79,7 +79,7 @@ func TestAllAgentsThatAMasterKnows(t *testing.T) {
 }
 
 // Mesos applies a window only to the agent that has both its host name and its IP address.
-func TestWindowsOfOtherMachines(t *testing.T) {
+func TestMaintenanceWindowsOfOtherMachinesAreIgnored(t *testing.T) {
 	for _, id := range []string{`{"hostname":"a1"}`, `{"ip":"10.0.0.1"}`, `{"hostname":"a1","ip":"10.0.0.2"}`} {
 		agents, err := master(t, false, strings.Replace(registryReply, `{"hostname":"A1","ip":"10.0.0.1"}`, id, 1)).Agents(t.Context())
 		if err != nil || agents[0].Maintenance != (Window{}) {
@@ -88,7 +88,7 @@ func TestWindowsOfOtherMachines(t *testing.T) {
 	}
 }
 
-func TestRolesOfResources(t *testing.T) {
+func TestResourcesAreOpenToTheirRoleAndItsSubroles(t *testing.T) {
 	for reserved, want := range map[string]bool{"*": true, "eng": true, "eng/spark": true, "eng/sp": false, "etl": false} {
 		if r := (Resource{Role: reserved}); r.OpenTo("eng/spark") != want {
 			t.Errorf("resource of role %s: OpenTo(eng/spark) = %t, want %t", reserved, !want, want)
@@ -96,7 +96,7 @@ func TestRolesOfResources(t *testing.T) {
 	}
 }
 
-func TestWhatAMasterDoesNotSay(t *testing.T) {
+func TestAgentsExplainsRefusedAndPartialResponses(t *testing.T) {
 	creds := func(secret string) *mesosutil.Credentials {
 		c, err := mesosutil.NewCredentials("spark", secret)
 		if err != nil {

@@ -22,7 +22,7 @@ import (
 
 var bg = context.Background()
 
-func TestCallsOnTheWire(t *testing.T) {
+func TestCallsAreEncodedAsMesosExpects(t *testing.T) {
 	agent := &mesos.AgentID{Value: "a"}
 	seconds := func(s float64) *mesos.Filters { return &mesos.Filters{RefuseSeconds: &s} }
 	ids := []mesos.OfferID{{Value: "o"}}
@@ -141,7 +141,7 @@ func TestCallErrorsSayWhatHappened(t *testing.T) {
 	}
 }
 
-func TestAnswersThatNeverCome(t *testing.T) {
+func TestAnUnansweredCallHasAnUnknownOutcome(t *testing.T) {
 	m := startMaster(t)
 	d, _ := subscribed(t, m, nil)
 	m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool {
@@ -166,7 +166,7 @@ func TestAnswersThatNeverCome(t *testing.T) {
 	}
 }
 
-func TestCallToAMasterThatDied(t *testing.T) {
+func TestACallToADeadMasterReturnsErrMasterGone(t *testing.T) {
 	m := startMaster(t)
 	d, _ := subscribed(t, m, nil)
 	d.mu.Lock()
@@ -271,7 +271,7 @@ func TestTeardownIsTheLastCall(t *testing.T) {
 
 // The stream of a framework that is torn down may end before the response to the
 // call arrives.
-func TestTeardownWhoseStreamEndsFirst(t *testing.T) {
+func TestTeardownCompletesIfTheStreamEndsFirst(t *testing.T) {
 	for name, status := range map[string]int{"answered": 202, "answer lost": 500, "answer lost and framework forgotten": 501} {
 		t.Run(name, func(t *testing.T) {
 			m := startMaster(t)
@@ -297,7 +297,7 @@ func TestTeardownWhoseStreamEndsFirst(t *testing.T) {
 	}
 }
 
-func TestTeardownRefused(t *testing.T) {
+func TestARefusedTeardownLeavesTheClientRunning(t *testing.T) {
 	m := startMaster(t)
 	d, s := subscribed(t, m, nil)
 	m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool { answer(400, "no")(w); return true })

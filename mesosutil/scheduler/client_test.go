@@ -105,7 +105,7 @@ func TestSubscribesAgainWithTheSameID(t *testing.T) {
 	}
 }
 
-func TestAnotherIDIsNeverTaken(t *testing.T) {
+func TestADifferentFrameworkIDIsNeverAccepted(t *testing.T) {
 	m := startMaster(t)
 	d := startDriver(t, m.host(), func(c *Config) { c.Framework.ID = &mesos.FrameworkID{Value: "mine"} })
 	m.next(t).send(subscribedEvent("other", time.Hour))
@@ -166,7 +166,7 @@ func TestWaitsForALeadingMaster(t *testing.T) {
 	}
 }
 
-func TestEndOfContextEndsEverything(t *testing.T) {
+func TestCancelingTheContextStopsTheClient(t *testing.T) {
 	m := startMaster(t)
 	arrived := make(chan struct{})
 	m.script(nil, func(http.ResponseWriter, *scheduler.Call) bool { close(arrived); <-m.stopped; return true })
@@ -202,7 +202,7 @@ func receiveClosed(t *testing.T, c <-chan struct{}) {
 	}
 }
 
-func TestBasicAuthentication(t *testing.T) {
+func TestCredentialsAreSentAsBasicAuthentication(t *testing.T) {
 	const secret = "s3cret-word"
 	m := startMaster(t)
 	var logs logbuffer.Buffer
@@ -229,7 +229,7 @@ func TestBasicAuthentication(t *testing.T) {
 	}
 }
 
-func TestHTTPS(t *testing.T) {
+func TestHTTPSIsNeverDowngradedWithCredentials(t *testing.T) {
 	secure, plain := newMaster(t), startMaster(t)
 	secure.StartTLS()
 	pool := x509.NewCertPool()

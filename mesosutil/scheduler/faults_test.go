@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-func TestTerminalAnswers(t *testing.T) {
+func TestPermanentErrorsStopTheClient(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		text   string
@@ -62,7 +62,7 @@ func TestTerminalAnswers(t *testing.T) {
 	}
 }
 
-func TestPassingFailuresAreTriedAgain(t *testing.T) {
+func TestTransientFailuresAreRetried(t *testing.T) {
 	for name, fail := range map[string]func(*fakeStream){
 		"the authorizer fails":  func(s *fakeStream) { s.send(errorEvent("Authorization failure: timed out")) },
 		"not RecordIO":          func(s *fakeStream) { s.raw("hello\n") },
@@ -143,7 +143,7 @@ func TestHeartbeatIntervalIsBounded(t *testing.T) {
 }
 
 // The offers of a few thousand agents exceed the 4 MiB that mesos-go can read.
-func TestLargeEvents(t *testing.T) {
+func TestLargeEventsArriveWhole(t *testing.T) {
 	m := startMaster(t)
 	d, s := subscribed(t, m, nil)
 	big := offersEvent("o")

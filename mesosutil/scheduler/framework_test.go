@@ -9,7 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-func TestFrameworkInfo(t *testing.T) {
+func TestFrameworkInfoHasTheSettingsAndCapabilities(t *testing.T) {
 	bare, err := Framework{Name: "n"}.Info()
 	must(t, err)
 	if bare.ID != nil || bare.Role != nil || bare.Hostname != nil || bare.WebUiURL != nil || bare.Principal != nil {
@@ -50,7 +50,7 @@ func capabilityTypes(info *mesos.FrameworkInfo) (types []mesos.FrameworkInfo_Cap
 	return types
 }
 
-func TestFrameworkInfoRefuses(t *testing.T) {
+func TestFrameworkInfoRefusesInvalidSettings(t *testing.T) {
 	for name, f := range map[string]Framework{
 		"no name":          {Name: " "},
 		"negative timeout": {Name: "n", FailoverTimeout: -1},

@@ -189,7 +189,7 @@ func TestOldLeaderIsFencedOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestMasterRestartsOnEachMesos(t *testing.T) {
+func TestClientResubscribesAfterAMasterRestartOnEachMesos(t *testing.T) {
 	onEachMesos(t, func(t *testing.T, c cluster) {
 		d := onMesos(t, c.masters, "", nil)
 		id := expect[EventSubscribed](d).FrameworkID
@@ -226,7 +226,7 @@ func awaitAnswer(d *running, task Task, state mesos.TaskState) {
 	<-stopped
 }
 
-func TestAuthenticationOnEachMesos(t *testing.T) {
+func TestCredentialsAreCheckedOnEachMesos(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
 	must(t, os.WriteFile(file, []byte(`{"credentials":[{"principal":"spark","secret":"right"}]}`), 0o600))
 	t.Run("local", func(t *testing.T) {

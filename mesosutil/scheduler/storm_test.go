@@ -16,7 +16,7 @@ import (
 // While the master is cut off, silenced and failed over at random and many
 // goroutines make calls, events stay in order, every failed call returns the
 // right error, and the framework keeps its id.
-func TestStormKeepsTheDriversPromises(t *testing.T) {
+func TestClientKeepsItsGuaranteesUnderRepeatedFaults(t *testing.T) {
 	const rounds = 60
 	m := localmesos.ForTest(t, localmesos.Options{HeartbeatInterval: 20 * time.Millisecond, Agents: 2})
 	d := onMesos(t, m.Addr(), "", func(c *Config) { c.CallTimeout = time.Second })

@@ -165,7 +165,7 @@ func talk(t *testing.T, from, to Channel) {
 	}
 }
 
-func TestHandshakeRefusals(t *testing.T) {
+func TestInvalidHandshakesAreRefused(t *testing.T) {
 	ok := Client{AppID: "app", Secret: "secret"}
 	tests := []struct {
 		name   string
@@ -219,7 +219,7 @@ func TestSASLResponseCannotBeReplayed(t *testing.T) {
 	}
 }
 
-func TestLegacyHandshake(t *testing.T) {
+func TestLegacyHandshakeAuthenticatesOnlyValidChallenges(t *testing.T) {
 	h := NewHandshake(&Config{Secrets: secrets, Crypto: true, Legacy: true})
 	m := legacyChallenge{appID: "app", kdf: legacyKDF, iterations: 1024, cipher: AESCTR, keyBits: 128, nonce: random(16)}
 	key, err := m.key("secret", m.nonce)
@@ -272,7 +272,7 @@ func TestLegacyHandshake(t *testing.T) {
 	})
 }
 
-func TestPlusOneIsJavas(t *testing.T) {
+func TestPlusOneMatchesJava(t *testing.T) {
 	for in, want := range map[string]string{
 		"00": "01", "01": "02", "7f": "0080", "ff": "00", "fe": "ff", "80": "81", "00ff": "0100", "0000ff": "0100",
 		"7fffffffffffffffffffffffffffffff": "0080000000000000000000000000000000", "ff7f": "80", "ff7e": "ff7f", "8000": "8001",

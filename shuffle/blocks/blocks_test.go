@@ -151,7 +151,7 @@ func newStore(t testing.TB, cfg Config) *Store {
 
 var roomy = Config{IndexCacheBytes: 1 << 20, OpenFiles: 16}
 
-func TestShuffleBlocks(t *testing.T) {
+func TestShuffleBlocksAreLocatedThroughTheirIndex(t *testing.T) {
 	e := newExecutor(t)
 	e.output(3, 1<<40, "first", "", "third", "4")
 	for name, cfg := range map[string]Config{"cached": roomy, "index larger than the cache": {IndexCacheBytes: 10, OpenFiles: 1}, "no file cache": {IndexCacheBytes: 1 << 20}} {
@@ -273,7 +273,7 @@ func TestCacheStaysWithinItsBudget(t *testing.T) {
 	}
 }
 
-func TestDiagnosis(t *testing.T) {
+func TestChecksumsRevealTheCauseOfCorruption(t *testing.T) {
 	e, s := newExecutor(t), newStore(t, roomy)
 	e.output(0, 0, "skipped", "block")
 	adler, crc := int64(adler32.Checksum([]byte("block"))), int64(crc32.ChecksumIEEE([]byte("block")))
@@ -332,7 +332,7 @@ func TestRemoveTakesPlainNamesOnly(t *testing.T) {
 	}
 }
 
-func TestRemoveDir(t *testing.T) {
+func TestRemoveDirDeletesOnlySparksFiles(t *testing.T) {
 	type env struct {
 		top, dir string
 		id       DirID
@@ -487,7 +487,7 @@ func TestDirectoriesOfOtherUsersCannotBeRegistered(t *testing.T) {
 	}
 }
 
-func TestBlockIDs(t *testing.T) {
+func TestOnlyWellFormedBlockIDsAreParsed(t *testing.T) {
 	if id, err := ParseShuffle([]byte("shuffle_1_2147483647_3")); err != nil || id != (ShuffleID{1, 2147483647, 3}) {
 		t.Errorf("ParseShuffle = %+v, %v, want shuffle 1, map 2147483647, reduce 3", id, err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // An executor has left files beside those that it has registered. Its directory goes with them,
 // and nothing else.
-func TestRemoveExecutorDir(t *testing.T) {
+func TestRemoveExecutorDirDeletesOnlyTheExecutorsOwnDirectory(t *testing.T) {
 	for _, c := range []struct {
 		name, around string
 		allowed      bool // only the directory around

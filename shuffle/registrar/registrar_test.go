@@ -193,16 +193,16 @@ func TestALostServiceEndsRegister(t *testing.T) {
 	}
 }
 
-func TestAServiceThatIsNotThere(t *testing.T) {
+func TestRegisterFailsIfNoServiceListens(t *testing.T) {
 	err := newRegistrar(t, registrar.Config{}).Register(t.Context(), port.Addr(t), "app", time.Hour, time.Minute)
 	if !errors.Is(err, registrar.ErrConnect) {
 		t.Errorf("Register = %v, want ErrConnect", err)
 	}
 }
 
-// TestASilentService uses a service that accepts the connection and then sends
+// TestRegisterGivesUpOnAnUnresponsiveService uses a service that accepts the connection and then sends
 // nothing.
-func TestASilentService(t *testing.T) {
+func TestRegisterGivesUpOnAnUnresponsiveService(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func TestASilentService(t *testing.T) {
 	}
 }
 
-func TestAuthentication(t *testing.T) {
+func TestRegisterAuthenticatesWithTheSecret(t *testing.T) {
 	const secret = "correct horse battery staple"
 	secrets := func(string) (string, bool) { return secret, true }
 	for _, c := range []struct {
@@ -288,7 +288,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 	}
 }
 
-func TestProperties(t *testing.T) {
+func TestConfigIsReadFromProperties(t *testing.T) {
 	dir := t.TempDir()
 	file, empty := filepath.Join(dir, "secret"), filepath.Join(dir, "empty")
 	if err := errors.Join(os.WriteFile(file, []byte("bytes"), 0o600), os.WriteFile(empty, nil, 0o600)); err != nil {

@@ -83,8 +83,8 @@ func awaitLine(t *testing.T, log <-chan string, part string) {
 	}
 }
 
-// TestRealSparkShuffleService registers with Spark's own service.
-func TestRealSparkShuffleService(t *testing.T) {
+// TestRealSparkShuffleServiceAcceptsTheRegistration registers with Spark's own service.
+func TestRealSparkShuffleServiceAcceptsTheRegistration(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		properties []string

@@ -190,7 +190,7 @@ func TestADirectoryBelongsToOneApplication(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidRegistrationsAreRefused(t *testing.T) {
 	r := mustOpen(t, Config{MaxBytes: 4 * executorOverhead})
 	tests := []struct {
 		name string
@@ -244,7 +244,7 @@ func TestEqualRegistrationKeepsItsPointer(t *testing.T) {
 	}
 }
 
-func TestDatabaseTrouble(t *testing.T) {
+func TestDatabaseFaultsAreRecoveredFromOrReported(t *testing.T) {
 	t.Run("damaged: set aside", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "r.db")
 		os.WriteFile(path, []byte(strings.Repeat("garbage ", 4096)), 0o600)
@@ -287,7 +287,7 @@ func TestDatabaseTrouble(t *testing.T) {
 	})
 }
 
-func TestConcurrentUse(t *testing.T) {
+func TestRegistryIsSafeForConcurrentUse(t *testing.T) {
 	r := mustOpen(t, Config{Path: filepath.Join(t.TempDir(), "r.db")})
 	var wg sync.WaitGroup
 	for i := range 8 {

@@ -121,7 +121,7 @@ func (b *testBudget) Acquire(n int64) bool {
 }
 func (b *testBudget) Release(n int64) { b.used -= n }
 
-func TestReaderRefuses(t *testing.T) {
+func TestReaderRefusesInvalidFrames(t *testing.T) {
 	rpc := func(declared int64, sent int) []byte {
 		p := AppendFrame(nil, Frame{Type: RPCRequest, RequestID: 42, Body: make([]byte, sent)})
 		copy(p, appendI64(nil, declared))
@@ -182,7 +182,7 @@ func TestUnfinishedFrameHoldsOnlyWhatArrived(t *testing.T) {
 	}
 }
 
-func TestMessageRefusals(t *testing.T) {
+func TestMalformedMessagesAreRefused(t *testing.T) {
 	tests := []struct{ name, hex, text string }{
 		{"empty", "", "message tag"},
 		{"unknown tag", "63", "Unknown message type: 99"},

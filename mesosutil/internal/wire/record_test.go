@@ -26,7 +26,7 @@ func readRecords(src io.Reader, limit int) (records []string, err error) {
 	}
 }
 
-func TestRecords(t *testing.T) {
+func TestRecordReaderSplitsRecordsAndRefusesMalformedOnes(t *testing.T) {
 	for in, want := range map[string]struct {
 		records []string
 		err     error
