@@ -33,9 +33,9 @@ type Verifier interface {
 }
 
 func (x *exchange) verify() {
-	v, ok := x.s.backend.(Verifier)
-	if !ok {
-		x.fail(&failure{status: http.StatusNotImplemented, message: "This node cannot compare states.", outcome: notExecuted})
+	v, f := x.s.service.verifier.get()
+	if f != nil {
+		x.fail(f)
 		return
 	}
 	ctx, cancel := context.WithTimeout(x.r.Context(), api.ClusterChangeLimit)
@@ -69,11 +69,8 @@ func (x *exchange) resetFramework() {
 // change reads the requested change, makes it, and replies with the resulting cluster.
 func (x *exchange) change(do func(context.Context, Admin, *api.ClusterChange) error, wanted ...string) {
 	c, f := x.readChange(wanted)
-	a, f2 := x.admin()
-	if f == nil {
-		f = f2
-	}
-	if f != nil {
+	a, unsupported := x.s.service.admin.get()
+	if f = cmp.Or(f, unsupported); f != nil {
 		x.fail(f)
 		return
 	}
@@ -107,14 +104,6 @@ func (x *exchange) readChange(wanted []string) (*api.ClusterChange, *failure) {
 	return c, nil
 }
 
-func (x *exchange) admin() (Admin, *failure) {
-	a, ok := x.s.backend.(Admin)
-	if !ok {
-		return nil, &failure{status: http.StatusNotImplemented, message: "This node does not support cluster administration.", outcome: notExecuted}
-	}
-	return a, nil
-}
-
 // failAdmin replies with the reason why the log refused a change. If the change
 // may have been made anyway, the reply says so; otherwise, nothing has changed.
 func (x *exchange) failAdmin(err error) {
@@ -127,7 +116,7 @@ func (x *exchange) failAdmin(err error) {
 
 // saveSnapshot streams an archive of the whole state.
 func (x *exchange) saveSnapshot() {
-	a, f := x.admin()
+	a, f := x.s.service.admin.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -163,7 +152,7 @@ func (w *streamWriter) Write(p []byte) (int, error) {
 
 // restoreSnapshot replaces the whole state with an archive.
 func (x *exchange) restoreSnapshot() {
-	a, f := x.admin()
+	a, f := x.s.service.admin.get()
 	if f != nil {
 		x.fail(f)
 		return

@@ -29,13 +29,13 @@ func (x *exchange) listDrivers() {
 	if !ok {
 		return
 	}
-	v, err := x.s.backend.View(x.r.Context(), consistency)
+	v, err := x.s.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	if q.Stuck != nil {
-		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.backend.Reasons(x.r.Context(), nil)}
+		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil)}
 	}
 	list := driverList(v, q.Page(v))
 	if q.Why {
@@ -55,7 +55,7 @@ func (x *exchange) explain(drivers []api.Summary) {
 	if len(queued) == 0 {
 		return
 	}
-	reasons := x.s.backend.Reasons(x.r.Context(), queued)
+	reasons := x.s.service.Reasons(x.r.Context(), queued)
 	for i := range drivers {
 		drivers[i].Reason = cmp.Or(reasons[drivers[i].ID], drivers[i].Reason)
 	}
@@ -117,7 +117,7 @@ func (x *exchange) getDriver() {
 	if !ok {
 		return
 	}
-	d, err := x.s.backend.Driver(x.r.Context(), x.arg, consistency)
+	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
 	if errors.Is(err, dispatcher.ErrNotFound) {
 		x.fail(&failure{status: http.StatusNotFound, message: notFoundText(consistency)})
 		return
@@ -126,16 +126,16 @@ func (x *exchange) getDriver() {
 		x.failWith(err)
 		return
 	}
-	desc, err := x.s.backend.Description(d)
+	desc, err := x.s.service.Description(d)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	shown := desc.Display(x.s.backend.Redaction())
+	shown := desc.Display(x.s.service.Redaction())
 	out := query.Driver(d)
 	out.AppResource, out.AppArgs = shown.AppResource, shown.Args
 	out.Properties, out.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
-	out.Waiting = x.s.backend.Waiting(x.r.Context(), d)
+	out.Waiting = x.s.service.Waiting(x.r.Context(), d)
 	x.replyJSON(out)
 }
 
@@ -145,13 +145,13 @@ func (x *exchange) cluster() {
 		x.fail(f)
 		return
 	}
-	c, err := x.s.backend.Cluster(x.r.Context())
+	c, err := x.s.service.Cluster(x.r.Context())
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	if c.Framework.State != string(fsm.FrameworkSubscribed) {
-		c.Framework.Problem = query.Text(x.s.backend.MesosProblem(x.r.Context()))
+		c.Framework.Problem = query.Text(x.s.service.MesosProblem(x.r.Context()))
 	}
 	x.replyJSON(c)
 }

@@ -36,13 +36,13 @@ func (x *exchange) events() {
 		return
 	}
 	defer leave()
-	feed := x.s.backend.Feed()
+	feed := x.s.service.Feed()
 	next, f := x.firstChange(feed)
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	st := x.stream(feed, everything{x.s.backend, &x.s.encoded})
+	st := x.stream(feed, everything{x.s.service, &x.s.encoded})
 	st.Next = next
 	st.Pause = func() time.Duration { return min(time.Duration(x.s.streams.count()-1)*pausePerReader, maxPause) }
 	if st.Open() == nil {
@@ -85,7 +85,7 @@ func oldest(feed *fsm.Feed) uint64 {
 
 // everything is the view of the feed for GET /v1/events.
 type everything struct {
-	backend Dispatcher
+	service *service
 	encoded *sse.Shared[[]byte]
 }
 
@@ -108,7 +108,7 @@ func (everything) Tick(*sse.Stream) {}
 // Beat also ends the stream if this node is cut off, so that the reader switches to a more current node.
 func (v everything) Beat(st *sse.Stream) {
 	st.AppendHeartbeat(sse.NoID)
-	st.Done = v.backend.Leader() == ""
+	st.Done = v.service.Leader() == ""
 }
 
 func event(c *fsm.Change) api.Event {

@@ -271,7 +271,7 @@ func (x *exchange) idempotencyKey() (string, *failure) {
 func (x *exchange) keyOfUser(key string) (string, *failure) {
 	if keysByUser := x.s.cfg.KeysByUser; keysByUser != nil && !keysByUser() {
 		// This node may just be lagging. If it used a different key, a retry would count as a new request.
-		if _, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable); err != nil {
+		if _, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable); err != nil {
 			return "", undecided("whether it is a retry", err)
 		}
 		if !keysByUser() {

@@ -22,9 +22,9 @@ type Importer interface {
 
 // importDrivers handles POST /v1/admin/import.
 func (x *exchange) importDrivers() {
-	importer, ok := x.s.backend.(Importer)
-	if !ok {
-		x.fail(&failure{status: http.StatusNotImplemented, message: "This node does not support imports.", outcome: notExecuted})
+	importer, f := x.s.service.importer.get()
+	if f != nil {
+		x.fail(f)
 		return
 	}
 	q, f := x.readImport()

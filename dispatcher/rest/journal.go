@@ -17,7 +17,7 @@ func (x *exchange) journal() {
 		x.fail(f)
 		return
 	}
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Stale)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale)
 	if err != nil {
 		x.failWith(err)
 		return
@@ -27,8 +27,8 @@ func (x *exchange) journal() {
 
 // record adds an operator's action to the journal. A driver's actions on its own application are not recorded.
 func (x *exchange) record() {
-	a, ok := x.s.backend.(Admin)
-	if !ok || x.route.event == "" || x.result() != done || secret.IsOfApp(bearer(x.r)) {
+	a, unsupported := x.s.service.admin.get()
+	if unsupported != nil || x.route.event == "" || x.result() != done || secret.IsOfApp(bearer(x.r)) {
 		return
 	}
 	e := &fsm.ClusterEvent{What: x.route.event, User: x.user, Message: x.detail}

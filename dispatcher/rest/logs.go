@@ -120,7 +120,7 @@ type logStream struct {
 func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure {
 	for {
 		// Read the state before the file, so that if the task has ended, this read gets all of its output.
-		v, err := l.x.s.backend.View(ctx, c)
+		v, err := l.x.s.service.View(ctx, c)
 		if err != nil {
 			return classify(err, false)
 		}
@@ -191,7 +191,7 @@ func (l *logStream) attempt(v *fsm.View) (t routing.Task, f *failure) {
 
 // copy sends what the file contains now.
 func (l *logStream) copy(ctx context.Context, file sandbox.File) error {
-	read := func(offset int64) ([]byte, int64, error) { return l.x.s.backend.Output(ctx, file, offset) }
+	read := func(offset int64) ([]byte, int64, error) { return l.x.s.service.Output(ctx, file, offset) }
 	if l.q.tail >= 0 {
 		begin, err := lastLines(read, l.q.tail)
 		if err != nil {

@@ -8,7 +8,7 @@ func (x *exchange) queues() {
 	if !ok {
 		return
 	}
-	v, err := x.s.backend.View(x.r.Context(), consistency)
+	v, err := x.s.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 		return

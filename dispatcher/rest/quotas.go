@@ -1,8 +1,8 @@
 package rest
 
 import (
+	"cmp"
 	"context"
-	"net/http"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
@@ -27,11 +27,8 @@ func (x *exchange) listQuotas() {
 // setQuota handles POST /v1/quotas.
 func (x *exchange) setQuota() {
 	var c api.QuotaChange
-	quotas, ok := x.s.backend.(Quotas)
-	f := x.readInto(&c)
-	if f == nil && !ok {
-		f = &failure{status: http.StatusNotImplemented, message: "This node does not support quotas.", outcome: notExecuted}
-	}
+	quotas, unsupported := x.s.service.quotas.get()
+	f := cmp.Or(x.readInto(&c), unsupported)
 	if f == nil {
 		f = checkQuotaChange(&c)
 	}
@@ -47,7 +44,7 @@ func (x *exchange) setQuota() {
 		x.failChange(err)
 		return
 	}
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		x.failWith(err)
 		return

@@ -2,9 +2,7 @@ package rest
 
 import (
 	"cmp"
-	"context"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,22 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
-
-// scheduleKeeper is the optional part of Schedules for dry runs and changes of the owner.
-type scheduleKeeper interface {
-	DiffSchedule(ctx context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission) (*api.ScheduleDiff, error)
-	GiveSchedule(ctx context.Context, name, owner string, r dispatcher.Request) error
-}
-
-var _ scheduleKeeper = (*dispatcher.Service)(nil)
-
-func (x *exchange) scheduleKeeper() (scheduleKeeper, bool) {
-	k, ok := x.s.backend.(scheduleKeeper)
-	if !ok {
-		x.fail(&failure{status: http.StatusNotImplemented, message: "This node does not support this request for schedules.", outcome: notExecuted})
-	}
-	return k, ok
-}
 
 func scheduleChangeRoutes() []*route {
 	return []*route{
@@ -53,12 +35,12 @@ func (x *exchange) scheduleDefinition() {
 	if !ok {
 		return
 	}
-	d, err := x.s.backend.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	d, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	shown := d.Display(x.s.backend.Redaction())
+	shown := d.Display(x.s.service.Redaction())
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
 		Action: api.ActionCreate, ClientSparkVersion: d.ClientSparkVersion, AppResource: shown.AppResource, MainClass: query.Text(d.MainClass),
@@ -68,8 +50,9 @@ func (x *exchange) scheduleDefinition() {
 
 // diffSchedule handles POST /v1/schedules/{id}/diff.
 func (x *exchange) diffSchedule() {
-	keeper, ok := x.scheduleKeeper()
-	if !ok {
+	editor, f := x.s.service.scheduleEditor.get()
+	if f != nil {
+		x.fail(f)
 		return
 	}
 	when, m, f := x.readNewSchedule()
@@ -83,7 +66,7 @@ func (x *exchange) diffSchedule() {
 	if !x.mayChange(x.arg, true) { // others could use it to guess secrets
 		return
 	}
-	diff, err := keeper.DiffSchedule(x.r.Context(), x.arg, when, m.submission)
+	diff, err := editor.DiffSchedule(x.r.Context(), x.arg, when, m.submission)
 	if err != nil {
 		x.failChange(err)
 		return
@@ -121,7 +104,7 @@ func (x *exchange) updateSchedule(schedules Schedules, r dispatcher.Request, u *
 
 // tryUpdate applies an update to the current schedule, and stores the result unless that has changed in the meantime.
 func (x *exchange) tryUpdate(schedules Schedules, r dispatcher.Request, u *api.ScheduleUpdate, revision uint64) (out api.ScheduleChange, err error) {
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		return out, err
 	}
@@ -136,7 +119,7 @@ func (x *exchange) tryUpdate(schedules Schedules, r dispatcher.Request, u *api.S
 	if f != nil {
 		return out, f
 	}
-	d, err := x.s.backend.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	d, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
 	}
@@ -205,20 +188,21 @@ func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch
 
 // giveSchedule handles POST /v1/schedules/{id}/give.
 func (x *exchange) giveSchedule(_ Schedules, r dispatcher.Request, to *api.ScheduleOwner) {
-	keeper, ok := x.scheduleKeeper()
-	if !ok {
+	editor, f := x.s.service.scheduleEditor.get()
+	if f != nil {
+		x.fail(f)
 		return
 	}
 	if to.User == "" || strings.TrimSpace(to.User) != to.User {
 		x.fail(badRequest("'user' must be the name of the new owner, without spaces around it"))
 		return
 	}
-	if err := keeper.GiveSchedule(x.r.Context(), x.arg, to.User, r); err != nil {
+	if err := editor.GiveSchedule(x.r.Context(), x.arg, to.User, r); err != nil {
 		x.failChange(err)
 		return
 	}
 	var out api.ScheduleChange
-	if v, err := x.s.backend.View(x.r.Context(), dispatcher.Stale); err == nil && x.s.auth.required && to.User != x.user && !hasToken(v, to.User, "") {
+	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil && x.s.auth.required && to.User != x.user && !hasToken(v, to.User, "") {
 		out.Warnings = []string{"'" + wording.Clip(to.User) + "' has no cluster token; check the name, unless this user authenticates in another way"}
 	}
 	x.replySchedule(out)
@@ -242,7 +226,7 @@ func (x *exchange) revocation(before *fsm.View) api.Revocation {
 		}
 		return user == ""
 	})
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		v = before
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-var _ scheduleKeeper = (*node)(nil)
+var _ scheduleEditor = (*node)(nil)
 
 func (n *node) DiffSchedule(_ context.Context, name string, when dispatcher.ScheduleTimes, _ launch.Submission) (*api.ScheduleDiff, error) {
 	return &api.ScheduleDiff{Name: name, Changes: []api.FieldChange{{Field: "cron", New: &when.Cron}}}, n.failure()

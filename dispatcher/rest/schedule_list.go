@@ -49,11 +49,11 @@ func (x *exchange) getSchedule() {
 
 func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule, error) {
 	out := query.Schedule(v, s)
-	desc, err := x.s.backend.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
 	}
-	shown := desc.Display(x.s.backend.Redaction())
+	shown := desc.Display(x.s.service.Redaction())
 	out.AppResource, out.AppArgs, out.MainClass, out.Properties = shown.AppResource, shown.Args, query.Text(s.Driver.MainClass), launch.AsMap(shown.Properties)
 	out.Environment, out.Queue = launch.AsMap(shown.Environment), query.Queue(&fsm.Driver{Queue: s.Driver.Queue})
 	out.Cores, out.MemMiB, out.Supervise, out.MaxRetries = s.Driver.Cores, s.Driver.MemMib, s.Driver.Supervise, int(s.Driver.MaxRetries)

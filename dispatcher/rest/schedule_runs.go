@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -15,25 +14,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/period"
 )
 
-// runRequests is what a Dispatcher may offer in addition to Schedules.
-type runRequests interface {
-	RunUncertain(ctx context.Context, name string, at time.Time, r dispatcher.Request) (id string, err error)
-	CancelBackfill(ctx context.Context, name string, r dispatcher.Request) error
-}
-
-// pauseIgnorer is another optional addition to Schedules.
-type pauseIgnorer interface {
-	BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (id string, err error)
-}
-
-var (
-	_ runRequests  = (*dispatcher.Service)(nil)
-	_ pauseIgnorer = (*dispatcher.Service)(nil)
-)
-
 // scheduleTimes handles GET /v1/schedules/{id}/times.
 func (x *exchange) scheduleTimes() {
-	schedules, f := x.schedules()
+	schedules, f := x.s.service.schedules.get()
 	limit := 5
 	if text := x.r.URL.Query().Get("limit"); text != "" && f == nil {
 		var err error
@@ -59,7 +42,7 @@ func (x *exchange) scheduleTimes() {
 
 // scheduleToRun returns the schedule in the path of a change. If there is none, it sends the error.
 func (x *exchange) scheduleToRun() (*fsm.View, *fsm.Schedule, bool) {
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Stale) // mayChange has brought it up to date
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // mayChange has brought it up to date
 	if err != nil {
 		x.failWith(err)
 		return nil, nil, false
@@ -95,9 +78,9 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 	var out api.ScheduledRuns
 	var err error
 	zone, _ := zoneOf(s) // only for display
-	if requests, can := schedules.(runRequests); can && s.DoubtfulMs != 0 && now != "true" {
+	if runs, unsupported := x.s.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && now != "true" {
 		out.Times = []time.Time{time.UnixMilli(s.DoubtfulMs).In(zone)}
-		out.DriverID, err = requests.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
+		out.DriverID, err = runs.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
 	} else {
 		out.DriverID, err = schedules.RunSchedule(x.r.Context(), s.Name, nil, r)
 	}
@@ -106,7 +89,7 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 		return
 	}
 	// If the request is a repetition, its run is for a time that is not uncertain any more.
-	if v, err := x.s.backend.View(x.r.Context(), dispatcher.Stale); err == nil {
+	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil {
 		if d, found := v.Driver(out.DriverID); found && d.Run.Kind == fsm.RunAgain {
 			out.Times = []time.Time{time.UnixMilli(d.Run.TimeMs).In(zone)}
 		}
@@ -143,12 +126,12 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	}
 	start := schedules.RunSchedule
 	if c.IgnorePause {
-		ignorer, can := schedules.(pauseIgnorer)
-		if !can {
-			x.fail(&failure{status: http.StatusNotImplemented, outcome: notExecuted, message: "This node cannot ignore a pause; resume the schedule instead."})
+		backfiller, f := x.s.service.pausedBackfiller.get()
+		if f != nil {
+			x.fail(f)
 			return
 		}
-		start = ignorer.BackfillIgnoringPause
+		start = backfiller.BackfillIgnoringPause
 	}
 	if out.DriverID, err = start(x.r.Context(), s.Name, times, r); err != nil {
 		x.failChange(err)
@@ -217,11 +200,11 @@ func failedTimes(s *fsm.Schedule, runs []*fsm.Driver) []int64 {
 }
 
 // cancelBackfill handles POST /v1/schedules/{id}/cancel-backfill.
-func (x *exchange) cancelBackfill(schedules Schedules, r dispatcher.Request, _ *struct{}) {
-	requests, can := schedules.(runRequests)
-	if !can {
-		x.fail(&failure{status: http.StatusNotImplemented, outcome: notExecuted, message: "This node cannot cancel backfills."})
+func (x *exchange) cancelBackfill(_ Schedules, r dispatcher.Request, _ *struct{}) {
+	runs, f := x.s.service.runController.get()
+	if f != nil {
+		x.fail(f)
 		return
 	}
-	x.replyChanged(requests.CancelBackfill(x.r.Context(), x.arg, r))
+	x.replyChanged(runs.CancelBackfill(x.r.Context(), x.arg, r))
 }

@@ -41,21 +41,13 @@ func (s *Server) scheduleRoutes() []*route {
 	}
 }
 
-func (x *exchange) schedules() (Schedules, *failure) {
-	s, ok := x.s.backend.(Schedules)
-	if !ok {
-		return nil, &failure{status: http.StatusNotImplemented, message: "This node does not support schedules.", outcome: notExecuted}
-	}
-	return s, nil
-}
-
 // readView admits a read request and returns the state.
 func (x *exchange) readView() (*fsm.View, bool) {
 	consistency, ok := x.beginRead()
 	if !ok {
 		return nil, false
 	}
-	v, err := x.s.backend.View(x.r.Context(), consistency)
+	v, err := x.s.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 	}
@@ -81,7 +73,7 @@ func noSchedule(name string) *failure {
 
 // setSchedule handles PUT /v1/schedules/{id}.
 func (x *exchange) setSchedule() {
-	schedules, f := x.schedules()
+	schedules, f := x.s.service.schedules.get()
 	var revision uint64
 	if f == nil {
 		revision, f = x.revision()
@@ -163,7 +155,7 @@ func (x *exchange) revision() (uint64, *failure) {
 // mayChange reports whether the client may change a schedule, as owns does for drivers. If not, it sends the
 // error.
 func (x *exchange) mayChange(name string, orCreate bool) bool {
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		x.failWith(err)
 		return false
@@ -192,7 +184,7 @@ func (x *exchange) foreignSchedule(s *fsm.Schedule) *failure {
 // have a body.
 func changesSchedule[M any](change func(*exchange, Schedules, dispatcher.Request, *M)) func(*exchange) {
 	return func(x *exchange) {
-		schedules, f := x.schedules()
+		schedules, f := x.s.service.schedules.get()
 		body := new(M)
 		if f == nil && x.r.ContentLength != 0 {
 			f = x.readInto(body)
@@ -218,7 +210,7 @@ func (x *exchange) failChange(err error) {
 
 // replySchedule sends out, after adding the schedule as this node sees it after the change.
 func (x *exchange) replySchedule(out api.ScheduleChange) {
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err == nil {
 		s, found := v.Schedule(x.arg)
 		if !found {

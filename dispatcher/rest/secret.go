@@ -59,13 +59,13 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 
 // viewWith returns this node's possibly stale view if it suffices, and otherwise a linearizable one.
 func (x *exchange) viewWith(suffices func(*fsm.View) bool) (*fsm.View, *failure) {
-	v, err := x.s.backend.View(x.r.Context(), dispatcher.Stale)
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale)
 	if err == nil && !suffices(v) {
 		if f := x.admit(); f != nil {
 			return nil, f
 		}
 		defer x.leave()
-		v, err = x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+		v, err = x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	}
 	if err != nil {
 		return nil, classifyApp(err, x.changes())

@@ -25,7 +25,7 @@ import (
 // asks its Dispatcher for everything. Methods may be called concurrently.
 type Server struct {
 	cfg      Config
-	backend  Dispatcher
+	service  *service
 	log      *slog.Logger
 	metrics  *metrics
 	auth     *authenticator
@@ -70,7 +70,7 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, backend: d, log: log, auth: auth, tls: tlsConfig,
+		cfg: cfg, service: newService(d), log: log, auth: auth, tls: tlsConfig,
 		node:     []string{cfg.NodeID},
 		conns:    newConnTable(cfg.Limits.MaxConnections),
 		inFlight: newQuota(cfg.Limits.MaxInFlight), streams: newQuota(cfg.Limits.MaxEventStreams),
@@ -262,7 +262,7 @@ func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
 	}()
 	h := w.Header()
 	h["X-Ha-Dispatcher-Node"] = s.node
-	if leader := s.backend.Leader(); leader != "" {
+	if leader := s.service.Leader(); leader != "" {
 		h["X-Ha-Dispatcher-Leader"] = []string{leader}
 	}
 	if f := check(x); f != nil {

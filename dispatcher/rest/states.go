@@ -3,7 +3,6 @@ package rest
 import (
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
@@ -27,7 +26,7 @@ var standaloneStates = map[fsm.DriverState]string{
 // replyState responds with a driver's state in the terms that its submitter expects: those of the standalone
 // master if it was submitted to a spark:// URL, and otherwise those of Spark's Mesos dispatcher.
 func (x *exchange) replyState(d *fsm.Driver) {
-	master, err := x.property(d, sparkconf.Master.Name)
+	master, err := x.s.service.Property(d, sparkconf.Master.Name)
 	switch {
 	case err != nil:
 		x.failWith(err)
@@ -39,24 +38,6 @@ func (x *exchange) replyState(d *fsm.Driver) {
 		// spark-submit logs any message as an error.
 		x.replyStatus(standaloneStates[d.State], "", true)
 	}
-}
-
-// propertyReader is a Dispatcher that can read a property without decoding the whole submission.
-type propertyReader interface {
-	Property(d *fsm.Driver, key string) (string, error)
-}
-
-var _ propertyReader = (*dispatcher.Service)(nil)
-
-func (x *exchange) property(d *fsm.Driver, key string) (string, error) {
-	if backend, ok := x.s.backend.(propertyReader); ok {
-		return backend.Property(d, key)
-	}
-	desc, err := x.s.backend.Description(d)
-	if err != nil {
-		return "", err
-	}
-	return desc.Property(key), nil
 }
 
 // replyUnknown responds that a driver does not exist. With no submission to show which states the client

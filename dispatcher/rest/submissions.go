@@ -1,13 +1,11 @@
 package rest
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
@@ -27,7 +25,7 @@ func (x *exchange) create() {
 	if !ok {
 		return
 	}
-	receipt, err := x.s.backend.Submit(x.r.Context(), m.submission, request)
+	receipt, err := x.s.service.Submit(x.r.Context(), m.submission, request)
 	if refused := refusedInBand(err); refused != nil {
 		x.outcome = notExecuted
 		x.replySpark(http.StatusOK, api.ActionCreateResponse, func(o *object) {
@@ -68,26 +66,12 @@ func (x *exchange) dryRun() {
 		x.fail(f)
 		return
 	}
-	out, err := x.dryRunOf(m.submission)
+	out, err := x.s.service.DryRunAs(x.r.Context(), m.submission, x.user)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	x.replyJSON(out)
-}
-
-// userDryRunner is a Dispatcher whose dry runs can apply a user's limit.
-type userDryRunner interface {
-	DryRunAs(ctx context.Context, s launch.Submission, user string) (api.DryRun, error)
-}
-
-var _ userDryRunner = (*dispatcher.Service)(nil)
-
-func (x *exchange) dryRunOf(s launch.Submission) (api.DryRun, error) {
-	if backend, ok := x.s.backend.(userDryRunner); ok {
-		return backend.DryRunAs(x.r.Context(), s, x.user)
-	}
-	return x.s.backend.DryRun(x.r.Context(), s)
 }
 
 // readCreate reads and validates a submission.
@@ -146,7 +130,7 @@ func (x *exchange) kill() {
 	var receipt dispatcher.KillReceipt
 	err := x.owns(x.arg)
 	if err == nil {
-		receipt, err = x.s.backend.Kill(x.r.Context(), x.arg, request)
+		receipt, err = x.s.service.Kill(x.r.Context(), x.arg, request)
 	}
 	if refused := refusedInBand(err); refused != nil {
 		receipt, err = dispatcher.KillReceipt{Code: refused.Code, Message: refused.Error()}, nil
@@ -172,13 +156,6 @@ func (x *exchange) kill() {
 	})
 }
 
-// onceResubmitter is the optional part of Dispatcher that remembers resubmissions.
-type onceResubmitter interface {
-	ResubmitOnce(ctx context.Context, id string, r dispatcher.Request) (dispatcher.Receipt, error)
-}
-
-var _ onceResubmitter = (*dispatcher.Service)(nil)
-
 // resubmit handles POST /v1/drivers/{id}/resubmit. The submission may contain secrets, so
 // only those who may also kill the driver can start another one with them.
 func (x *exchange) resubmit() {
@@ -188,9 +165,9 @@ func (x *exchange) resubmit() {
 		x.fail(badRequest("once must be true or false"))
 		return
 	}
-	resubmit := x.s.backend.Resubmit
-	if b, can := x.s.backend.(onceResubmitter); can && once == "true" {
-		resubmit = b.ResubmitOnce
+	resubmit := x.s.service.Resubmit
+	if once == "true" {
+		resubmit = x.s.service.ResubmitOnce
 	}
 	request, ok := x.beginChange()
 	if !ok {
@@ -225,7 +202,7 @@ func (x *exchange) owns(id string) error {
 	if x.role.Includes(fsm.RoleOperate) {
 		return nil
 	}
-	d, err := x.s.backend.Driver(x.r.Context(), id, dispatcher.Linearizable)
+	d, err := x.s.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if err == nil && d.User != x.user {
 		err = &foreignError{anonymous: x.user == ""}
 	}
@@ -253,7 +230,7 @@ func (x *exchange) submissionStatus() {
 	if !ok {
 		return
 	}
-	d, err := x.s.backend.Driver(x.r.Context(), x.arg, consistency)
+	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
 	if refused := refusedInBand(err); refused != nil && refused.Code == fsm.CodeNotReady {
 		x.replyStatus("", notReadyText, false)
 		return

@@ -24,8 +24,8 @@ type Tokens interface {
 
 // ofToken returns the caller whose cluster token has this secret.
 func (x *exchange) ofToken(name, secret string) (caller, *failure) {
-	tokens, ok := x.s.backend.(Tokens)
-	if !ok || !strings.HasPrefix(secret, api.TokenPrefix) {
+	tokens, unsupported := x.s.service.tokens.get()
+	if unsupported != nil || !strings.HasPrefix(secret, api.TokenPrefix) {
 		return caller{}, nil
 	}
 	t := tokens.Token(secret)
@@ -33,7 +33,7 @@ func (x *exchange) ofToken(name, secret string) (caller, *failure) {
 		if f := x.admit(); f != nil {
 			return caller{}, f
 		}
-		_, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+		_, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 		x.leave()
 		if err != nil {
 			return caller{}, undecided("whether the token is valid", err)
@@ -46,17 +46,9 @@ func (x *exchange) ofToken(name, secret string) (caller, *failure) {
 	return caller{cmp.Or(t.User, t.Name), fsm.Role(t.Role), "token " + t.Name}, nil
 }
 
-func (x *exchange) tokens() (Tokens, *failure) {
-	t, ok := x.s.backend.(Tokens)
-	if !ok {
-		return nil, &failure{status: http.StatusNotImplemented, message: "This node does not support cluster tokens.", outcome: notExecuted}
-	}
-	return t, nil
-}
-
 // listTokens handles GET /v1/tokens.
 func (x *exchange) listTokens() {
-	tokens, f := x.tokens()
+	tokens, f := x.s.service.tokens.get()
 	if f == nil {
 		f = x.admit()
 	}
@@ -85,7 +77,7 @@ func describeToken(t *fsm.Token) api.Token {
 
 // createToken handles POST /v1/tokens.
 func (x *exchange) createToken() {
-	tokens, f := x.tokens()
+	tokens, f := x.s.service.tokens.get()
 	var c api.NewToken
 	if f == nil {
 		f = x.readInto(&c)
@@ -117,7 +109,7 @@ func (x *exchange) createToken() {
 
 // revokeToken handles DELETE /v1/tokens/{id}.
 func (x *exchange) revokeToken() {
-	tokens, f := x.tokens()
+	tokens, f := x.s.service.tokens.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -126,7 +118,7 @@ func (x *exchange) revokeToken() {
 	if !ok {
 		return
 	}
-	before, err := x.s.backend.View(x.r.Context(), dispatcher.Linearizable)
+	before, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err == nil {
 		err = tokens.RevokeToken(x.r.Context(), x.arg, request)
 	}

@@ -16,6 +16,7 @@ import (
 // Service handles the requests. The methods that take an Exchange are the handlers.
 type Service struct {
 	host       Host
+	taskHost   taskHost // host, if it supports fine-grained mode
 	node       Node
 	server     routing.Server[Exchange] // node, if it is the server of package rest
 	heartbeats *heartbeats
@@ -26,6 +27,7 @@ type Service struct {
 // New creates a service. The caller must stop it.
 func New(h Host, n Node) *Service {
 	s := &Service{host: h, node: n, heartbeats: newHeartbeats(h), router: newRouter(n.Feed)}
+	s.taskHost, _ = h.(taskHost)
 	if server, ok := n.(routing.Server[Exchange]); ok {
 		s.server = server
 		server.Mount(s.routes())

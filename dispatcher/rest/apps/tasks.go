@@ -19,12 +19,8 @@ type taskHost interface {
 	AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (api.TaskReceipt, error)
 }
 
-func (s *Service) taskHost() (taskHost, error) {
-	if h, ok := s.host.(taskHost); ok {
-		return h, nil
-	}
-	return nil, &fsm.RefusedError{Code: fsm.CodeIllegal, Message: "this node hosts no applications in fine-grained mode"}
-}
+// errNoTaskHost is the response to requests about tasks if the Host is not a taskHost.
+var errNoTaskHost = &fsm.RefusedError{Code: fsm.CodeIllegal, Message: "this node hosts no applications in fine-grained mode"}
 
 // tasks handles POST /v1/apps/{id}/tasks.
 func (s *Service) tasks(x serverExchange) error {
@@ -32,9 +28,8 @@ func (s *Service) tasks(x serverExchange) error {
 	if err := x.Decode(&c); err != nil {
 		return err
 	}
-	h, err := s.taskHost()
-	if err != nil {
-		return err
+	if s.taskHost == nil {
+		return errNoTaskHost
 	}
 	conn, leave, err := x.Connect()
 	if err != nil {
@@ -51,7 +46,7 @@ func (s *Service) tasks(x serverExchange) error {
 		}
 	}()
 	stream := &taskStream{conn: conn}
-	if err := h.Tasks(ctx, x.ID(), &c, stream.write); !stream.begun {
+	if err := s.taskHost.Tasks(ctx, x.ID(), &c, stream.write); !stream.begun {
 		return err
 	}
 	return nil // it is too late for an error response
@@ -101,11 +96,10 @@ func (s *Service) answerTasks(x Exchange) error {
 	if err := x.Enter(); err != nil {
 		return err
 	}
-	h, err := s.taskHost()
-	if err != nil {
-		return err
+	if s.taskHost == nil {
+		return errNoTaskHost
 	}
-	reply, err := h.AnswerTasks(x.Context(), x.ID(), &a)
+	reply, err := s.taskHost.AnswerTasks(x.Context(), x.ID(), &a)
 	if err != nil {
 		return err
 	}
