@@ -26,6 +26,27 @@ func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configFile, error) {
 	return applyConfig(f.configFile, flags, newServe())
 }
 
+// applyConfig sets flags from a file. Any problem with the file is a usage error.
+func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*configFile, error) {
+	file, err := applyFile(path, flags, known)
+	if err != nil {
+		return nil, usageError("%w", err)
+	}
+	return file, nil
+}
+
+// withPositions adds to an error the lines of the file that it concerns, and keeps its exit code. file may be nil.
+func withPositions(file *configFile, err error) error {
+	if file == nil {
+		return err
+	}
+	code := exitFailed
+	if exit, ok := errors.AsType[*exitError](err); ok {
+		code = exit.code
+	}
+	return &exitError{code, errors.New(file.annotate(err.Error()))}
+}
+
 func newConfig() *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Check the configuration file of a node"}
 	var f serveFlags
@@ -59,11 +80,11 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 	}
 	cfg, err := f.config()
 	if err != nil {
-		return file.locate(err)
+		return withPositions(file, err)
 	}
 	cfg.Logger = slog.New(slog.NewTextHandler(f.out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if err := joined(cfg.Check(), checkDataDir(cfg.DataDir), checkCertificates(cfg)); err != nil {
-		return file.locate(err)
+		return withPositions(file, err)
 	}
 	for _, w := range cfg.Exposed() {
 		fmt.Fprintln(f.out, "warning:", w)

@@ -24,17 +24,17 @@ type configFile struct {
 	paths map[string]int // the line on which each path first appears
 }
 
-// applyConfig sets the flags that are in a file but not on the command line. Lists of properties are merged,
+// applyFile sets the flags that are in a file but not on the command line. Lists of properties are merged,
 // with the command line's last so that they take precedence. The valid keys are the flags of known, which
 // must be a fresh command that is used for nothing else. The error lists every problem in the file.
-func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*configFile, error) {
+func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*configFile, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return nil, usageError("configuration file: %w", err)
+		return nil, fmt.Errorf("configuration file: %w", err)
 	}
 	lines, err := textfile.Lines(raw)
 	if err != nil {
-		return nil, usageError("configuration file %s, %w", path, err)
+		return nil, fmt.Errorf("configuration file %s, %w", path, err)
 	}
 	f := &configFile{path: path, lines: make(map[string]int), paths: make(map[string]int)}
 	values := make(map[string][]string)
@@ -68,7 +68,7 @@ func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*conf
 		}
 	}
 	if len(wrong) > 0 {
-		return nil, usageError("%w", errors.Join(wrong...))
+		return nil, errors.Join(wrong...)
 	}
 	for _, key := range keys {
 		if err := apply(flags, key, values[key]); err != nil {
@@ -163,22 +163,15 @@ func nearestFlag(name string, c *cobra.Command) string {
 
 var flagName = regexp.MustCompile(`--([a-z-]+)`)
 
-// locate annotates each line of an error with the place in the file that sets the flag or path it mentions.
-func (f *configFile) locate(err error) error {
-	if f == nil || err == nil {
-		return err
-	}
-	lines := strings.Split(err.Error(), "\n")
+// annotate prefixes each line of a message with the place in the file that sets the flag or path it mentions.
+func (f *configFile) annotate(message string) string {
+	lines := strings.Split(message, "\n")
 	for i, text := range lines {
 		if at := f.lineOf(text); at > 0 {
 			lines[i] = fmt.Sprintf("%s:%d: %s", f.path, at, text)
 		}
 	}
-	code := exitFailed
-	if was := new(exitError); errors.As(err, &was) {
-		code = was.code
-	}
-	return &exitError{code, errors.New(strings.Join(lines, "\n"))}
+	return strings.Join(lines, "\n")
 }
 
 func (f *configFile) lineOf(text string) (line int) {

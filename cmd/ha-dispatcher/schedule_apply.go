@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +29,7 @@ func newScheduleExport() *cobra.Command {
 				}
 			}
 			slices.Sort(names)
-			var file scheduleFile
+			var schedules []filedSchedule
 			for _, name := range slices.Compact(names) {
 				s, err := cl.ScheduleDefinition(ctx, name)
 				if all && notFound(err) { // deleted in the meantime
@@ -39,9 +38,9 @@ func newScheduleExport() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				file.Schedules = append(file.Schedules, entryOf(name, s))
+				schedules = append(schedules, filedSchedule{name: name, NewSchedule: *s})
 			}
-			return file.write(os.Stdout)
+			return writeScheduleFile(os.Stdout, schedules...)
 		})
 	c.Long = `Prints the named schedules, or all of them, as JSON with a fixed order, for version control. The file has their times
 and everything that they submit, but not their owners, their runs or whether they are paused.
@@ -141,13 +140,7 @@ func diffSchedules(ctx context.Context, cl *client.Client, schedules []filedSche
 // server's diff, it needs no permission to change the schedule.
 func unchangedSchedule(ctx context.Context, cl *client.Client, s *filedSchedule) *api.ScheduleDiff {
 	stored, err := cl.ScheduleDefinition(ctx, s.name)
-	if err != nil {
-		return nil
-	}
-	var exported, filed bytes.Buffer
-	err = errors.Join(scheduleFile{[]scheduleEntry{entryOf(s.name, stored)}}.write(&exported),
-		scheduleFile{[]scheduleEntry{entryOf(s.name, &s.NewSchedule)}}.write(&filed))
-	if err != nil || !bytes.Equal(exported.Bytes(), filed.Bytes()) {
+	if err != nil || !sameSchedule(*stored, s.NewSchedule) {
 		return nil
 	}
 	current, err := cl.Schedule(ctx, s.name)

@@ -24,7 +24,7 @@ func TestAnExportedScheduleIsReadBackHoweverItWasSaved(t *testing.T) {
 			SparkProperties: map[string]string{"spark.app.name": "a", "spark.empty": ""}, EnvironmentVariables: map[string]string{"A": "b"}},
 	}
 	var file bytes.Buffer
-	if err := (scheduleFile{[]scheduleEntry{entryOf("n", &want)}}).write(&file); err != nil {
+	if err := writeScheduleFile(&file, filedSchedule{name: "n", NewSchedule: want}); err != nil {
 		t.Fatal(err)
 	}
 	windows := "\ufeff" + strings.ReplaceAll(file.String(), "\n", "\r\n")

@@ -90,7 +90,12 @@ func (e *scheduleEntry) schedule() (s api.NewSchedule, err error) {
 	return s, nil
 }
 
-func (f scheduleFile) write(w io.Writer) error {
+// writeScheduleFile writes schedules in the given order, with sorted properties.
+func writeScheduleFile(w io.Writer, schedules ...filedSchedule) error {
+	var f scheduleFile
+	for _, s := range schedules {
+		f.Schedules = append(f.Schedules, entryOf(s.name, &s.NewSchedule))
+	}
 	data, err := json.Marshal(f, json.Deterministic(true), jsontext.WithIndent("  "))
 	if err == nil {
 		_, err = w.Write(append(data, '\n'))
@@ -98,9 +103,17 @@ func (f scheduleFile) write(w io.Writer) error {
 	return err
 }
 
-// filedSchedule is a schedule that was read from a file.
+// sameSchedule reports whether two schedules would be written the same way.
+func sameSchedule(a, b api.NewSchedule) bool {
+	var textA, textB bytes.Buffer
+	err := errors.Join(writeScheduleFile(&textA, filedSchedule{NewSchedule: a}), writeScheduleFile(&textB, filedSchedule{NewSchedule: b}))
+	return err == nil && bytes.Equal(textA.Bytes(), textB.Bytes())
+}
+
+// filedSchedule is a named schedule in a file.
 type filedSchedule struct {
-	name, position string
+	name     string
+	position string // PATH:LINE:COLUMN, if it was parsed
 	api.NewSchedule
 }
 

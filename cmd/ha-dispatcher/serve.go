@@ -90,7 +90,7 @@ A single node needs neither --node-id nor --peers.`,
 			f.out = c.ErrOrStderr()
 			cfg, err := f.config()
 			if err != nil {
-				return file.locate(err)
+				return withPositions(file, err)
 			}
 			return f.run(c.Context(), cfg)
 		},

@@ -7,11 +7,11 @@ import (
 )
 
 // The times in an output are those of its agent, in any time zone.
-func TestLogsSinceATime(t *testing.T) {
-	began := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
-	since := began.Add(time.Hour)
+func TestEarlierLinesAreDroppedInEveryFormatAndZone(t *testing.T) {
+	started := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
+	since := started.Add(time.Hour)
 	at := func(layout string, zone int, after time.Duration) string {
-		return began.Add(after).In(time.FixedZone("", zone*3600)).Format(layout)
+		return started.Add(after).In(time.FixedZone("", zone*3600)).Format(layout)
 	}
 	for name, layout := range map[string]string{
 		"Spark": "06/01/02 15:04:05 INFO ", "Python": "2006-01-02 15:04:05,000 - ", "Mesos": "I0102 15:04:05.000000  ", "with a zone": "[2006-01-02T15:04:05.000Z07:00] ",
@@ -24,22 +24,28 @@ func TestLogsSinceATime(t *testing.T) {
 			before := at(layout, zone, 10*time.Second) + "a\n\tat A.a\n" + at(layout, zone, 59*time.Minute) + "b\nTraceback\n"
 			after := at(layout, zone, 61*time.Minute) + "c\n\tat A.b\n" + at(layout, zone, 50*time.Minute) + "late"
 			var out strings.Builder
-			w := &sinceWriter{w: &out, since: since, began: began}
+			w := newSinceWriter(&out, since, started, func() { t.Errorf("%s, zone %d: got a warning, want none", name, zone) })
 			for _, part := range strings.SplitAfter(before+after, "1") { // as it arrives
 				if n, err := w.Write([]byte(part)); n != len(part) || err != nil {
-					t.Fatal(n, err)
+					t.Fatalf("Write() = %d, %v, want %d, nil", n, err, len(part))
 				}
 			}
-			w.giveUp()
+			w.flush()
 			if out.String() != after {
-				t.Errorf("%s, zone %d:\n%s", name, zone, out.String())
+				t.Errorf("%s, zone %d: got %q, want %q", name, zone, out.String(), after)
 			}
 		}
 	}
+}
+
+func TestOutputWithoutTimestampsIsWrittenWithOneWarning(t *testing.T) {
 	var out strings.Builder
-	w := &sinceWriter{w: &out, since: since, began: began}
-	_, _ = w.Write([]byte("no\ntimes"))
-	if w.giveUp(); out.String() != "no\ntimes" {
-		t.Errorf("without times: %q", out.String())
+	w := newSinceWriter(&out, time.Unix(3600, 0), time.Unix(0, 0), func() { out.WriteString("warning\n") })
+	w.Write([]byte("no\ntimes"))
+	for range 2 {
+		w.flush()
+		if got, want := out.String(), "warning\nno\ntimes"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
