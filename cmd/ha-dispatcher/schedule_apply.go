@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/schedulefile"
 )
 
 func newScheduleExport() *cobra.Command {
@@ -29,7 +30,7 @@ func newScheduleExport() *cobra.Command {
 				}
 			}
 			slices.Sort(names)
-			var schedules []filedSchedule
+			var schedules []schedulefile.Schedule
 			for _, name := range slices.Compact(names) {
 				s, err := cl.ScheduleDefinition(ctx, name)
 				if all && notFound(err) { // deleted in the meantime
@@ -38,9 +39,9 @@ func newScheduleExport() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				schedules = append(schedules, filedSchedule{name: name, NewSchedule: *s})
+				schedules = append(schedules, schedulefile.Schedule{Name: name, NewSchedule: *s})
 			}
-			return writeScheduleFile(os.Stdout, schedules...)
+			return schedulefile.Write(os.Stdout, schedules...)
 		})
 	c.Long = `Prints the named schedules, or all of them, as JSON with a fixed order, for version control. The file has their times
 and everything that they submit, but not their owners, their runs or whether they are paused.
@@ -93,7 +94,7 @@ write the real secret into it.`
 	return c
 }
 
-func readScheduleFile(path string) ([]filedSchedule, error) {
+func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
 	read := os.ReadFile
 	if path == "-" {
 		path, read = "stdin", func(string) ([]byte, error) { return io.ReadAll(os.Stdin) }
@@ -102,15 +103,15 @@ func readScheduleFile(path string) ([]filedSchedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseScheduleFile(path, data)
+	return schedulefile.Parse(path, data)
 }
 
 // diffSchedules has the server check every schedule, and reports all that it refuses.
-func diffSchedules(ctx context.Context, cl *client.Client, schedules []filedSchedule) ([]*api.ScheduleDiff, error) {
+func diffSchedules(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule) ([]*api.ScheduleDiff, error) {
 	diffs := []*api.ScheduleDiff{}
 	var problems []error
 	for _, s := range schedules {
-		d, err := cl.DiffSchedule(ctx, s.name, s.NewSchedule)
+		d, err := cl.DiffSchedule(ctx, s.Name, s.NewSchedule)
 		var refused *client.APIError
 		if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
 			if same := unchangedSchedule(ctx, cl, &s); same != nil {
@@ -118,15 +119,15 @@ func diffSchedules(ctx context.Context, cl *client.Client, schedules []filedSche
 			}
 		}
 		if errors.As(err, &refused) && slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge}, refused.Status) {
-			problems = append(problems, fmt.Errorf("%s: %s: %s", s.position, plain(s.name), plain(refused.Message)))
+			problems = append(problems, fmt.Errorf("%s: %s: %s", s.Position, plain(s.Name), plain(refused.Message)))
 			continue
 		}
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: %s: %w", s.position, plain(s.name), err))
+			problems = append(problems, fmt.Errorf("%s: %s: %w", s.Position, plain(s.Name), err))
 			break
 		}
 		for _, w := range d.Warnings {
-			printWarnings([]string{s.name + ": " + w})
+			printWarnings([]string{s.Name + ": " + w})
 		}
 		diffs = append(diffs, d)
 	}
@@ -138,16 +139,16 @@ func diffSchedules(ctx context.Context, cl *client.Client, schedules []filedSche
 
 // unchangedSchedule returns an empty diff if a schedule equals its current export, and otherwise nil. Unlike the
 // server's diff, it needs no permission to change the schedule.
-func unchangedSchedule(ctx context.Context, cl *client.Client, s *filedSchedule) *api.ScheduleDiff {
-	stored, err := cl.ScheduleDefinition(ctx, s.name)
-	if err != nil || !sameSchedule(*stored, s.NewSchedule) {
+func unchangedSchedule(ctx context.Context, cl *client.Client, s *schedulefile.Schedule) *api.ScheduleDiff {
+	stored, err := cl.ScheduleDefinition(ctx, s.Name)
+	if err != nil || !schedulefile.Equal(*stored, s.NewSchedule) {
 		return nil
 	}
-	current, err := cl.Schedule(ctx, s.name)
+	current, err := cl.Schedule(ctx, s.Name)
 	if err != nil {
 		return nil
 	}
-	return &api.ScheduleDiff{Name: s.name, Revision: current.Revision, Changes: []api.FieldChange{}}
+	return &api.ScheduleDiff{Name: s.Name, Revision: current.Revision, Changes: []api.FieldChange{}}
 }
 
 func writeScheduleDiff(w io.Writer, d *api.ScheduleDiff, dryRun bool) {

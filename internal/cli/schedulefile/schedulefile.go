@@ -1,4 +1,5 @@
-package main
+// Package schedulefile reads and writes the JSON files of 'schedule export' and 'schedule apply'.
+package schedulefile
 
 import (
 	"bytes"
@@ -20,13 +21,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
-// scheduleFile is what 'schedule export' writes and 'schedule apply' reads.
-type scheduleFile struct {
-	Schedules []scheduleEntry `json:"schedules"`
+// document is the content of a file.
+type document struct {
+	Schedules []entry `json:"schedules"`
 }
 
-// scheduleEntry is one schedule in a file. Omitted keys mean the defaults of 'schedule set'.
-type scheduleEntry struct {
+// entry is one schedule in a file. Omitted keys mean the defaults of 'schedule set'.
+type entry struct {
 	Name                 string            `json:"name"`
 	Cron                 string            `json:"cron"`
 	Timezone             string            `json:"timezone"`
@@ -42,9 +43,9 @@ type scheduleEntry struct {
 	ClientSparkVersion   string            `json:"clientSparkVersion,omitempty"`
 }
 
-func entryOf(name string, s *api.NewSchedule) scheduleEntry {
+func entryOf(name string, s *api.NewSchedule) entry {
 	sub := s.Submission
-	e := scheduleEntry{
+	e := entry{
 		Name: name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Jitter: shortDuration(s.JitterMs), Keep: &s.Keep,
 		AppResource: sub.AppResource, MainClass: sub.MainClass, AppArgs: sub.AppArgs,
 		SparkProperties: sub.SparkProperties, EnvironmentVariables: sub.EnvironmentVariables, ClientSparkVersion: sub.ClientSparkVersion,
@@ -60,7 +61,7 @@ func shortDuration(ms int64) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(ms) * time.Millisecond).String())
 }
 
-func (e *scheduleEntry) schedule() (s api.NewSchedule, err error) {
+func (e *entry) schedule() (s api.NewSchedule, err error) {
 	catchUp, wrongCatchUp := time.ParseDuration(cmp.Or(e.CatchUp, "24h"))
 	jitter, wrongJitter := time.ParseDuration(cmp.Or(e.Jitter, "0s"))
 	switch {
@@ -90,11 +91,11 @@ func (e *scheduleEntry) schedule() (s api.NewSchedule, err error) {
 	return s, nil
 }
 
-// writeScheduleFile writes schedules in the given order, with sorted properties.
-func writeScheduleFile(w io.Writer, schedules ...filedSchedule) error {
-	var f scheduleFile
+// Write writes schedules in the given order, with sorted properties.
+func Write(w io.Writer, schedules ...Schedule) error {
+	var f document
 	for _, s := range schedules {
-		f.Schedules = append(f.Schedules, entryOf(s.name, &s.NewSchedule))
+		f.Schedules = append(f.Schedules, entryOf(s.Name, &s.NewSchedule))
 	}
 	data, err := json.Marshal(f, json.Deterministic(true), jsontext.WithIndent("  "))
 	if err == nil {
@@ -103,22 +104,22 @@ func writeScheduleFile(w io.Writer, schedules ...filedSchedule) error {
 	return err
 }
 
-// sameSchedule reports whether two schedules would be written the same way.
-func sameSchedule(a, b api.NewSchedule) bool {
+// Equal reports whether two schedules would be written the same way.
+func Equal(a, b api.NewSchedule) bool {
 	var textA, textB bytes.Buffer
-	err := errors.Join(writeScheduleFile(&textA, filedSchedule{NewSchedule: a}), writeScheduleFile(&textB, filedSchedule{NewSchedule: b}))
+	err := errors.Join(Write(&textA, Schedule{NewSchedule: a}), Write(&textB, Schedule{NewSchedule: b}))
 	return err == nil && bytes.Equal(textA.Bytes(), textB.Bytes())
 }
 
-// filedSchedule is a named schedule in a file.
-type filedSchedule struct {
-	name     string
-	position string // PATH:LINE:COLUMN, if it was parsed
+// Schedule is a named schedule in a file.
+type Schedule struct {
+	Name     string
+	Position string // PATH:LINE:COLUMN, if it was parsed
 	api.NewSchedule
 }
 
-// parseScheduleFile reads a file. Its errors have a position, and never quote a value, which may be secret.
-func parseScheduleFile(path string, data []byte) ([]filedSchedule, error) {
+// Parse reads a file. Its errors have a position, and never quote a value, which may be secret.
+func Parse(path string, data []byte) ([]Schedule, error) {
 	data = textfile.Normalize(data)
 	line, counted := 1, 0
 	position := func(offset int64) string { // offsets must not decrease
@@ -128,9 +129,9 @@ func parseScheduleFile(path string, data []byte) ([]filedSchedule, error) {
 		return fmt.Sprintf("%s:%d:%d", path, line, 1+utf8.RuneCount(data[bytes.LastIndexByte(data[:at], '\n')+1:at]))
 	}
 	var offsets []int64
-	var file scheduleFile
+	var file document
 	err := json.Unmarshal(data, &file, json.RejectUnknownMembers(true), json.WithUnmarshalers(json.JoinUnmarshalers(
-		json.UnmarshalFromFunc(func(d *jsontext.Decoder, _ *scheduleEntry) error {
+		json.UnmarshalFromFunc(func(d *jsontext.Decoder, _ *entry) error {
 			offsets = append(offsets, d.InputOffset())
 			return errors.ErrUnsupported // continues with the default
 		}),
@@ -148,17 +149,17 @@ func parseScheduleFile(path string, data []byte) ([]filedSchedule, error) {
 	if file.Schedules == nil {
 		return nil, fmt.Errorf(`%s: "schedules" is missing; 'ha-dispatcher schedule export' shows the format`, path)
 	}
-	var out []filedSchedule
+	var out []Schedule
 	var problems []error
 	first := map[string]string{}
 	for i, e := range file.Schedules {
-		s := filedSchedule{name: e.Name, position: position(offsets[i])}
+		s := Schedule{Name: e.Name, Position: position(offsets[i])}
 		if s.NewSchedule, err = e.schedule(); err != nil {
-			problems = append(problems, fmt.Errorf("%s: %w", s.position, err))
+			problems = append(problems, fmt.Errorf("%s: %w", s.Position, err))
 		} else if at, repeated := first[e.Name]; repeated {
-			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s", s.position, wording.Clip(e.Name), at))
+			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s", s.Position, wording.Clip(e.Name), at))
 		} else {
-			first[e.Name] = s.position
+			first[e.Name] = s.Position
 		}
 		out = append(out, s)
 	}
