@@ -14,12 +14,13 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/configfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 )
 
 // readFile applies the file of --config, if there is one.
-func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configFile, error) {
+func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configfile.File, error) {
 	if f.configFile == "" {
 		return nil, nil
 	}
@@ -27,8 +28,8 @@ func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configFile, error) {
 }
 
 // applyConfig sets flags from a file. Any problem with the file is a usage error.
-func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*configFile, error) {
-	file, err := applyFile(path, flags, known)
+func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*configfile.File, error) {
+	file, err := configfile.Apply(path, flags, known)
 	if err != nil {
 		return nil, usageError("%w", err)
 	}
@@ -36,7 +37,7 @@ func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*conf
 }
 
 // withPositions adds to an error the lines of the file that it concerns, and keeps its exit code. file may be nil.
-func withPositions(file *configFile, err error) error {
+func withPositions(file *configfile.File, err error) error {
 	if file == nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func withPositions(file *configFile, err error) error {
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		code = exit.code
 	}
-	return &exitError{code, errors.New(file.annotate(err.Error()))}
+	return &exitError{code, errors.New(file.Annotate(err.Error()))}
 }
 
 func newConfig() *cobra.Command {

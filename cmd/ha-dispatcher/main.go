@@ -10,11 +10,12 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/configfile"
 )
 
 // Exit codes, for scripts.
@@ -112,7 +113,7 @@ With three nodes, the cluster continues if one of them dies. It does not need Zo
 		}
 		text := sparkFlagError(err)
 		if name, found := strings.CutPrefix(err.Error(), "unknown flag: "); found {
-			if near := nearestFlag(name, c); near != "" {
+			if near := configfile.NearestFlag(name, c); near != "" {
 				text += "; did you mean --" + near + "?"
 			}
 		}
@@ -127,22 +128,9 @@ With three nodes, the cluster continues if one of them dies. It does not need Zo
 	return root
 }
 
-// wrongValue rewrites strconv's errors, which name a Go function, to say what the flag accepts.
-func wrongValue(err error) string {
-	var wrong *strconv.NumError
-	if !errors.As(err, &wrong) || errors.Is(err, strconv.ErrRange) {
-		return err.Error()
-	}
-	want := "must be a number"
-	if wrong.Func == "ParseBool" {
-		want = "must be true or false"
-	}
-	return strings.Replace(err.Error(), wrong.Error(), want, 1)
-}
-
 // sparkFlagError reports an unknown option in the same words as Spark.
 func sparkFlagError(err error) string {
-	text := wrongValue(err)
+	text := configfile.ExplainValueError(err)
 	if name, found := strings.CutPrefix(text, "unknown flag: "); found {
 		return fmt.Sprintf("Unrecognized option: '%s'", name)
 	}

@@ -1,4 +1,5 @@
-package main
+// Package configfile sets a command's flags from a file, such as that of 'serve --config' or a client's context.
+package configfile
 
 import (
 	"errors"
@@ -12,22 +13,21 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 )
 
-// configFile is a file of settings for a command. Each line is KEY = VALUE, where KEY
+// File is a file of settings for a command. Each line is KEY = VALUE, where KEY
 // is the name of a flag. A line that starts with # is a comment.
-type configFile struct {
+type File struct {
 	path  string
 	lines map[string]int // the line on which each key first appears
 	paths map[string]int // the line on which each path first appears
 }
 
-// applyFile sets the flags that are in a file but not on the command line. Lists of properties are merged,
+// Apply sets the flags that are in a file but not on the command line. Lists of properties are merged,
 // with the command line's last so that they take precedence. The valid keys are the flags of known, which
 // must be a fresh command that is used for nothing else. The error lists every problem in the file.
-func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*configFile, error) {
+func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("configuration file: %w", err)
@@ -36,7 +36,7 @@ func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*config
 	if err != nil {
 		return nil, fmt.Errorf("configuration file %s, %w", path, err)
 	}
-	f := &configFile{path: path, lines: make(map[string]int), paths: make(map[string]int)}
+	f := &File{path: path, lines: make(map[string]int), paths: make(map[string]int)}
 	values := make(map[string][]string)
 	var keys []string // in the order of the file
 	var wrong []error
@@ -59,7 +59,7 @@ func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*config
 			fallthrough
 		default:
 			if err := flag.Value.Set(value); err != nil {
-				refuse(line.Number, "%s = %s: %s", key, value, wrongValue(err))
+				refuse(line.Number, "%s = %s: %s", key, value, ExplainValueError(err))
 			}
 			values[key] = append(values[key], value)
 			if _, found := f.paths[value]; !found && filepath.IsAbs(value) {
@@ -71,7 +71,7 @@ func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*config
 		return nil, errors.Join(wrong...)
 	}
 	for _, key := range keys {
-		if err := apply(flags, key, values[key]); err != nil {
+		if err := setFlag(flags, key, values[key]); err != nil {
 			return nil, err
 		}
 	}
@@ -81,7 +81,7 @@ func applyFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*config
 // notInFile lists the flags that only make sense on the command line.
 var notInFile = map[string]bool{"help": true, "config": true}
 
-func apply(flags *pflag.FlagSet, key string, values []string) error {
+func setFlag(flags *pflag.FlagSet, key string, values []string) error {
 	flag := flags.Lookup(key)
 	if flag.Changed && flag.Value.Type() == "stringArray" {
 		list := flag.Value.(pflag.SliceValue)
@@ -142,29 +142,10 @@ func unquoted(text string) (plain string, whole bool) {
 	return plain, err == nil
 }
 
-func suggestion(key string, known *cobra.Command) string {
-	near := nearestFlag(key, known)
-	if near == "" && strings.HasPrefix(key, "spark.") && known.Flags().Lookup("conf") != nil {
-		return fmt.Sprintf("; write a property as 'conf = %s=VALUE'", key)
-	}
-	if near == "" || notInFile[near] {
-		return fmt.Sprintf("; 'ha-dispatcher %s --help' lists the names", known.CommandPath())
-	}
-	return fmt.Sprintf("; did you mean %q?", near)
-}
-
-// nearestFlag returns the name of the flag that was most likely meant, or "".
-func nearestFlag(name string, c *cobra.Command) string {
-	return sparkconf.Nearest(strings.TrimLeft(name, "-"), func(yield func(string) bool) {
-		more := true
-		c.Flags().VisitAll(func(f *pflag.Flag) { more = more && yield(f.Name) })
-	})
-}
-
 var flagName = regexp.MustCompile(`--([a-z-]+)`)
 
-// annotate prefixes each line of a message with the place in the file that sets the flag or path it mentions.
-func (f *configFile) annotate(message string) string {
+// Annotate prefixes each line of a message with the place in the file that sets the flag or path it mentions.
+func (f *File) Annotate(message string) string {
 	lines := strings.Split(message, "\n")
 	for i, text := range lines {
 		if at := f.lineOf(text); at > 0 {
@@ -174,7 +155,7 @@ func (f *configFile) annotate(message string) string {
 	return strings.Join(lines, "\n")
 }
 
-func (f *configFile) lineOf(text string) (line int) {
+func (f *File) lineOf(text string) (line int) {
 	if m := flagName.FindStringSubmatch(text); m != nil && f.lines[m[1]] > 0 {
 		return f.lines[m[1]]
 	}
