@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/logtime"
 )
 
 // logFlags select the output of a task.
@@ -133,3 +135,35 @@ Mesos, so it is available until Mesos deletes the executor's sandbox.
 	f.register(c, "keep printing until the executor has ended")
 	return c
 }
+
+// logsSince prints a driver's output, starting at the first line with a timestamp after since.
+func logsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
+	d, err := cl.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	var a api.Attempt
+	for _, other := range d.Attempts {
+		if o.Attempt == 0 || o.Attempt == other.Number {
+			a = other
+		}
+	}
+	if a.EndedAt != nil && a.EndedAt.Before(since) && (!o.Follow || d.FinishedAt != nil) {
+		return nil
+	}
+	started := cmp.Or(a.StartedAt, a.LaunchedAt)
+	if started == nil || started.After(since) {
+		return cl.Logs(ctx, os.Stdout, id, o)
+	}
+	w := logtime.NewFilter(os.Stdout, since, *started, func() {
+		fmt.Fprintln(os.Stderr, "the lines have no timestamps, so all are printed; --tail prints the last ones")
+	})
+	timer := time.AfterFunc(timestampTimeout, w.Flush)
+	defer timer.Stop()
+	err = cl.Logs(ctx, w, id, o)
+	w.Flush()
+	return err
+}
+
+// timestampTimeout is how long to wait for the first timestamp before printing all of the output.
+const timestampTimeout = 3 * time.Second

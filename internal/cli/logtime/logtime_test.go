@@ -1,4 +1,4 @@
-package main
+package logtime
 
 import (
 	"strings"
@@ -24,13 +24,13 @@ func TestEarlierLinesAreDroppedInEveryFormatAndZone(t *testing.T) {
 			before := at(layout, zone, 10*time.Second) + "a\n\tat A.a\n" + at(layout, zone, 59*time.Minute) + "b\nTraceback\n"
 			after := at(layout, zone, 61*time.Minute) + "c\n\tat A.b\n" + at(layout, zone, 50*time.Minute) + "late"
 			var out strings.Builder
-			w := newSinceWriter(&out, since, started, func() { t.Errorf("%s, zone %d: got a warning, want none", name, zone) })
+			w := NewFilter(&out, since, started, func() { t.Errorf("%s, zone %d: got a warning, want none", name, zone) })
 			for _, part := range strings.SplitAfter(before+after, "1") { // as it arrives
 				if n, err := w.Write([]byte(part)); n != len(part) || err != nil {
 					t.Fatalf("Write() = %d, %v, want %d, nil", n, err, len(part))
 				}
 			}
-			w.flush()
+			w.Flush()
 			if out.String() != after {
 				t.Errorf("%s, zone %d: got %q, want %q", name, zone, out.String(), after)
 			}
@@ -40,10 +40,10 @@ func TestEarlierLinesAreDroppedInEveryFormatAndZone(t *testing.T) {
 
 func TestOutputWithoutTimestampsIsWrittenWithOneWarning(t *testing.T) {
 	var out strings.Builder
-	w := newSinceWriter(&out, time.Unix(3600, 0), time.Unix(0, 0), func() { out.WriteString("warning\n") })
+	w := NewFilter(&out, time.Unix(3600, 0), time.Unix(0, 0), func() { out.WriteString("warning\n") })
 	w.Write([]byte("no\ntimes"))
 	for range 2 {
-		w.flush()
+		w.Flush()
 		if got, want := out.String(), "warning\nno\ntimes"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

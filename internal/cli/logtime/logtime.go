@@ -1,55 +1,18 @@
-package main
+// Package logtime filters a task's output by the timestamps of its lines. Most log formats omit the time zone,
+// so it infers that from the task's start time.
+package logtime
 
 import (
 	"bytes"
-	"cmp"
-	"context"
-	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"sync"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/pending/api"
 )
 
-// logsSince prints a driver's output, starting at the first line with a timestamp after since.
-func logsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
-	d, err := cl.Get(ctx, id)
-	if err != nil {
-		return err
-	}
-	var a api.Attempt
-	for _, other := range d.Attempts {
-		if o.Attempt == 0 || o.Attempt == other.Number {
-			a = other
-		}
-	}
-	if a.EndedAt != nil && a.EndedAt.Before(since) && (!o.Follow || d.FinishedAt != nil) {
-		return nil
-	}
-	started := cmp.Or(a.StartedAt, a.LaunchedAt)
-	if started == nil || started.After(since) {
-		return cl.Logs(ctx, os.Stdout, id, o)
-	}
-	w := newSinceWriter(os.Stdout, since, *started, func() {
-		fmt.Fprintln(os.Stderr, "the lines have no timestamps, so all are printed; --tail prints the last ones")
-	})
-	timer := time.AfterFunc(timestampTimeout, w.flush)
-	defer timer.Stop()
-	err = cl.Logs(ctx, w, id, o)
-	w.flush()
-	return err
-}
-
-// timestampTimeout is how long to wait for the first timestamp before printing all of the output.
-const timestampTimeout = 3 * time.Second
-
-// sinceWriter drops the lines before a given time. Lines without a timestamp, such as those of a stack trace,
+// Filter drops the lines before a given time. Lines without a timestamp, such as those of a stack trace,
 // belong to the preceding line.
-type sinceWriter struct {
+type Filter struct {
 	w       io.Writer
 	since   time.Time
 	started time.Time // when the task started
@@ -62,13 +25,13 @@ type sinceWriter struct {
 	zone        *time.Location
 }
 
-// newSinceWriter returns a filter for the output of a task that started at the given time. If the output
+// NewFilter returns a filter for the output of a task that started at the given time. If the output
 // turns out to have no timestamps, it calls warn before it writes any.
-func newSinceWriter(w io.Writer, since, started time.Time, warn func()) *sinceWriter {
-	return &sinceWriter{w: w, since: since, started: started, warn: warn}
+func NewFilter(w io.Writer, since, started time.Time, warn func()) *Filter {
+	return &Filter{w: w, since: since, started: started, warn: warn}
 }
 
-func (s *sinceWriter) Write(p []byte) (int, error) {
+func (s *Filter) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.passThrough {
@@ -98,9 +61,9 @@ func (s *sinceWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// flush stops filtering and writes the buffered output, if there is some and no line had a timestamp.
+// Flush stops filtering and writes the buffered output, if there is some and no line had a timestamp.
 // It may be called concurrently with Write.
-func (s *sinceWriter) flush() {
+func (s *Filter) Flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.passThrough || s.timed || len(s.pending) == 0 {
@@ -121,7 +84,7 @@ var formats = []struct {
 	{regexp.MustCompile(`^[IWEF]\d{4} \d\d:\d\d:\d\d`), "0102 15:04:05"},
 }
 
-func (s *sinceWriter) timeOf(line string) (time.Time, bool) {
+func (s *Filter) timeOf(line string) (time.Time, bool) {
 	for _, f := range formats {
 		m := f.pattern.FindStringSubmatch(line)
 		if m == nil {
