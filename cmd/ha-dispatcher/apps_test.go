@@ -169,7 +169,7 @@ func TestAppsForPrograms(t *testing.T) {
 		d := json.NewDecoder(strings.NewReader(out))
 		d.DisallowUnknownFields()
 		if err := d.Decode(v); code != exitOK || err != nil {
-			t.Errorf("apps %s: %d, %v: %s", args, code, err, out)
+			t.Errorf("apps %s: got exit code %d and decoding error %v, want 0 and valid JSON:\n%s", args, code, err, out)
 		}
 	}
 }

@@ -64,15 +64,15 @@ func TestWrongWordsEndWithTheCodeForThem(t *testing.T) {
 		})
 	}
 	if _, out := command(t, "cluster"); !strings.Contains(out, "Usage:\n  ha-dispatcher cluster [command]\n") {
-		t.Error(out)
+		t.Errorf("got %q, want the usage of a group of commands", out)
 	}
 	t.Setenv("HOME", t.TempDir())
 	if code, out := command(t, "context", "list"); code != exitOK || !strings.Contains(out, "SERVERS") { // like 'token list'
-		t.Errorf("context list: exit code %d\n%s", code, out)
+		t.Errorf("context list: got exit code %d, want 0 with %q:\n%s", code, "SERVERS", out)
 	}
 	for _, line := range []string{"", "cluster", "cluster snapshot", "help", "cluster --help"} {
 		if code, out := command(t, strings.Fields(line)...); code != exitOK || !strings.Contains(out, "Usage:") {
-			t.Errorf("%q: exit code %d\n%s", line, code, out)
+			t.Errorf("%q: got exit code %d, want 0 with %q:\n%s", line, code, "Usage:", out)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func submitted(t *testing.T, args ...string) api.CreateRequest {
 	}))
 	defer s.Close()
 	if code, out := command(t, append([]string{"submit", "--server", s.URL}, args...)...); code != exitOK {
-		t.Fatalf("exit code %d: %s", code, out)
+		t.Fatalf("got exit code %d, want 0:\n%s", code, out)
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -113,7 +113,7 @@ func TestSubmitSendsWhatWasSaid(t *testing.T) {
 	} {
 		key, none := strings.CutSuffix(key, " none")
 		if got, there := p[key]; got != want || there == none {
-			t.Errorf("%s: %q (%t), not %q", key, got, there, want)
+			t.Errorf("%s: got %q (set: %t), want %q (set: %t)", key, got, there, want, !none)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestSubmitALocalFile(t *testing.T) {
 		"http://repo/pi.py?key=c/d#e": "http://repo/pi.py?key=c/d#e", // a signature is secret, and names are not
 	} {
 		if r := submitted(t, given, "arg"); r.AppResource != want || r.SparkProperties["spark.app.name"] != "pi.py" {
-			t.Errorf("%s: %q, named %q", given, r.AppResource, r.SparkProperties["spark.app.name"])
+			t.Errorf("%s: got %q, named %q, want %q, named pi.py", given, r.AppResource, r.SparkProperties["spark.app.name"], want)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestTheApplicationGetsItsOptions(t *testing.T) {
 		words := strings.Fields(strings.Replace(line, "APP", app, 1))
 		r := submitted(t, words...)
 		if got := strings.Join(r.AppArgs, " "); got != c.want || r.SparkProperties["spark.app.name"] != "a" {
-			t.Errorf("%s: %s, named %s", line, got, r.SparkProperties["spark.app.name"])
+			t.Errorf("%s: got %s, named %s, want %s, named a", line, got, r.SparkProperties["spark.app.name"], c.want)
 		}
 		_, out := command(t, append([]string{"submit", "--server", "http://127.0.0.1:1", "--timeout", "-1s"}, words...)...)
 		if strings.Contains(out, "warning:") != (c.warning != "") || !strings.Contains(out, c.warning) {
@@ -162,7 +162,7 @@ func TestOptionsOfSparkSubmit(t *testing.T) {
 		"spark.jars": dep + ",http://h/b.jar", "spark.jars.packages": "g:a:1", "spark.driver.memory": "2g", "spark.driver.cores": "2", "spark.submit.pyFiles": "http://h/m.zip",
 	} {
 		if p[key] != want {
-			t.Errorf("%s: %q, not %q", key, p[key], want)
+			t.Errorf("%s: got %q, want %q", key, p[key], want)
 		}
 	}
 }
@@ -171,9 +171,8 @@ func TestRelativeFilesKeepTheNameAfterTheHash(t *testing.T) {
 	venv := file(t, "venv.tar.gz", "")
 	t.Chdir(filepath.Dir(venv))
 	p := submitted(t, "--archives", "venv.tar.gz#env,http://h/a.zip#a", "--files", "./venv.tar.gz#copy", "http://h/a.py").SparkProperties
-	if p["spark.archives"] != venv+"#env,http://h/a.zip#a" || p["spark.files"] != venv+"#copy" {
-		t.Error(p)
-	}
+	wantEqual(t, "spark.archives", p["spark.archives"], venv+"#env,http://h/a.zip#a")
+	wantEqual(t, "spark.files", p["spark.files"], venv+"#copy")
 }
 
 // Each error of a connection says what to do about it.
@@ -230,7 +229,7 @@ func TestACommandWithASecretIsNoName(t *testing.T) {
 		"curl https://host/x?sig=hush":               "command",
 	} {
 		if got := submitted(t, "--command", command).SparkProperties["spark.app.name"]; got != want {
-			t.Errorf("%s: named %q, not %q", command, got, want)
+			t.Errorf("%s: got the name %q, want %q", command, got, want)
 		}
 	}
 }
@@ -243,7 +242,7 @@ func TestTextOfOthersCannotForgeRows(t *testing.T) {
 		"\u202eright to left\xff":     `\u202eright to left\xff`,
 	} {
 		if got := plain(text); got != want {
-			t.Errorf("%q: %s, not %s", text, got, want)
+			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -252,7 +251,7 @@ func TestTextOfOthersCannotForgeRows(t *testing.T) {
 	defer s.Close()
 	code, out := command(t, "list", "--server", s.URL)
 	if code != exitOK || strings.Count(out, "\n") != 2 || strings.Contains(out, "\x1b") {
-		t.Errorf("exit code %d\n%q", code, out)
+		t.Errorf("got exit code %d, want 0 and two lines without escape sequences:\n%q", code, out)
 	}
 }
 
@@ -266,7 +265,7 @@ func TestErrorsOfOthersCannotControlTheTerminal(t *testing.T) {
 	var out strings.Builder
 	run(t.Context(), []string{"submit", "--command", "date", "--server", s.URL}, &out)
 	if !strings.HasPrefix(out.String(), `Error: it said \x1b[2J`) || !strings.HasSuffix(out.String(), "\n") {
-		t.Errorf("%q", out.String())
+		t.Errorf("got %q, want a whole line with the control character escaped", out.String())
 	}
 }
 
@@ -301,10 +300,10 @@ func TestWhatWorksWithoutALeader(t *testing.T) {
 	for _, line := range []string{"list", "status d", "logs d", "apps"} {
 		args := append(strings.Fields(line), "--timeout", "-1s", "--server", s.URL+","+gone.URL)
 		if code, out := command(t, args...); code != exitUnavailable || !strings.Contains(out, "if you add --stale") {
-			t.Errorf("%s: exit code %d\n%s", line, code, out)
+			t.Errorf("%s: got exit code %d, want %d with %q:\n%s", line, code, exitUnavailable, "if you add --stale", out)
 		}
 		if code, out := command(t, append(args, "--stale")...); code != exitOK {
-			t.Errorf("%s --stale: exit code %d\n%s", line, code, out)
+			t.Errorf("%s --stale: got exit code %d, want 0:\n%s", line, code, out)
 		}
 	}
 }
@@ -312,7 +311,7 @@ func TestWhatWorksWithoutALeader(t *testing.T) {
 func TestTotalsWithoutALimitAreAny(t *testing.T) {
 	for total, want := range map[int64]string{0: "0", 7: "7", unlimited: "any", unlimited + 7: "any"} {
 		if got := number(total); got != want {
-			t.Errorf("%d: %s, not %s", total, got, want)
+			t.Errorf("%d: got %s, want %s", total, got, want)
 		}
 	}
 }

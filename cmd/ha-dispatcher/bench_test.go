@@ -53,6 +53,6 @@ func TestBenchTrustsACA(t *testing.T) {
 	defer s.Close()
 	ca := file(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
 	if code, out := command(t, "bench", "--count", "1", "--no-verify", "--ca", ca, "--server", s.Listener.Addr().String()); code != 0 {
-		t.Errorf("exit code %d:\n%s", code, out)
+		t.Errorf("got exit code %d, want 0:\n%s", code, out)
 	}
 }

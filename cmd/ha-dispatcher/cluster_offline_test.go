@@ -21,11 +21,11 @@ func TestRootRepairsForTheUserOfTheNode(t *testing.T) {
 		must(t, os.Chown(dir, owner, owner))
 	}
 	if code, out := command(t, "cluster", "repair", "--offline", dir, "--node-id", "n1"); code != exitOK {
-		t.Fatalf("exit code %d\n%s", code, out)
+		t.Fatalf("got exit code %d, want 0:\n%s", code, out)
 	}
 	st, err := os.Stat(filepath.Join(dir, "node.json"))
 	if err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
-		t.Errorf("%v, %+v", err, st)
+		t.Errorf("got %+v, %v, want a file owned by %d", st, err, owner)
 	}
 }
 

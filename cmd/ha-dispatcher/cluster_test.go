@@ -24,7 +24,7 @@ func TestHealthOfACluster(t *testing.T) {
 		first, _, _ := strings.Cut(out, "\nError")
 		var health struct{ Problems []string }
 		if err := json.Unmarshal([]byte(first), &health); code != want || err != nil || health.Problems == nil {
-			t.Errorf("%s: exit code %d, %v\n%s", state, code, err, out)
+			t.Errorf("%s: got exit code %d, %v, want %d and JSON with a list of problems:\n%s", state, code, err, want, out)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func TestHealthReportsADeadlockWithoutFailing(t *testing.T) {
 	}))
 	defer s.Close()
 	if code, out := command(t, "cluster", "health", "--server", s.URL); code != exitOK || !strings.Contains(out, "deadlock: a and b wait; kill b") {
-		t.Errorf("exit code %d\n%s", code, out)
+		t.Errorf("got exit code %d, want 0 and a report of the deadlock:\n%s", code, out)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestAFullQueueIsNoFault(t *testing.T) {
 	}))
 	defer s.Close()
 	if code, out := command(t, "cluster", "health", "--server", s.URL); code != exitOK || !strings.Contains(out, "queue full: 7 drivers wait") {
-		t.Errorf("exit code %d\n%s", code, out)
+		t.Errorf("got exit code %d, want 0 with %q:\n%s", code, "queue full: 7 drivers wait", out)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestOnlyACertificateThatHasEndedIsAFault(t *testing.T) {
 			t.Errorf("%s: the members disagree with the health:\n%s", expires, members)
 		}
 		if code != want.code || strings.Count(out, "\n") != 2 || !strings.Contains(out, want.line) {
-			t.Errorf("%s: exit code %d\n%s", expires, code, out)
+			t.Errorf("%s: got exit code %d, want %d and two lines with %q:\n%s", expires, code, want.code, want.line, out)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestOnlyACertificateThatHasEndedIsAFault(t *testing.T) {
 func TestEventsOfACluster(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/cluster/events" {
-			t.Error(r.URL)
+			t.Errorf("got a request for %s, want /v1/cluster/events", r.URL)
 		}
 		fmt.Fprint(w, `{"events":[{"at":"2026-12-01T12:00:00Z","event":"driver killed","subject":"driver-3","user":"ann","count":3},`+
 			`{"at":"2026-12-01T11:00:00Z","event":"leader elected","node":"n2","message":"term 8, after n1\n","count":1}]}`)
@@ -88,12 +88,12 @@ func TestEventsOfACluster(t *testing.T) {
 	code, out := command(t, "cluster", "events", "--server", s.URL)
 	first, last, _ := strings.Cut(out, "\n")
 	if code != exitOK || !strings.HasSuffix(first, `  leader elected: n2, term 8, after n1\n`) || !strings.HasSuffix(last, "  driver killed by ann: driver-3 (latest of 3)\n") {
-		t.Errorf("exit code %d\n%s", code, out)
+		t.Errorf("got exit code %d, want 0, the election first and the kills last:\n%s", code, out)
 	}
 	code, out = command(t, "cluster", "events", "--json", "--server", s.URL)
 	var events []api.ClusterEvent
 	if err := json.Unmarshal([]byte(out), &events); code != exitOK || err != nil || len(events) != 2 || events[0].Count != 3 {
-		t.Errorf("exit code %d, %v\n%s", code, err, out)
+		t.Errorf("got exit code %d, %v, want 0 and two events, the first with a count of 3:\n%s", code, err, out)
 	}
 }
 

@@ -32,12 +32,14 @@ node-id = 'n1'
 	if err != nil {
 		t.Fatal(err)
 	}
-	if cfg.Master != "m1:5050,m2:5050" || cfg.RESTAddr != "127.0.0.1:1001" || cfg.WebUIAddr != "127.0.0.1:2000" ||
-		cfg.Name != "Spark #1" || cfg.Backends || len(cfg.REST.Auth.TrustedNetworks) != 3 {
-		t.Errorf("%+v", cfg)
-	}
+	wantEqual(t, "Master", cfg.Master, "m1:5050,m2:5050")
+	wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:1001")
+	wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:2000")
+	wantEqual(t, "Name", cfg.Name, "Spark #1")
+	wantEqual(t, "Backends", cfg.Backends, false)
+	wantEqual(t, "len(REST.Auth.TrustedNetworks)", len(cfg.REST.Auth.TrustedNetworks), 3)
 	if diff := cmp.Diff(map[string]string{"spark.a": "flag", "spark.b": "file", "spark.c": "c d", "spark.d": "'d'"}, cfg.Spark.Map()); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 
@@ -80,7 +82,7 @@ func TestMistakesInAConfigurationFile(t *testing.T) {
 		}
 	}
 	if code, out := command(t, "serve", "--config", "/no/such.conf"); code != exitUsage || !strings.Contains(out, "/no/such.conf") {
-		t.Errorf("without the file: exit code %d\n%s", code, out)
+		t.Errorf("without the file: got exit code %d, want %d with %q:\n%s", code, exitUsage, "/no/such.conf", out)
 	}
 }
 
@@ -99,7 +101,7 @@ raft-key = ` + dir + `/n1/node.key
 raft-ca = ` + dir + `/n1/ca.pem
 `
 	if code, out := command(t, "config", "check", file(t, "node.conf", good)); code != exitOK || !strings.HasSuffix(out, "node.conf: ok\n") {
-		t.Errorf("a good file: exit code %d\n%s", code, out)
+		t.Errorf("a good file: got exit code %d, want 0 with %q:\n%s", code, "node.conf: ok\n", out)
 	}
 	tokens := file(t, "tokens", "ann:short")
 	bad := strings.NewReplacer("/n1/node.key", "/ca.key", "/data", "/none/data").Replace(good) +
@@ -154,7 +156,7 @@ func TestConfigCheckWarnsOfKeysForEverybody(t *testing.T) {
 		}
 		conf := file(t, "node.conf", "master = mesos://m:5050\n"+key+" = "+secret+"\ndata-dir = "+t.TempDir())
 		if code, out := command(t, "config", "check", conf); code != exitOK || !strings.Contains(out, "run 'chmod o= "+secret+"'") {
-			t.Errorf("%s: exit code %d\n%s", key, code, out)
+			t.Errorf("%s: got exit code %d, want 0 and the advice to run chmod:\n%s", key, code, out)
 		}
 	}
 }
@@ -178,6 +180,6 @@ func TestTheConfigurationFileOfTheInstallation(t *testing.T) {
 	text = strings.NewReplacer("/etc/ha-dispatcher/tokens", file(t, "tokens", "me:0123456789abcdef"),
 		"/etc/ha-dispatcher", dir+"/n1", "/var/lib/ha-dispatcher", dir).Replace(text)
 	if code, out := command(t, "config", "check", file(t, "node.conf", text)); code != exitOK {
-		t.Errorf("exit code %d\n%s", code, out)
+		t.Errorf("got exit code %d, want 0:\n%s", code, out)
 	}
 }

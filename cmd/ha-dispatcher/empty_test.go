@@ -32,7 +32,7 @@ func TestEveryCommandRefusesEmptyValues(t *testing.T) {
 					continue
 				}
 				if err := checkFlagValues(append(slices.Clone(path), "--"+f.Name, value)); (err != nil) != refused {
-					t.Errorf("%s --%s %q: %v", name, f.Name, value, err)
+					t.Errorf("%s --%s %q: got %v, want an error: %t", name, f.Name, value, err, refused)
 				}
 			}
 		})
@@ -61,7 +61,7 @@ func TestASlipSelectsNothing(t *testing.T) {
 		for _, verb := range []string{"kill", "resubmit"} {
 			code, out := command(t, slices.Concat([]string{verb, "--server", url}, slip, []string{"--state", "QUEUED", "--yes"})...)
 			if code != exitUsage || !strings.Contains(out, "Is a variable unset?") {
-				t.Errorf("%s %q: exit code %d\n%s", verb, slip, code, out)
+				t.Errorf("%s %q: got exit code %d, want %d with %q:\n%s", verb, slip, code, exitUsage, "Is a variable unset?", out)
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func TestASlipSelectsNothing(t *testing.T) {
 		{"queue", "pause", "x", "--note", "--server=h"}, {"kill", "--user", "--"},
 	} {
 		if checkFlagValues(slip) == nil {
-			t.Errorf("%q is accepted", slip)
+			t.Errorf("%q: got no error, want one", slip)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestEmptyValuesThatHaveAMeaning(t *testing.T) {
 		{"kill", "--search=--yes"}, {"kill", "--search", "-etl"}, {"kill", "--label", `k:YQ==,urgent,a:b\,`}, {"kill", "--user", "", "--help"},
 	} {
 		if err := checkFlagValues(args); err != nil {
-			t.Errorf("%q: %v", args, err)
+			t.Errorf("%q: got %v, want no error", args, err)
 		}
 	}
 }
@@ -98,12 +98,12 @@ func TestAnEmptyValueDoesNotSilentlyResetASchedule(t *testing.T) {
 		for _, args := range [][]string{{flag, ""}, {"--", flag + "="}} {
 			code, out := command(t, append([]string{"schedule", "update", "x", "--server", url}, args...)...)
 			if code != exitUsage || !strings.Contains(out, flag+" is empty") {
-				t.Errorf("update %q: exit code %d\n%s", args, code, out)
+				t.Errorf("update %q: got exit code %d, want %d with %q:\n%s", args, code, exitUsage, flag+" is empty", out)
 			}
 		}
 		code, out := command(t, "schedule", "set", "x", "--server", url, "--cron", "@daily", flag, "", "--", "--command", "true")
 		if code == exitUsage || !strings.Contains(out, "warning: "+flag+" is empty") {
-			t.Errorf("set %s: exit code %d\n%s", flag, code, out)
+			t.Errorf("set %s: got exit code %d, want no usage error and output with %q:\n%s", flag, code, "warning: "+flag+" is empty", out)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestANodeOfAnEarlierReleaseListsTheSame(t *testing.T) {
 	} {
 		args := append([]string{"list", "--server", s.URL, "-q"}, strings.Fields(flags)...)
 		if code, out := command(t, args...); code != exitOK || strings.Join(strings.Fields(out), " ") != want {
-			t.Errorf("%s: exit code %d, %s", flags, code, out)
+			t.Errorf("%s: got exit code %d, want 0 and %s:\n%s", flags, code, want, out)
 		}
 	}
 	for line, want := range map[string]string{

@@ -103,20 +103,20 @@ func TestTheLatestDriverOfAName(t *testing.T) {
 			args = append(args, "--idempotency-key", "key")
 		}
 		if code, out := command(t, args...); code != exitFailed || !strings.Contains(out, "add --latest") {
-			t.Errorf("%s: exit code %d\n%s", verb, code, out)
+			t.Errorf("%s: got exit code %d, want %d with %q:\n%s", verb, code, exitFailed, "add --latest", out)
 		}
 		if verb != "events" { // goes on until the driver ends
 			if code, out := command(t, append(args, "--latest")...); code != exitOK || !strings.Contains(out, want) {
-				t.Errorf("%s --latest: exit code %d\n%s", verb, code, out)
+				t.Errorf("%s --latest: got exit code %d, want 0 with %q:\n%s", verb, code, want, out)
 			}
 		}
 		for _, none := range []string{"", " "} {
 			if code, out := command(t, verb, "--server", url, none, "--latest"); code != exitUsage || !strings.Contains(out, "argument 1 is empty") {
-				t.Errorf("%s %q: exit code %d\n%s", verb, none, code, out)
+				t.Errorf("%s %q: got exit code %d, want %d with %q:\n%s", verb, none, code, exitUsage, "argument 1 is empty", out)
 			}
 		}
 		if code, out := command(t, verb, "--server", url, "."); code != exitFailed {
-			t.Errorf("%s .: exit code %d\n%s", verb, code, out)
+			t.Errorf("%s .: got exit code %d, want %d:\n%s", verb, code, exitFailed, out)
 		}
 	}
 }
@@ -128,11 +128,11 @@ func TestColorsOnATerminalOnly(t *testing.T) {
 	must(t, err)
 	defer terminal.Close()
 	if got := painter(terminal)("FAILED"); got != "\x1b[31mFAILED\x1b[0m" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want %q", got, "\x1b[31mFAILED\x1b[0m")
 	}
 	t.Setenv("NO_COLOR", "1")
 	if got := painter(terminal)("FAILED"); got != "FAILED" {
-		t.Errorf("NO_COLOR: %q", got)
+		t.Errorf("NO_COLOR: got %q, want %q", got, "FAILED")
 	}
 }
 

@@ -36,7 +36,7 @@ func TestWhoStopsWatchingIsToldWhatGoesOn(t *testing.T) {
 		var stderr strings.Builder
 		code := run(ctx, append(strings.Fields(command), "--server", server.URL), &stderr)
 		if stderr.String() != want || (code == exitOK) != (want == "") {
-			t.Errorf("%s: exit code %d, %q", command, code, stderr.String())
+			t.Errorf("%s: got exit code %d, %q, want %q and success only if that is empty", command, code, stderr.String(), want)
 		}
 		server.Close()
 	}
@@ -67,7 +67,7 @@ func TestLosingTheServersHalfwayIsNotTheSameAsNone(t *testing.T) {
 	} {
 		code, out := command(t, append(strings.Fields(line), "--timeout=-1s", "--server", server.URL)...)
 		if code != want.code || !strings.Contains(out, want.text) {
-			t.Errorf("%s: exit code %d\n%s", line, code, out)
+			t.Errorf("%s: got exit code %d, want %d with %q:\n%s", line, code, want.code, want.text, out)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestAnAnswerNeedsNoNewline(t *testing.T) {
 		must(t, err)
 		os.Stdin = in
 		if got := confirm(t.Context(), "Kill?"); got != want {
-			t.Errorf("%q: %t", answer, got)
+			t.Errorf("%q: got %t, want %v", answer, got, want)
 		}
 		in.Close()
 	}

@@ -27,7 +27,7 @@ func TestTheListFitsIntoATerminal(t *testing.T) {
 	}
 	for line := range strings.Lines(string(text)) {
 		if len(line) > 80 {
-			t.Errorf("%d columns: %s", len(line), line)
+			t.Errorf("got %d columns, want at most 80: %s", len(line), line)
 		}
 	}
 }

@@ -20,3 +20,10 @@ func must(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
+
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}

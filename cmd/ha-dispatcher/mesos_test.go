@@ -42,7 +42,7 @@ func TestMesosServesOthersOnlyWithCredentials(t *testing.T) {
 	want := map[string]string{"spark": "a", "other": "c"}
 	for _, text := range []string{"spark a\n\n  other\tc\n", `{"credentials": [{"principal": "spark", "secret": "a"}, {"principal": "other", "secret": "c"}]}`} {
 		if got, err := readCredentials(file("both", text, 0o640)); err != nil || !maps.Equal(got, want) {
-			t.Errorf("%s: %q, %v", text, got, err)
+			t.Errorf("%s: got %q, %v, want %q", text, got, err, want)
 		}
 	}
 }

@@ -25,10 +25,10 @@ func TestLimitSendsOnlyWhatIsGiven(t *testing.T) {
 	} {
 		code, out := command(t, strings.Fields(line)...)
 		if code != exitOK || !strings.Contains(out, "64 GiB") {
-			t.Fatalf("%s: exit code %d\n%s", line, code, out)
+			t.Fatalf("%s: got exit code %d, want 0 with %q:\n%s", line, code, "64 GiB", out)
 		}
 		if got := <-sent; got != want {
-			t.Errorf("%s sends %s", line, got)
+			t.Errorf("%s: sent %s, want %s", line, got, want)
 		}
 	}
 	for line, says := range map[string]string{
@@ -78,6 +78,6 @@ func TestSubmitPointsToTheLimitThatRefuses(t *testing.T) {
 	defer s.Close()
 	code, out := command(t, "submit", "--server", s.URL, "--command", "true")
 	if code == exitOK || !strings.Contains(out, refusal) || !strings.Contains(out, "'ha-dispatcher queue list'") || strings.Contains(out, "queue is shorter") {
-		t.Errorf("exit code %d\n%s", code, out)
+		t.Errorf("got exit code %d, want a failure with the refusal that points to 'queue list' rather than to waiting:\n%s", code, out)
 	}
 }

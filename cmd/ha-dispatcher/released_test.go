@@ -45,6 +45,6 @@ func TestFormsOfEarlierReleasesWork(t *testing.T) {
 	}
 	cleanEnv(t)
 	if cfg, _ := mustServe(t, "--pprof=true"); !cfg.Profiling || cfg.PprofAddr != "" {
-		t.Errorf("%v %q", cfg.Profiling, cfg.PprofAddr)
+		t.Errorf("got Profiling %t and PprofAddr %q, want true and no address", cfg.Profiling, cfg.PprofAddr)
 	}
 }

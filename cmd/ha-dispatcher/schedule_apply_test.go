@@ -19,7 +19,7 @@ func TestApplyChangesNothingUnlessTheWholeFileIsValid(t *testing.T) {
 		case "/v1/schedules/bad/diff":
 			http.Error(w, `{"message":"no such time"}`, http.StatusBadRequest)
 		default:
-			t.Errorf("%s %s was sent", r.Method, r.URL)
+			t.Errorf("got %s %s, want only requests for diffs", r.Method, r.URL)
 		}
 	}))
 	defer s.Close()
@@ -32,10 +32,10 @@ func TestApplyChangesNothingUnlessTheWholeFileIsValid(t *testing.T) {
 	}
 	const good = `{"name":"good","cron":"@daily"}`
 	if code, out := apply(good + ",\n" + `{"name":"bad","cron":"x"}`); code == exitOK || !strings.Contains(out, "f:2:1: bad: no such time\nnothing was changed") {
-		t.Errorf("exit code %d:\n%s", code, out)
+		t.Errorf("got exit code %d, want a failure that locates the bad schedule and says that nothing was changed:\n%s", code, out)
 	}
 	if code, out := apply(good, "--dry-run"); code != exitOK || !strings.Contains(out, "good would be changed\n  - cron: @hourly\n  + cron: @daily\n") {
-		t.Errorf("exit code %d:\n%s", code, out)
+		t.Errorf("got exit code %d, want 0 and the change of cron:\n%s", code, out)
 	}
 }
 
@@ -54,9 +54,9 @@ func TestUpdateSendsOnlyWhatItIsGiven(t *testing.T) {
 		"update n --keep 2 -- --memory 2g /a.jar -v": `{"keep":2,"appResource":"/a.jar","appArgs":["-v"],"sparkProperties":{"spark.driver.memory":"2g"}}`,
 	} {
 		if code, out := command(t, strings.Fields("schedule "+line)...); code != exitOK {
-			t.Errorf("%s: exit code %d:\n%s", line, code, out)
+			t.Errorf("%s: got exit code %d, want 0:\n%s", line, code, out)
 		} else if got := <-bodies; got != want {
-			t.Errorf("%s: sent %s", line, got)
+			t.Errorf("%s: sent %s, want %s", line, got, want)
 		}
 	}
 	for line, says := range map[string]string{

@@ -61,7 +61,7 @@ func TestWhatRunAndBackfillSendAndSay(t *testing.T) {
 			got = <-sent
 		}
 		if code != c.code || got != c.sends || !strings.Contains(out, c.says) {
-			t.Errorf("%s: exit code %d, sent %s:\n%s", c.line, code, got, out)
+			t.Errorf("%s: got exit code %d and request %s, want %d, %s and output with %q:\n%s", c.line, code, got, c.code, c.sends, c.says, out)
 		}
 	}
 }

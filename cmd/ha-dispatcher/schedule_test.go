@@ -13,7 +13,7 @@ import (
 func TestSchedulesAndLimitsWrittenWrongly(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
-			t.Errorf("%s %s was sent", r.Method, r.URL)
+			t.Errorf("got %s %s, want only GET requests", r.Method, r.URL)
 		}
 	}))
 	defer s.Close()
@@ -54,8 +54,14 @@ func TestAScheduleIsChangedWithTheRevisionThatWasRead(t *testing.T) {
 	}))
 	defer s.Close()
 	code, out := command(t, "schedule", "set", "nightly", "--cron", "0 2 * * *", "--catch-up", "1h", "--server", s.URL, "--", "--max-run-time", "2h", "--command", "date --utc")
-	if p := sent.Submission.SparkProperties; code != exitOK || match != `"42"` || sent.Cron != "0 2 * * *" || sent.CatchUpMs != 3_600_000 ||
-		p["spark.mesos.dispatcher.command"] != "date --utc" || p["spark.mesos.dispatcher.driver.maxRunTime"] != "2h" || !strings.Contains(out, "nightly is set") {
-		t.Errorf("exit code %d, If-Match %s, %+v\n%s", code, match, sent, out)
+	p := sent.Submission.SparkProperties
+	wantEqual(t, "exit code", code, exitOK)
+	wantEqual(t, "If-Match", match, `"42"`)
+	wantEqual(t, "Cron", sent.Cron, "0 2 * * *")
+	wantEqual(t, "CatchUpMs", sent.CatchUpMs, 3_600_000)
+	wantEqual(t, "spark.mesos.dispatcher.command", p["spark.mesos.dispatcher.command"], "date --utc")
+	wantEqual(t, "spark.mesos.dispatcher.driver.maxRunTime", p["spark.mesos.dispatcher.driver.maxRunTime"], "2h")
+	if want := "nightly is set"; !strings.Contains(out, want) {
+		t.Errorf("got %q, want it to contain %q", out, want)
 	}
 }

@@ -86,7 +86,7 @@ func TestCommandLineErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var stderr bytes.Buffer
 			if code := run(t.Context(), append([]string{"serve"}, c.args...), &stderr); code != exitUsage {
-				t.Errorf("exit code %d", code)
+				t.Errorf("got exit code %d, want %d", code, exitUsage)
 			}
 			rest := stderr.String()
 			for _, want := range c.want {
@@ -104,7 +104,7 @@ func TestCommandLineErrors(t *testing.T) {
 func TestUsageListsEveryOption(t *testing.T) {
 	usage := newServe().UsageString()
 	if !strings.HasPrefix(usage, "Usage: MesosClusterDispatcher [options]\n") {
-		t.Error(usage)
+		t.Errorf("got %q, want Spark's usage line first", usage)
 	}
 	sparks, rest, _ := strings.Cut(usage, "\nReplication:\n")
 	for _, option := range []string{"-h, --host ", "-p, --port ", "--webui-port ", "--name ", "-m, --master ", "-z, --zk ",
@@ -118,7 +118,7 @@ func TestUsageListsEveryOption(t *testing.T) {
 	c.SetOut(&out)
 	c.SetArgs([]string{"--help"})
 	if err := c.Execute(); err != nil || !strings.Contains(out.String(), usage) {
-		t.Errorf("--help: %v, %s", err, out.String())
+		t.Errorf("--help: got %v, %s, want the usage", err, out.String())
 	}
 }
 
@@ -126,37 +126,42 @@ func TestCommandLineOptions(t *testing.T) {
 	cleanEnv(t)
 	t.Run("defaults", func(t *testing.T) {
 		cfg, out := mustServe(t)
-		if cfg.RESTAddr != "127.0.0.1:7077" || cfg.WebUIAddr != "127.0.0.1:8081" || cfg.Name != "Spark Cluster" ||
-			cfg.Master != "m:5050" || cfg.PublicHost != "127.0.0.1" || cfg.Spark.Len() != 0 || out != "" {
-			t.Errorf("%+v %q", cfg, out)
-		}
+		wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
+		wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:8081")
+		wantEqual(t, "Name", cfg.Name, "Spark Cluster")
+		wantEqual(t, "Master", cfg.Master, "m:5050")
+		wantEqual(t, "PublicHost", cfg.PublicHost, "127.0.0.1")
+		wantEqual(t, "Spark.Len", cfg.Spark.Len(), 0)
+		wantEqual(t, "output", out, "")
 	})
 	t.Run("short and long forms", func(t *testing.T) {
 		cfg, _, err := serveConfig(t, "-m", "mesos://localhost:5050", "--name", "myFramework", "-p", "1212", "-h", "localhost", "--webui-port", "2323")
-		if err != nil || cfg.RESTAddr != "localhost:1212" || cfg.WebUIAddr != "localhost:2323" || cfg.Name != "myFramework" ||
-			cfg.Master != "localhost:5050" || cfg.RaftAddr != "localhost:1312" {
-			t.Errorf("%+v %v", cfg, err)
-		}
+		must(t, err)
+		wantEqual(t, "RESTAddr", cfg.RESTAddr, "localhost:1212")
+		wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "localhost:2323")
+		wantEqual(t, "Name", cfg.Name, "myFramework")
+		wantEqual(t, "Master", cfg.Master, "localhost:5050")
+		wantEqual(t, "RaftAddr", cfg.RaftAddr, "localhost:1312")
 	})
 	t.Run("the ZooKeeper of the masters keeps its scheme", func(t *testing.T) {
 		cfg, _, err := serveConfig(t, "-m", "mesos://zk://z1:2181,z2:2181/mesos")
 		if err != nil || cfg.Master != "zk://z1:2181,z2:2181/mesos" {
-			t.Errorf("%q %v", cfg.Master, err)
+			t.Errorf("got %q %v, want the ZooKeeper URL unchanged", cfg.Master, err)
 		}
 	})
 	t.Run("an IPv6 address in brackets", func(t *testing.T) {
 		cfg, _ := mustServe(t, "--host", "[::1]")
-		if cfg.RESTAddr != "[::1]:7077" || cfg.PublicHost != "::1" || cfg.RaftAddr != "[::1]:7177" {
-			t.Errorf("%+v", cfg)
-		}
+		wantEqual(t, "RESTAddr", cfg.RESTAddr, "[::1]:7077")
+		wantEqual(t, "PublicHost", cfg.PublicHost, "::1")
+		wantEqual(t, "RaftAddr", cfg.RaftAddr, "[::1]:7177")
 	})
 	t.Run("SPARK_PUBLIC_DNS is the public name", func(t *testing.T) {
 		t.Setenv("SPARK_PUBLIC_DNS", "public.example")
-		if cfg, _ := mustServe(t); cfg.PublicHost != "public.example" || cfg.RESTAddr != "127.0.0.1:7077" {
-			t.Errorf("%+v", cfg)
-		}
+		cfg, _ := mustServe(t)
+		wantEqual(t, "PublicHost", cfg.PublicHost, "public.example")
+		wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
 		if cfg, _ := mustServe(t, "--public-host", "other.example"); cfg.PublicHost != "other.example" {
-			t.Errorf("%+v", cfg)
+			t.Errorf("PublicHost = %q, want other.example", cfg.PublicHost)
 		}
 	})
 }
@@ -170,16 +175,16 @@ func TestPublicHostOfANodeOnEveryAddress(t *testing.T) {
 	for _, host := range []string{"0.0.0.0", "[::]"} {
 		cfg, _ := mustServe(t, "--host", host, "--allow-unauthenticated")
 		if cfg.PublicHost != name || cfg.RaftAdvertise != net.JoinHostPort(name, "7177") || len(cfg.Peers) != 1 || cfg.Peers[0].Raft != cfg.RaftAdvertise {
-			t.Errorf("%s: %+v", host, cfg)
+			t.Errorf("%s: got PublicHost %q, RaftAdvertise %q and peers %v, want %s, with port 7177 as the only peer", host, cfg.PublicHost, cfg.RaftAdvertise, cfg.Peers, name)
 		}
 	}
 	cfg, _ := mustServe(t, "--host", "0.0.0.0", "--allow-unauthenticated", "--public-host", "[2001:db8::1]", "--peers", "n1=h1:7177,n2=h2:7177")
-	if cfg.PublicHost != "2001:db8::1" || cfg.RaftAdvertise != "" || cfg.RaftAddr != "h1:7177" {
-		t.Errorf("%+v", cfg)
-	}
+	wantEqual(t, "PublicHost", cfg.PublicHost, "2001:db8::1")
+	wantEqual(t, "RaftAdvertise", cfg.RaftAdvertise, "")
+	wantEqual(t, "RaftAddr", cfg.RaftAddr, "h1:7177")
 	for _, wrong := range []string{"h:1", "http://h", "a b", "[h]"} {
 		if _, _, err := serveConfig(t, "--master", "mesos://m:1", "--public-host", wrong); err == nil || !strings.Contains(err.Error(), "without a port") {
-			t.Errorf("%s: %v", wrong, err)
+			t.Errorf("%s: got %v, want an error with %q", wrong, err, "without a port")
 		}
 	}
 }
@@ -191,13 +196,13 @@ func TestVerboseOutput(t *testing.T) {
 	want := "Using host: 127.0.0.1\nUsing port: 7077\nUsing webUiPort: 8081\nFramework Name: Spark Cluster\nUsing properties file: " + path +
 		"\nSpark Config properties set:\n(spark.a,1)\n(spark.b,2)\n(spark.mesos.secret,*********(redacted))\n(spark.mesos.uris,http://*********(redacted)@h/x)\n"
 	if diff := cmp.Diff(want, out); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	t.Run("names the default file", func(t *testing.T) {
 		path := file(t, "spark-defaults.conf", "")
 		t.Setenv("SPARK_CONF_DIR", filepath.Dir(path))
 		if _, out := mustServe(t, "--verbose"); !strings.Contains(out, "Using properties file: "+path+"\n") {
-			t.Error(out)
+			t.Errorf("got %q, want a line that names the properties file %s", out, path)
 		}
 	})
 }
@@ -210,12 +215,12 @@ func TestPropertiesPrecedence(t *testing.T) {
 	cfg, _ := mustServe(t, "--properties-file", path, "--conf", "spark.a=flag=1", "--conf", "other=flag")
 	want := map[string]string{"spark.a": "flag=1", "spark.b": "of the jvm", "spark.c": "file"}
 	if diff := cmp.Diff(want, cfg.Spark.Map()); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 	t.Run("the last of equal --conf counts", func(t *testing.T) {
 		cfg, _ := mustServe(t, "--conf", "spark.a=1", "--conf", "spark.a=2")
 		if got := cfg.Spark.Text("spark.a", ""); got != "2" {
-			t.Error(got)
+			t.Errorf("got %q, want %q", got, "2")
 		}
 	})
 	t.Run("JVM options that do not end are refused", func(t *testing.T) {
@@ -239,18 +244,18 @@ func TestDefaultPropertiesFile(t *testing.T) {
 		return cfg.Spark.Text("spark.from", "nowhere")
 	}
 	if got := from(); got != "nowhere" {
-		t.Errorf("without Spark: %s", got)
+		t.Errorf("without Spark: got %s, want nowhere", got)
 	}
 	t.Setenv("SPARK_HOME", home)
 	if got := from(); got != "home" {
-		t.Errorf("SPARK_HOME: %s", got)
+		t.Errorf("SPARK_HOME: got %s, want home", got)
 	}
 	t.Setenv("SPARK_CONF_DIR", filepath.Dir(file(t, "spark-defaults.conf", "spark.from dir")))
 	if got := from(); got != "dir" {
-		t.Errorf("SPARK_CONF_DIR: %s", got)
+		t.Errorf("SPARK_CONF_DIR: got %s, want dir", got)
 	}
 	if got := from("--properties-file", file(t, "mine", "spark.from flag")); got != "flag" {
-		t.Errorf("--properties-file: %s", got)
+		t.Errorf("--properties-file: got %s, want flag", got)
 	}
 	t.Setenv("SPARK_CONF_DIR", t.TempDir())
 	if got := from(); got != "nowhere" {

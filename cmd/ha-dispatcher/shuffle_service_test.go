@@ -21,7 +21,7 @@ func TestTheShuffleServiceWarnsIfItIsOpenToOtherMachines(t *testing.T) {
 		f.register(c)
 		must(t, c.ParseFlags(strings.Fields(args)))
 		if cfg, err := f.config(c); err != nil || f.open(cfg) != warns {
-			t.Errorf("%q: %v, warning %v", args, err, f.open(cfg))
+			t.Errorf("%q: got %v, warning %v, want no error, warning %v", args, err, f.open(cfg), warns)
 		}
 	}
 }

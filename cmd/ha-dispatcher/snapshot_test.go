@@ -23,13 +23,13 @@ func TestABackupReplacesOnlyABackup(t *testing.T) {
 		}
 		err := writeBackup(path, content([]byte("new")))
 		if got, _ := os.ReadFile(path); (err == nil) != replaced || string(got) != want {
-			t.Errorf("%q became %q: %v", old, got, err)
+			t.Errorf("writing over %q: got %q, %v, want %q (success: %t)", old, got, err, want, replaced)
 		}
 	}
 	for _, from := range []string{"--server=" + fewDrivers(t), "--offline=" + t.TempDir()} {
 		code, out := command(t, "cluster", "snapshot", "save", from, file(t, "x.conf", "node-id = n1\n"))
 		if code != exitUsage || !strings.Contains(out, "is not a backup") {
-			t.Errorf("%s: exit code %d\n%s", from, code, out)
+			t.Errorf("%s: got exit code %d, want %d with %q:\n%s", from, code, exitUsage, "is not a backup", out)
 		}
 	}
 }
@@ -42,6 +42,6 @@ func TestABackupIsWrittenIntoAPipe(t *testing.T) {
 	defer r.Close()
 	must(t, writeBackup(path, content([]byte("new"))))
 	if got, err := io.ReadAll(r); string(got) != "new" {
-		t.Errorf("read %q: %v", got, err)
+		t.Errorf("read %q, %v, want %q", got, err, "new")
 	}
 }

@@ -32,7 +32,7 @@ var editors = map[string]func(text string) string{
 func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 	certs := t.TempDir()
 	if code, out := command(t, "tls", "create", "--dir", certs, "n1=localhost"); code != exitOK {
-		t.Fatal(out)
+		t.Fatalf("tls create: got exit code %d, want 0:\n%s", code, out)
 	}
 	pem := func(name string) string {
 		raw, err := os.ReadFile(filepath.Join(certs, "n1", name))
@@ -51,27 +51,27 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 
 			for _, text := range []string{comments + "spark #1\n", "spark #1\n" + comments, comments + `{"credentials": [{"principal": "spark", "secret": "#1"}]}`} {
 				if got, err := readCredentials(file("credentials", text)); err != nil || !maps.Equal(got, map[string]string{"spark": "#1"}) {
-					t.Errorf("credentials: %q, %v", got, err)
+					t.Errorf("credentials: got %q, %v, want only spark with the secret #1", got, err)
 				}
 			}
 			tokens := file("tokens", comments+"ann:"+token+"\n")
 			if got, err := readToken(tokens); err != nil || got != token {
-				t.Errorf("token: %q, %v", got, err)
+				t.Errorf("token: got %q, %v, want %q", got, err, token)
 			}
 			if got, err := readProperties(file("properties", "spark.a=1\nspark.b #2\n")); err != nil || !maps.Equal(got, map[string]string{"spark.a": "1", "spark.b": "#2"}) {
-				t.Errorf("properties: %q, %v", got, err)
+				t.Errorf("properties: got %q, %v, want spark.a=1 and spark.b=#2", got, err)
 			}
 
 			env := map[string]string{mesosutil.CredentialsPrincipalEnv: "spark", mesosutil.CredentialsSecretFileEnv: file("secret", "#1\n")}
 			lookup := func(key string) (string, bool) { return env[key], true }
 			if got, err := mesosutil.CredentialsFrom(lookup, lookup); err != nil || got.Secret() != "#1" {
-				t.Errorf("Mesos secret: %q, %v", got.Secret(), err)
+				t.Errorf("Mesos secret: got %q, %v, want #1", got.Secret(), err)
 			}
 
 			service, err := shuffle.FromProperties(map[string]string{"spark.authenticate": "true", "spark.shuffle.service.secretsFile": file("shuffle", "app #1\n"+comments)})
 			must(t, err)
 			if got, _ := service.Auth.Secrets("app"); got != "#1" {
-				t.Errorf("shuffle secret: %q", got)
+				t.Errorf("shuffle secret: got %q, want %q", got, "#1")
 			}
 
 			client := clientFlags{caFile: file("ca", pem("ca.pem")), certFile: file("cert", pem("node.pem")), keyFile: file("key", pem("node.key"))}
@@ -84,7 +84,7 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 				"rest-client-ca = " + client.caFile, "rest-cert = " + client.certFile, "rest-key = " + client.keyFile,
 			}, "\n"))
 			if code, out := command(t, "config", "check", conf); code != exitOK {
-				t.Errorf("configuration: %s", out)
+				t.Errorf("config check: got exit code %d, want 0:\n%s", code, out)
 			}
 		})
 	}

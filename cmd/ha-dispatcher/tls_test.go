@@ -33,11 +33,11 @@ func TestCertificatesAreRefused(t *testing.T) {
 		err := createCertificates(dir, []string{c.node}, time.Hour)
 		after, _ := os.ReadDir(dir)
 		if err == nil || !strings.Contains(err.Error(), c.want) || len(after) != len(before) {
-			t.Errorf("%s without %q: %v; %d files became %d", c.node, c.lost, err, len(before), len(after))
+			t.Errorf("%s without %q: got %v and %d files, want an error with %q and still %d files", c.node, c.lost, err, len(after), c.want, len(before))
 		}
 	}
 	if err := createCertificates(t.TempDir(), []string{"n1=h1"}, 20*365*24*time.Hour); err == nil || !strings.Contains(err.Error(), "expires on") {
-		t.Errorf("beyond the CA's own end: %v", err)
+		t.Errorf("beyond the CA's own end: got %v, want an error with %q", err, "expires on")
 	}
 }
 

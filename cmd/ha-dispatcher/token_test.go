@@ -25,7 +25,7 @@ func TestTokenFiles(t *testing.T) {
 			got = ""
 			_, out := command(t, append(strings.Fields(line), "--server", s.URL, "--token-file", path)...)
 			if got != "Bearer "+want && !strings.Contains(out, want) {
-				t.Errorf("%s: %q: %q\n%s", line, text, got, out)
+				t.Errorf("%s with the file %q: got Authorization %q, want %q as the token or in the output:\n%s", line, text, got, want, out)
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func TestAProgramKnowsItsVersionWithoutTheMakefile(t *testing.T) {
 		}
 	}
 	if got := versionOf("1.2.3~dev", nil); got != "1.2.3~dev" {
-		t.Errorf("without a record: %q", got)
+		t.Errorf("without a record: got %q, want %q", got, "1.2.3~dev")
 	}
 }
 

@@ -52,7 +52,7 @@ func TestRequestsAboutApplications(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 		if (r.key == "") != (r.method == http.MethodGet) {
-			t.Errorf("%s: key %q", want, r.key)
+			t.Errorf("%s: got key %q, want one for every method except GET", want, r.key)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestAnApplicationIsRegisteredOnceThoughAnswersGetLost(t *testing.T) {
 			case c.want != nil && !errors.Is(err, c.want), c.replies[0] == badRequest && (!errors.As(err, &refused) || refused.Status != 400):
 				t.Errorf("error %v, want %v", err, c.want)
 			case c.want == nil && c.replies[0] != badRequest && (err != nil || known || st.ApplicationID != "fw"):
-				t.Errorf("%+v, %t, %v", st, known, err)
+				t.Errorf("got %+v, %t, %v, want a new application with the ID fw", st, known, err)
 			}
 			if n := len(s.requests()); n != c.asked {
 				t.Errorf("asked %d times, want %d", n, c.asked)
@@ -112,19 +112,19 @@ func TestServersWithoutBackendsAreSkipped(t *testing.T) {
 	without := reply{501, `{"action":"ErrorResponse","message":"start it with --backends","outcome":"not_executed"}`}
 	a, b, good := serve(t, without), serve(t, without), serve(t, reply{200, `{"applications":[]}`})
 	if _, err := connect(t, Config{Servers: []string{a.URL, b.URL, good.URL}}).Apps(context.Background()); err != nil {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want no error", err)
 	}
 	a, b = serve(t, without), serve(t, without)
 	c := connect(t, Config{Servers: []string{a.URL, b.URL}})
 	if err := c.StopApp(context.Background(), "a", ""); !errors.Is(err, ErrNotOffered) || errors.Is(err, ErrOutcomeUnknown) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want ErrNotOffered and not ErrOutcomeUnknown", err)
 	}
 	if a, b := len(a.requests()), len(b.requests()); a != 1 || b != 1 {
-		t.Errorf("asked %d and %d times: retrying does not help", a, b)
+		t.Errorf("the servers got %d and %d requests, want one each, because retrying does not help", a, b)
 	}
 	for _, err := range c.AppEvents(context.Background(), "a", 0) {
 		if !errors.Is(err, ErrNotOffered) {
-			t.Errorf("events end with %v", err)
+			t.Errorf("events ended with %v, want ErrNotOffered", err)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestEventsOfAnApplicationSurviveTheLossOfNodes(t *testing.T) {
 		t.Errorf("%v, want %s", got, want)
 	}
 	if fmt.Sprintf("%q", seen) != `["" "" "9" "11" "11"]` {
-		t.Errorf("positions asked for: %q", seen)
+		t.Errorf("positions asked for: got %q, want none twice, then 9, 11 and 11", seen)
 	}
 }
 
@@ -184,11 +184,11 @@ func TestEventsOfAnApplicationEndWithRefusalsAndWithTheCaller(t *testing.T) {
 	n := 0
 	for _, err := range connect(t, Config{Servers: []string{missing.URL}}).AppEvents(context.Background(), "a", 4) {
 		if n++; !errors.Is(err, ErrNotFound) {
-			t.Errorf("ended with %v", err)
+			t.Errorf("ended with %v, want ErrNotFound", err)
 		}
 	}
 	if n != 1 {
-		t.Errorf("%d events", n)
+		t.Errorf("got %d events, want 1", n)
 	}
 	var seen []string
 	s := streams(t, &seen, appFrame(7, "snapshot", api.AppRunning))
@@ -197,7 +197,7 @@ func TestEventsOfAnApplicationEndWithRefusalsAndWithTheCaller(t *testing.T) {
 		break
 	}
 	if fmt.Sprint(seen) != "[4]" {
-		t.Errorf("positions asked for: %q", seen)
+		t.Errorf("positions asked for: got %q, want %q", seen, "[4]")
 	}
 }
 

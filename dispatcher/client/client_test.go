@@ -131,7 +131,7 @@ func TestASubmissionIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
 				t.Errorf("error %v, want %v", err, c.want)
 			}
 			if c.want == nil && c.status == 0 && (err != nil || got.SubmissionID != "d-1") {
-				t.Errorf("%+v, %v", got, err)
+				t.Errorf("got %+v, %v, want the submission d-1", got, err)
 			}
 			for _, r := range asked {
 				if r.key != c.key {
@@ -151,7 +151,7 @@ func TestServersAreTriedInTurnAndTheGoodOneIsRemembered(t *testing.T) {
 		}
 	}
 	if bad, good := len(leaderless.requests()), len(good.requests()); bad != 1 || good != 3 {
-		t.Errorf("asked %d and %d times", bad, good)
+		t.Errorf("the leaderless server got %d requests and the healthy one %d, want 1 and 3", bad, good)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestTheClusterIsThatOfItsLeader(t *testing.T) {
 	for _, servers := range [][]string{{cut.URL, well.URL}, {cut.URL}} {
 		out, err := connect(t, Config{Servers: servers}).Cluster(t.Context())
 		if err != nil || (out.Leader == "n2") != (len(servers) == 2) {
-			t.Errorf("%v: %+v, %v", servers, out, err)
+			t.Errorf("%v: got %+v, %v, want the leader n2 only with both servers", servers, out, err)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestWithoutAServerTheErrorNamesThemAll(t *testing.T) {
 	a, b := port.Addr(t), port.Addr(t)
 	_, err := connect(t, Config{Servers: []string{a, b}, RetryFor: -1}).Kill(context.Background(), "d-1", "")
 	if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || !strings.Contains(err.Error(), a) || !strings.Contains(err.Error(), b) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want only ErrUnavailable, naming %s and %s", err, a, b)
 	}
 }
 
@@ -191,12 +191,12 @@ func TestMisdirectedRequestsAreNotRepeated(t *testing.T) {
 	plain.Start()
 	c := connect(t, Config{Servers: []string{secure.URL, "https://" + plain.Listener.Addr().String()}, RetryFor: time.Second})
 	if _, err := c.Get(t.Context(), "d-1"); !errors.Is(err, ErrUnavailable) || tried.Load() != 2 {
-		t.Errorf("%d connections, error %v", tried.Load(), err)
+		t.Errorf("got %d connections, error %v, want 2 and ErrUnavailable", tried.Load(), err)
 	}
 	for range c.Events(t.Context(), FromNow) {
 	}
 	if tried.Load() != 4 {
-		t.Errorf("%d connections for events", tried.Load()-2)
+		t.Errorf("got %d connections for events, want 2", tried.Load()-2)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestAnUnknownOutcomeIsNotForgottenWhenTheNextServerIsDown(t *testing.T) {
 	s := serve(t, unknown)
 	_, err := connect(t, Config{Servers: []string{s.URL, port.Addr(t)}, RetryFor: -1}).Submit(context.Background(), api.CreateRequest{}, "k")
 	if !errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrUnavailable) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want ErrOutcomeUnknown and ErrUnavailable", err)
 	}
 }
 
@@ -234,15 +234,15 @@ func TestContextsAndAttemptsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := piped(t, func(server net.Conn) { _, _ = io.Copy(io.Discard, server) })
 		if _, err := c.Submit(context.Background(), api.CreateRequest{}, ""); !errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("a hanging attempt: %v", err)
+			t.Errorf("a hanging attempt: got %v, want ErrOutcomeUnknown", err)
 		}
 		if _, err := c.Cluster(context.Background()); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("a hanging read: %v", err)
+			t.Errorf("a hanging read: got %v, want ErrUnavailable and not ErrOutcomeUnknown", err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		if _, err := c.Cluster(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("a cancelled context: %v", err)
+			t.Errorf("a cancelled context: got %v, want context.Canceled", err)
 		}
 	})
 }
@@ -256,11 +256,11 @@ func TestUnknownHostsAreNotAskedAgain(t *testing.T) {
 		}
 		began := time.Now()
 		if _, err := c.Cluster(t.Context()); !errors.Is(err, ErrUnavailable) || time.Since(began) > 0 {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("got %v after %v, want ErrUnavailable at once", err, time.Since(began))
 		}
 		c.reached.Store(true) // the name was known, so it may be again
 		if _, err := c.Cluster(t.Context()); !errors.Is(err, ErrUnavailable) || time.Since(began) < c.cfg.RetryFor {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("got %v after %v, want ErrUnavailable after at least %v", err, time.Since(began), c.cfg.RetryFor)
 		}
 	})
 }
@@ -284,11 +284,11 @@ func TestJoinWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 func TestStatusTellsUnknownDriversApart(t *testing.T) {
 	s := serve(t, reply{200, `{"action":"SubmissionStatusResponse","driverState":"NOT_FOUND","submissionId":"x","success":false}`})
 	if _, err := connect(t, Config{Servers: []string{s.URL}}).Status(context.Background(), "x"); !errors.Is(err, ErrNotFound) {
-		t.Errorf("Status: %v", err)
+		t.Errorf("Status: got %v, want ErrNotFound", err)
 	}
 	s = serve(t, reply{404, `{"action":"ErrorResponse","message":"No driver has this id."}`})
 	if _, err := connect(t, Config{Servers: []string{s.URL}}).Get(context.Background(), "x"); !errors.Is(err, ErrNotFound) {
-		t.Errorf("Get: %v", err)
+		t.Errorf("Get: got %v, want ErrNotFound", err)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestServerAddresses(t *testing.T) {
 		}
 	}
 	if got, _ := (&Client{cfg: Config{TLS: new(tls.Config)}}).baseURL("h:1"); got != "https://h:1" {
-		t.Errorf("with TLS: %s", got)
+		t.Errorf("with TLS: got %s, want https://h:1", got)
 	}
 	if _, err := New(Config{}); err == nil {
 		t.Error("a client without servers was created")
@@ -320,6 +320,6 @@ func TestATokenLeavesTheMachineOverHTTPSUnlessToldOtherwise(t *testing.T) {
 	}
 	want := []string{"https://h:1", "https://10.0.0.1:1", "http://127.0.0.1:1", "http://[::1]:1", "http://localhost:1", "http://h:1"}
 	if !slices.Equal(c.servers, want) {
-		t.Error(c.servers)
+		t.Errorf("got %q, want %v", c.servers, want)
 	}
 }

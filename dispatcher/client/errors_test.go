@@ -44,13 +44,13 @@ func TestANodeThatLacksARouteIsTooOld(t *testing.T) {
 		old := responding(t, status, fmt.Sprintf(`{"message":%q}`, message))
 		_, err := tryingOnce(t, old).Schedule(t.Context(), "a")
 		if !errors.Is(err, ErrNotOffered) || !strings.Contains(err.Error(), "too old") {
-			t.Errorf("%d: %v", status, err)
+			t.Errorf("status %d: got %v, want ErrNotOffered that says that the node is too old", status, err)
 		}
 		if _, err := tryingOnce(t, old, responding(t, 200, "{}")).Schedule(t.Context(), "a"); err != nil {
 			t.Errorf("%d, with a newer node: %v", status, err)
 		}
 		if _, err := tryingOnce(t, old).Schedule(t.Context(), ".."); err == nil || errors.Is(err, ErrNotOffered) {
-			t.Errorf("%d, for a name that is no path segment: %v", status, err)
+			t.Errorf("status %d, for a name that is no path segment: got %v, want an error other than ErrNotOffered", status, err)
 		}
 	}
 }
@@ -59,12 +59,12 @@ func TestResponsesOfAProxyAreNotThoseOfANode(t *testing.T) {
 	for status, want := range map[int]string{404: "path prefix", 308: "/elsewhere", 502: "no response from a node"} {
 		_, err := tryingOnce(t, responding(t, status, "<html>")+"/prefix").Get(t.Context(), "a")
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%d: %v", status, err)
+			t.Errorf("%d: got %v, want an error with %q", status, err, want)
 		}
 	}
 	for _, status := range []int{502, 504} {
 		if _, err := tryingOnce(t, responding(t, status, "")).Submit(t.Context(), api.CreateRequest{}, ""); !errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("%d: %v", status, err)
+			t.Errorf("%d: got %v, want ErrOutcomeUnknown", status, err)
 		}
 	}
 }
@@ -73,6 +73,6 @@ func TestAClientBehindAProxyIgnoresTheAddressesOfNodes(t *testing.T) {
 	c := tryingOnce(t, "http://127.0.0.1:1/prefix")
 	c.remember([]string{"http://127.0.0.1:2"})
 	if got := c.search().servers; len(got) != 1 {
-		t.Error(got)
+		t.Errorf("got %q, want only the proxy", got)
 	}
 }

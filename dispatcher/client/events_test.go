@@ -52,7 +52,7 @@ func TestEventsGoOnWhereTheyBrokeOff(t *testing.T) {
 		}
 	}
 	if fmt.Sprint(seen) != "[ 6 8]" {
-		t.Errorf("positions asked for: %q", seen)
+		t.Errorf("positions asked for: got %q, want none, 6 and 8", seen)
 	}
 }
 
@@ -69,18 +69,18 @@ func TestEventsEndWithTheContextAndWithRefusals(t *testing.T) {
 		}
 	}
 	if !errors.Is(last, context.Canceled) {
-		t.Errorf("ended with %v", last)
+		t.Errorf("ended with %v, want context.Canceled", last)
 	}
 	refusing := serve(t, reply{401, `{"action":"ErrorResponse","message":"Authentication is required"}`})
 	for _, err := range connect(t, Config{Servers: []string{refusing.URL}}).Events(context.Background(), 0) {
 		var refused *APIError
 		if !errors.As(err, &refused) || refused.Status != 401 {
-			t.Errorf("ended with %v", err)
+			t.Errorf("ended with %v, want status 401", err)
 		}
 	}
 	for _, err := range connect(t, Config{Servers: []string{port.Addr(t)}, RetryFor: -1}).Events(context.Background(), 0) {
 		if !errors.Is(err, ErrUnavailable) {
-			t.Errorf("ended with %v", err)
+			t.Errorf("ended with %v, want ErrUnavailable", err)
 		}
 	}
 }

@@ -42,26 +42,26 @@ func TestAnythingIsServedByTheNodeThatCan(t *testing.T) {
 	}
 	connect := func() *Client { return connect(t, Config{Servers: append(servers, good.URL), RetryFor: -1}) }
 	if d, err := connect().Get(t.Context(), "d-1"); err != nil || d.ID != "d-1" {
-		t.Errorf("a read: %+v, %v", d, err)
+		t.Errorf("a read: got %+v, %v, want the driver d-1", d, err)
 	}
 	if err := connect().StopApp(t.Context(), "a", ""); err != nil {
 		t.Errorf("a change: %v", err)
 	}
 	for e, err := range connect().Events(t.Context(), 6) {
 		if err != nil || e.Change != 7 {
-			t.Errorf("events: %+v, %v", e, err)
+			t.Errorf("events: got %+v, %v, want change 7", e, err)
 		}
 		break
 	}
 	for e, err := range connect().AppEvents(t.Context(), "a", 6) {
 		if err != nil || e.Change != 7 {
-			t.Errorf("events of an application: %+v, %v", e, err)
+			t.Errorf("events of an application: got %+v, %v, want change 7", e, err)
 		}
 		break
 	}
 	var out bytes.Buffer
 	if err := connect().Logs(t.Context(), &out, "d-1", LogOptions{Follow: true}); err != nil || out.String() != "output" {
-		t.Errorf("output: %q, %v", &out, err)
+		t.Errorf("output: got %q, %v, want %q", &out, err, "output")
 	}
 }
 
@@ -163,6 +163,6 @@ func TestOutputGoesOnWithoutALeader(t *testing.T) {
 	c := connect(t, Config{Servers: []string{port.Addr(t), s.URL, port.Addr(t)}, RetryFor: time.Second})
 	err := c.Logs(t.Context(), &out, "d-1", LogOptions{Attempt: 1, Follow: true})
 	if err != nil || out.String() != "first and last" {
-		t.Errorf("%q, %v", &out, err)
+		t.Errorf("got %q, %v, want %q", &out, err, "first and last")
 	}
 }

@@ -19,7 +19,7 @@ func TestAWrongPrefixIsNotBlamedOnTheNode(t *testing.T) {
 		reply := &http.Response{StatusCode: api.StatusUnknownProtocol, Request: httptest.NewRequest(http.MethodGet, server+"/v1/drivers", nil)}
 		e := apiError(server, reply, []byte(`{"message":"Unknown protocol version '`+c.seen+`'."}`))
 		if errors.Is(e, ErrNotOffered) || !strings.Contains(e.Message, c.want) {
-			t.Errorf("%s: %v", server, e)
+			t.Errorf("%s: got %v, want an error with %q that is not ErrNotOffered", server, e, c.want)
 		}
 	}
 }

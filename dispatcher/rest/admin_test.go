@@ -96,7 +96,7 @@ func TestWhatOperatorsMustNotDoIsAConflict(t *testing.T) {
 		n := &adminNode{node: newNode(), err: fmt.Errorf("n9: %w", err)}
 		w := do(newServer(t, testConfig(), n), http.MethodPost, "/v1/cluster/remove", `{"id":"n9"}`)
 		if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), err.Error()) {
-			t.Errorf("%v: %d %s", err, w.Code, w.Body)
+			t.Errorf("%v: got %d %s, want 409 with %q", err, w.Code, w.Body, err.Error())
 		}
 	}
 }
@@ -119,6 +119,6 @@ func TestTheJournalTellsWhatHasHappened(t *testing.T) {
 	n.fail(raftstore.ErrNoLeader)
 	events := get[api.Journal](t, newServer(t, testConfig(), n), "/v1/cluster/events").Events
 	if len(events) != 2 || events[0].String() != "node unhealthy: n2" || events[1].String() != "leader elected: n1, term 2" {
-		t.Errorf("%v", events)
+		t.Errorf("got %v, want that n2 is unhealthy, then that n1 was elected in term 2", events)
 	}
 }

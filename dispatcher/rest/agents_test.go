@@ -32,14 +32,14 @@ func TestAgents(t *testing.T) {
 	}
 	s := newServer(t, cfg, newNode())
 	if got := get[api.AgentList](t, s, "/v1/agents?q=rack:a&limit=2"); got.Agents[1].Drivers[0].ID != "0" {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want driver 0 on the second agent", got)
 	}
 	for path, want := range map[string]string{"/v1/agents?state=BROKEN": "unknown state", "/v1/agents?rack=a": "unknown parameter 'rack'"} {
 		if w := do(s, http.MethodGet, path, ""); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 400 with %q", path, w.Code, w.Body, want)
 		}
 	}
 	if w := do(newServer(t, testConfig(), newNode()), http.MethodGet, "/v1/agents", ""); w.Code != http.StatusNotImplemented {
-		t.Errorf("without agents: %d", w.Code)
+		t.Errorf("without agents: got %d, want 501", w.Code)
 	}
 }

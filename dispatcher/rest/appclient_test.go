@@ -29,7 +29,7 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		st, was, err := c.RegisterApp(ctx, api.Application{ID: "a", Name: "a", DriverURL: "spark://CoarseGrainedScheduler@h:1"}, "", 0)
 		if err != nil || was != known || st.ID != "a" {
-			t.Fatalf("%+v, %t, %v", st, was, err)
+			t.Fatalf("got %+v, %t, %v, want the application a, %t and no error", st, was, err, known)
 		}
 	}
 	h.subscribe("a")
@@ -45,7 +45,7 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 		"launch 1": func() { must(t, c.KillExecutors(ctx, "a", "0")) },
 		"kill 0": func() {
 			if err := c.KillExecutors(ctx, "a", "7"); !errors.Is(err, client.ErrConflict) {
-				t.Errorf("an unknown executor: %v", err)
+				t.Errorf("an unknown executor: got %v, want ErrConflict", err)
 			}
 			must(t, c.StopApp(ctx, "a", "done"))
 			must(t, c.StopApp(ctx, "a", "again"))
@@ -77,9 +77,9 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if _, err := c.App(context.Background(), "b"); !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("an unknown application: %v", err)
+		t.Errorf("an unknown application: got %v, want ErrNotFound", err)
 	}
 	if list, err := c.AppExecutors(ctx, "a"); err != nil || len(list.Executors) != 2 || list.Executors[0].State != string(fsm.ExecutorKilled) {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("got %+v, %v, want two executors, the first of them killed", list, err)
 	}
 }

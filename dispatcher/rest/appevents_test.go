@@ -80,14 +80,17 @@ func TestEventsOfAnApplicationBeginWithItsExecutorsAndEndWithIt(t *testing.T) {
 		t.Errorf("an event in the middle of the snapshot has the id %s: its reader would miss the rest", f.id)
 	}
 	if f := r.want("app snapshot RUNNING"); f.id != fmt.Sprint(h.state.Feed().Next()-1) || f.App.Totals[0].Total != 3 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the latest position and a total of 3", f)
 	}
 	h.launch("b")
 	h.submitNamed("driver", "")
 	h.status("a", "0", fsm.TaskFailed, "exit 137")
-	if f := r.want("executor failed 0:FAILED"); f.Reason != "exit 137" || f.From != "LAUNCHING" || f.To != "FAILED" || f.id != fmt.Sprint(f.Change) || f.Executor.Status.State != "TASK_FAILED" {
-		t.Errorf("%+v", f)
-	}
+	f := r.want("executor failed 0:FAILED")
+	wantEqual(t, "Reason", f.Reason, "exit 137")
+	wantEqual(t, "From", f.From, "LAUNCHING")
+	wantEqual(t, "To", f.To, "FAILED")
+	wantEqual(t, "id", f.id, fmt.Sprint(f.Change))
+	wantEqual(t, "Executor.Status.State", f.Executor.Status.State, "TASK_FAILED")
 	h.end("a")
 	r.want("app exclude RUNNING", "app stop STOPPING", "executor kill 2:DRAINING", "executor ended 2:KILLED", "app tear_down STOPPED")
 	r.wantEnd()
@@ -109,7 +112,7 @@ func TestAReaderLearnsOfANewNode(t *testing.T) {
 	h.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n4", RestUrl: "https://h4:7077"}})
 	f := r.want("app snapshot RUNNING")
 	if !slices.Contains(f.App.Nodes, "https://h4:7077") || f.id != fmt.Sprint(h.state.Feed().Next()-1) {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the node h4 and the latest position", f)
 	}
 }
 
@@ -146,7 +149,7 @@ func TestAReaderThatMissedChangesLearnsAlsoWhatEnded(t *testing.T) {
 	r := followPath(t, addr, "/v1/apps/a/events", "Last-Event-ID", "3")
 	r.want("reset  ", "executor snapshot 0:LAUNCHING")
 	if f := r.want("executor snapshot 1:LOST"); f.Reason != "agent gone" || f.id != "" {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the reason 'agent gone' and no position", f)
 	}
 	if f := r.want("app snapshot RUNNING"); f.id == "" {
 		t.Error("the end of the snapshot has no id")
@@ -193,7 +196,7 @@ func TestAnOpenStreamOfTheDriverIsASignOfLife(t *testing.T) {
 		time.Sleep(10*time.Second + 1)
 		synctest.Wait()
 		if n := h.heardOf("quick"); n != 11 { // at once, and each quarter of the timeout
-			t.Errorf("heard %d times", n)
+			t.Errorf("got %d heartbeats, want 11", n)
 		}
 	})
 }
@@ -207,11 +210,11 @@ func TestNothingIsLaunchedForADriverThatHungUp(t *testing.T) {
 	observer.want("app snapshot RUNNING")
 	t.Run("driver", func(t *testing.T) { followPath(t, addr, "/v1/apps/a/events", secret...).want("app snapshot RUNNING") })
 	if away := observer.want("app exclude RUNNING"); !away.App.DriverAway() {
-		t.Errorf("%+v", away.App)
+		t.Errorf("got %+v, want its driver to be away", away.App)
 	}
 	followPath(t, addr, "/v1/apps/a/events", secret...)
 	if back := observer.want("app admit RUNNING"); back.App.DriverAway() {
-		t.Errorf("%+v", back.App)
+		t.Errorf("got %+v, want its driver to be back", back.App)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestChangesByTheDriverAreSignsOfLifeAtABoundedRate(t *testing.T) {
 	}
 	s.apps.Wait()
 	if n := h.heardOf("a"); n < 1 || n > 2 { // a heartbeat does not wait for the one of the write before
-		t.Errorf("%d heartbeats in a moment", n)
+		t.Errorf("got %d heartbeats in a moment, want 1 or 2", n)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestOnlyItsDriverBringsAnApplicationBackByRegisteringItAgain(t *testing.T) 
 		w := do(s, "POST", "/v1/apps", application(`,"id":"a"`), "Idempotency-Key", c.key)
 		s.apps.Wait()
 		if n := h.heardOf("a"); w.Code != c.status || n != c.want {
-			t.Errorf("with the key %q: status %d, %d heartbeats: %s", c.key, w.Code, n, w.Body)
+			t.Errorf("with the key %q: got status %d and %d heartbeats, want %d and %d: %s", c.key, w.Code, n, c.status, c.want, w.Body)
 		}
 	}
 }
@@ -53,12 +53,12 @@ func TestAHeartbeatIsAnsweredWhenItIsCommitted(t *testing.T) {
 	h.deafen(raftstore.ErrNoLeader)
 	for range 2 {
 		if w := do(s, "POST", "/v1/apps/a/heartbeat", ""); w.Code != 503 {
-			t.Fatalf("status %d", w.Code)
+			t.Fatalf("got status %d, want 503", w.Code)
 		}
 	}
 	h.deafen(nil)
 	h.behind = fsm.New().View() // a node that lags behind knows no better than to ask
 	if w := do(s, "POST", "/v1/apps/a/heartbeat", ""); w.Code != 200 || h.heardOf("a") != 3 {
-		t.Errorf("status %d, %d heartbeats", w.Code, h.heardOf("a"))
+		t.Errorf("got status %d, %d heartbeats, want 200 and 3", w.Code, h.heardOf("a"))
 	}
 }

@@ -32,7 +32,7 @@ var appReads = []string{"/v1/apps", "/v1/apps/a", "/v1/apps/a/executors", "/v1/a
 func errorOf(t testing.TB, body []byte) (e api.ErrorResponse) {
 	t.Helper()
 	if err := json.Unmarshal(body, &e); err != nil || e.Action != api.ActionError || e.Message == "" {
-		t.Fatalf("no ErrorResponse (%v): %s", err, body)
+		t.Fatalf("got %s (%v), want an ErrorResponse with a message", body, err)
 	}
 	return e
 }
@@ -46,7 +46,7 @@ func TestChangesWithAnEmptySelectorAreRefused(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(line, " ")
 		if w := do(s, method, path, ""); w.Code != 400 {
-			t.Errorf("%s: %d %s", line, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 400", line, w.Code, w.Body)
 		}
 	}
 }
@@ -79,27 +79,27 @@ func TestARegistrationIsCreatedOnceAndFoundAgain(t *testing.T) {
 		return w.Code, st, w.Header().Get("Location")
 	}
 	if code, st, at := register(application(`,"id":"a"`)); code != 201 || st.ID != "a" || st.State != api.AppStarting || at != "/v1/apps/a" || st.Totals == nil {
-		t.Errorf("first: %d %+v %s", code, st, at)
+		t.Errorf("first: got %d %+v %s, want 201, the starting application a with totals, and /v1/apps/a", code, st, at)
 	}
 	if code, st, at := register(application(`,"id":"a"`)); code != 200 || st.ID != "a" || at != "/v1/apps/a" {
-		t.Errorf("again: %d %+v", code, st)
+		t.Errorf("again: got %d %+v %s, want 200, the application a and /v1/apps/a", code, st, at)
 	}
 	if code, _, _ := register(application(`,"id":"a","sparkHome":"/opt"`)); code != 409 {
-		t.Errorf("with another content: %d", code)
+		t.Errorf("with another content: got %d, want 409", code)
 	}
 	_, one, _ := register(application(""), "Idempotency-Key", "k")
 	if code, st, _ := register(application(""), "Idempotency-Key", "k"); code != 200 || st.ID != one.ID || one.ID == "" {
-		t.Errorf("the same key: %d, %s and %s", code, st.ID, one.ID)
+		t.Errorf("the same key: got %d, %s and %s, want 200 and the same ID twice", code, st.ID, one.ID)
 	}
 	if code, st, _ := register(application("")); code != 201 || st.ID == one.ID {
-		t.Errorf("without a key: %d %s", code, st.ID)
+		t.Errorf("without a key: got %d %s, want 201 and a new ID", code, st.ID)
 	}
 	if code, _, _ := register(application(`,"user":"u"`), "Idempotency-Key", "k"); code != 422 {
 		t.Errorf("the key with another content: %d", code)
 	}
 	h.end("a")
 	if code, _, _ := register(application(`,"id":"a"`)); code != 410 {
-		t.Errorf("after its end: %d", code)
+		t.Errorf("after its end: got %d, want 410", code)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestChangesAreAcknowledgedAndShown(t *testing.T) {
 		w := do(s, method, path, body)
 		var got api.AppReceipt
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 || got.ID != "a" || !got.Committed {
-			t.Errorf("%s: status %d, %s", r, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 200 and a committed change of a", r, w.Code, w.Body)
 		}
 	}
 	do(s, "POST", "/v1/apps/a/exclude", `{"host":"bad.example","reason":"fetch failures"}`)
@@ -124,22 +124,22 @@ func TestChangesAreAcknowledgedAndShown(t *testing.T) {
 	// Another host is excluded and admitted above, in any order.
 	shown := func(x api.AppExclusion) bool { return x.Host == "bad.example" && x.Reason == "fetch failures" }
 	if st.Totals[0].Total != 2 || !slices.ContainsFunc(st.Exclusions, shown) {
-		t.Errorf("%+v", st)
+		t.Errorf("got %+v, want a total of 2 and the exclusion", st)
 	}
 	list := get[api.AppExecutors](t, s, "/v1/apps/a/executors")
 	if len(list.Executors) != 1 || list.Executors[0].State != "DRAINING" || list.Change == 0 {
-		t.Errorf("%+v", list)
+		t.Errorf("got %+v, want one draining executor and a position", list)
 	}
 	for range 2 {
 		if w := do(s, "DELETE", "/v1/apps/a?reason=done", ""); w.Code != 200 {
-			t.Errorf("stop: %d %s", w.Code, w.Body)
+			t.Errorf("stop: got %d %s, want 200", w.Code, w.Body)
 		}
 	}
 	if st := get[api.AppStatus](t, s, "/v1/apps/a"); st.State != api.AppStopping || st.Reason != "done" {
-		t.Errorf("%+v", st)
+		t.Errorf("got %+v, want a stopping application with the reason 'done'", st)
 	}
 	if w := do(s, "DELETE", "/v1/apps/a?reason="+strings.Repeat("r", 1025), ""); w.Code != 400 {
-		t.Errorf("a long reason: %d", w.Code)
+		t.Errorf("a long reason: got %d, want 400", w.Code)
 	}
 }
 
@@ -152,10 +152,10 @@ func TestALateRepetitionWithItsKeyChangesNothing(t *testing.T) {
 		return do(s, "PUT", "/v1/apps/a/totals", fmt.Sprintf(`{"totals":[{"profile":0,"total":%d}]}`, total), "Idempotency-Key", key).Code
 	}
 	if codes := fmt.Sprint(set(5, "k1"), set(3, "k2"), set(5, "k1")); codes != "200 200 200" {
-		t.Error(codes)
+		t.Errorf("got %q, want %q", codes, "200 200 200")
 	}
 	if st := get[api.AppStatus](t, s, "/v1/apps/a"); st.Totals[0].Total != 3 {
-		t.Errorf("%+v", st.Totals)
+		t.Errorf("got %+v, want a total of 3", st.Totals)
 	}
 }
 
@@ -167,12 +167,12 @@ func TestAnUnknownApplicationAndAStoppedOneAreToldApart(t *testing.T) {
 			method, path, _ := strings.Cut(r, " ")
 			w := do(s, method, strings.Replace(path, "/apps/a", "/apps/"+id, 1), body)
 			if e := errorOf(t, w.Body.Bytes()); w.Code != 404 || e.Message != "No application has this id." {
-				t.Errorf("%s of %s: status %d, %s", r, id, w.Code, w.Body)
+				t.Errorf("%s of %s: got %d %s, want 404 for an unknown application", r, id, w.Code, w.Body)
 			}
 		}
 		for _, path := range []string{"", "/executors", "/events"} {
 			if w := do(s, "GET", "/v1/apps/"+id+path, ""); w.Code != 404 {
-				t.Errorf("GET %s%s: status %d", id, path, w.Code)
+				t.Errorf("GET %s%s: got status %d, want 404", id, path, w.Code)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestAnUnknownApplicationAndAStoppedOneAreToldApart(t *testing.T) {
 			want = 200
 		}
 		if w := do(s, method, path, body); w.Code != want {
-			t.Errorf("%s: status %d, %s", r, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want %d", r, w.Code, w.Body, want)
 		}
 	}
 }
@@ -200,7 +200,7 @@ func TestNothingShowsTheProperties(t *testing.T) {
 	for _, broken := range []string{body[:len(body)-2], body + "x", strings.Replace(body, `"hunter2"`, `["hunter2"]`, 1), strings.Replace(body, "spark.x", "hadoop.x", 1)} {
 		w := do(s, "POST", "/v1/apps", broken)
 		if w.Code != 400 {
-			t.Errorf("status %d for %s", w.Code, broken)
+			t.Errorf("got status %d for %s, want 400", w.Code, broken)
 		}
 		replies = append(replies, w.Body.String())
 	}
@@ -209,7 +209,7 @@ func TestNothingShowsTheProperties(t *testing.T) {
 	}
 	for _, r := range replies {
 		if strings.Contains(r, "hunter2") || strings.Contains(r, "spark.x") {
-			t.Errorf("a property is shown: %s", r)
+			t.Errorf("got %s, want no property in it", r)
 		}
 	}
 }
@@ -244,6 +244,6 @@ func TestARegistrationWaitsForMesosWithoutASlot(t *testing.T) {
 	defer reply.Body.Close()
 	var st api.AppStatus
 	if err := json.NewDecoder(reply.Body).Decode(&st); err != nil || reply.StatusCode != http.StatusCreated || st.State != api.AppRunning {
-		t.Errorf("%d %+v %v", reply.StatusCode, st, err)
+		t.Errorf("got %d %+v %v, want 201 and a running application", reply.StatusCode, st, err)
 	}
 }

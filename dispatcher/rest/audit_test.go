@@ -48,13 +48,13 @@ func TestEachChangeIsInTheAuditLogWithoutSecrets(t *testing.T) {
 			c.want += " request=" + w.Header().Get("X-Request-Id")
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {
-			t.Errorf("%s %s: %s", c.method, c.path, diff)
+			t.Errorf("%s %s (-want +got):\n%s", c.method, c.path, diff)
 		}
 	}
 	for given, want := range map[string]string{"from-proxy/7": "from-proxy/7", "a b": "", strings.Repeat("x", 200): ""} {
 		w := do(s, "POST", "/v1/submissions/kill/none", "", "X-Request-Id", given)
 		if got := w.Header().Get("X-Request-Id"); got == "" || want != "" && got != want || want == "" && got == given {
-			t.Errorf("request id %q for %q", got, given)
+			t.Errorf("got request id %q for %q, want %q, or a generated one if that is empty", got, given, want)
 		}
 	}
 	for _, s := range []string{"hunter2", annsToken, bobsToken, secret} {
@@ -85,6 +85,6 @@ func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
 	w := watchedResponse{httptest.NewRecorder(), func() { logged = out.Contains("msg=audit") }}
 	s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/submissions/create", strings.NewReader(minimal)))
 	if !logged || strings.Count(out.String(), "msg=audit") != 1 {
-		t.Errorf("logged before the response: %t; in the end:\n%s", logged, out.String())
+		t.Errorf("logged before the response: %t, want true, and one audit line in:\n%s", logged, out.String())
 	}
 }

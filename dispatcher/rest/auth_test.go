@@ -57,7 +57,7 @@ func TestStateChangesNeedAToken(t *testing.T) {
 				t.Fatalf("status %d, want %d; body %s", w.Code, c.status, w.Body)
 			}
 			if c.status == 401 && (!strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic ") || !strings.Contains(w.Body.String(), "ErrorResponse")) {
-				t.Errorf("headers %v, body %s", w.Header(), w.Body)
+				t.Errorf("got headers %v, body %s, want a Basic challenge and an ErrorResponse", w.Header(), w.Body)
 			}
 			if c.status == 200 && n.asked[0].User != c.user {
 				t.Errorf("user %q, want %q", n.asked[0].User, c.user)
@@ -76,7 +76,7 @@ func TestAPageLeadsToTheLogin(t *testing.T) {
 	s := newServer(t, cfg, newNode())
 	w := do(s, "GET", "/v1/drivers/a/logs", "", "X-Requested-With", "XMLHttpRequest")
 	if got := w.Header().Values("WWW-Authenticate"); w.Code != 401 || len(got) != 1 || !strings.HasPrefix(got[0], "Bearer ") {
-		t.Errorf("status %d, %q", w.Code, got)
+		t.Errorf("got status %d, %q, want 401 and only a Bearer challenge", w.Code, got)
 	}
 	pages := http.NewServeMux()
 	pages.Handle("GET /login", s.Login())
@@ -94,10 +94,10 @@ func TestAPageLeadsToTheLogin(t *testing.T) {
 	} {
 		w := do(pages, "GET", "/login?next="+url.QueryEscape(c.next), "", "Authorization", c.header)
 		if got := w.Header().Get("Location"); w.Code != c.status || got != c.location {
-			t.Errorf("%s with %q: status %d, %q", c.next, c.header, w.Code, got)
+			t.Errorf("%s with %q: got status %d, %q, want %d and %q", c.next, c.header, w.Code, got, c.status, c.location)
 		}
 		if asks := strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic "); asks != (w.Code == 401) {
-			t.Errorf("%s: %v", c.next, w.Header())
+			t.Errorf("%s: got status %d with %v, want a Basic challenge if and only if it is 401", c.next, w.Code, w.Header())
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestATokenMayContainWhatElsewhereBeginsAComment(t *testing.T) {
 	for _, token := range []string{"0123456789#abcdef", "#0123456789abcdef", "0123:456789:abcdef", "0123456789 abcdef", "correct horse #1 battery"} {
 		cfg.Auth.TokenFile = tokenFile(t, "ann:"+token)
 		if w := do(newServer(t, cfg, newNode()), "POST", "/v1/submissions/create", minimal, "Authorization", basic("ann", token)); w.Code != 200 {
-			t.Errorf("%s: status %d", token, w.Code)
+			t.Errorf("%s: got status %d, want 200", token, w.Code)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestTokenFilesThatCannotBeUsedAreRefused(t *testing.T) {
 		cfg := testConfig()
 		cfg.Auth.TokenFile = tokenFile(t, content)
 		if _, err := New(cfg, newNode(), nil, nil); err == nil || strings.Contains(err.Error(), annsToken) {
-			t.Errorf("%q: error %v", content, err)
+			t.Errorf("%q: got error %v, want one that does not reveal the token", content, err)
 		}
 	}
 	cfg := testConfig()
@@ -209,16 +209,16 @@ func TestPagesOfOtherOriginsCannotSubmit(t *testing.T) {
 				}
 				w := do(s, method, strings.Replace(r.path, "{id}", "x", 1), minimal, append(header, "Content-Type", "text/plain")...)
 				if w.Code != 403 || errorOf(t, w.Body.Bytes()).Outcome != notExecuted {
-					t.Errorf("%s %s, %v: status %d, body %s", method, r.path, header, w.Code, w.Body)
+					t.Errorf("%s %s, %v: got %d %s, want 403 and not_executed", method, r.path, header, w.Code, w.Body)
 				}
 			}
 		}
 	}
 	if len(n.asked) != 0 {
-		t.Errorf("%d submissions got through", len(n.asked))
+		t.Errorf("got %d submissions, want none", len(n.asked))
 	}
 	if w := do(s, "POST", "/v1/submissions/create", minimal, "Sec-Fetch-Site", "same-origin"); w.Code != 200 {
-		t.Errorf("same origin: status %d", w.Code)
+		t.Errorf("same origin: got status %d, want 200", w.Code)
 	}
 }
 

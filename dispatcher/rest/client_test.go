@@ -33,7 +33,7 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 	must(t, err)
 	again, err := c.Submit(ctx, app("a"), key)
 	if err != nil || again.SubmissionID != first.SubmissionID {
-		t.Errorf("repeated: %+v, %v", again, err)
+		t.Errorf("repeated: got %+v, %v, want the ID %s", again, err, first.SubmissionID)
 	}
 	for i := range 5 {
 		if _, err := c.Submit(ctx, app(fmt.Sprint(i)), ""); err != nil {
@@ -41,10 +41,10 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 		}
 	}
 	if st, err := c.Status(ctx, first.SubmissionID); err != nil || st.DriverState != "QUEUED" {
-		t.Errorf("Status: %+v, %v", st, err)
+		t.Errorf("Status: got %+v, %v, want QUEUED", st, err)
 	}
 	if d, err := c.Get(ctx, first.SubmissionID); err != nil || d.Name != "a" || d.User != "ann" {
-		t.Errorf("Get: %+v, %v", d, err)
+		t.Errorf("Get: got %+v, %v, want the driver a of ann", d, err)
 	}
 	count := 0
 	for _, err := range c.Drivers(ctx, client.ListOptions{States: []string{"QUEUED"}, Limit: 2}) {
@@ -56,20 +56,20 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 		t.Errorf("%d drivers listed, want 6", count)
 	}
 	if cl, err := c.Cluster(ctx); err != nil || cl.Leader != "n1" {
-		t.Errorf("Cluster: %+v, %v", cl, err)
+		t.Errorf("Cluster: got %+v, %v, want the leader n1", cl, err)
 	}
 	if k, err := c.Kill(ctx, first.SubmissionID, ""); err != nil || !k.Success {
-		t.Errorf("Kill: %+v, %v", k, err)
+		t.Errorf("Kill: got %+v, %v, want success", k, err)
 	}
 	var refused *client.APIError
 	if _, err := c.Kill(ctx, "none", ""); !errors.As(err, &refused) || refused.Message != "Cannot find driver" {
-		t.Errorf("Kill of none: %v", err)
+		t.Errorf("Kill of none: got %v, want the refusal 'Cannot find driver'", err)
 	}
 	for _, lookUp := range []func() error{
 		func() error { _, err := c.Get(ctx, "none"); return err }, func() error { _, err := c.Status(ctx, "none"); return err },
 	} {
 		if err := lookUp(); !errors.Is(err, client.ErrNotFound) {
-			t.Errorf("looking up none: %v", err)
+			t.Errorf("looking up none: got %v, want ErrNotFound", err)
 		}
 	}
 	n.fail(raftstore.ErrOutcomeUnknown)
@@ -78,6 +78,6 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 	}
 	n.fail(raftstore.ErrNoLeader)
 	if _, err := c.Submit(ctx, app("b"), ""); !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOutcomeUnknown) {
-		t.Errorf("Submit without a leader: %v", err)
+		t.Errorf("Submit without a leader: got %v, want ErrUnavailable and not ErrOutcomeUnknown", err)
 	}
 }

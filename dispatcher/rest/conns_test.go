@@ -35,7 +35,7 @@ func TestAClientWithManyRequestsLeavesConnectionsToOthers(t *testing.T) {
 		table.changed(c, http.StateClosed)
 	}
 	if len(table.open)+len(table.by)+table.quiet.Len() > 0 {
-		t.Errorf("left behind: %v, %v", table.open, table.by)
+		t.Errorf("got open connections %v, by client %v, and %d idle ones, want none", table.open, table.by, table.quiet.Len())
 	}
 }
 

@@ -320,3 +320,10 @@ func do(s http.Handler, method, path, body string, header ...string) *httptest.R
 
 const minimal = `{"action":"CreateSubmissionRequest","clientSparkVersion":"3.5.1","appResource":"file:///srv/jobs/app.jar",` +
 	`"mainClass":"org.example.App","appArgs":[],"environmentVariables":{},"sparkProperties":{"spark.app.name":"t"}}`
+
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}

@@ -21,7 +21,7 @@ func get[T any](t *testing.T, s http.Handler, path string) T {
 	var v T
 	w := do(s, "GET", path, "")
 	if w.Code != 200 {
-		t.Fatalf("%s: status %d: %s", path, w.Code, w.Body)
+		t.Fatalf("%s: got %d %s, want 200", path, w.Code, w.Body)
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &v); err != nil {
 		t.Fatalf("%s: %v", path, err)
@@ -74,9 +74,9 @@ func TestDriversAreListedLatestFirstAndFiltered(t *testing.T) {
 		}
 	}
 	list := get[api.DriverList](t, s, "/v1/drivers/")
-	if list.Counts != (api.Counts{Waiting: 2, Active: 1}) || list.Index != n.state.Index() || list.Change+1 != n.state.Feed().Next() {
-		t.Errorf("counts %+v, index %d, change %d", list.Counts, list.Index, list.Change)
-	}
+	wantEqual(t, "Counts", list.Counts, api.Counts{Waiting: 2, Active: 1})
+	wantEqual(t, "Index", list.Index, n.state.Index())
+	wantEqual(t, "Change+1", list.Change+1, n.state.Feed().Next())
 }
 
 func TestDriversAreFoundByLabelAndCause(t *testing.T) {
@@ -96,11 +96,11 @@ func TestDriversAreFoundByLabelAndCause(t *testing.T) {
 		"?cause=no+disk+5+on+sda": 1, "?cause=no+disk": 0, "?cause=no+disk+%E2%80%A6+on+sda&user=ann": 1,
 	} {
 		if got := get[api.DriverList](t, s, "/v1/drivers"+query).Drivers; len(got) != want {
-			t.Errorf("%s: %d, not %d: %+v", query, len(got), want, got)
+			t.Errorf("%s: got %d drivers, want %d: %+v", query, len(got), want, got)
 		}
 	}
 	if got := get[api.Driver](t, s, "/v1/drivers/"+failed); got.Cause != "no disk … on sda" {
-		t.Errorf("%q", got.Cause)
+		t.Errorf("got %q, want %q", got.Cause, "no disk … on sda")
 	}
 }
 
@@ -112,10 +112,10 @@ func TestQueuesAreListedByPriority(t *testing.T) {
 	n.submitNamed("b", "later")
 	got := get[api.QueueList](t, s, "/v1/queues")
 	if len(got.Queues) != 3 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got %+v, want 3 queues", got)
 	}
 	if q := got.Queues; q[0].Name != "urgent" || q[0].WaitingSince != nil || q[1].Name != "default" || q[2].Waiting != 2 || q[2].WaitingSince == nil {
-		t.Errorf("%+v", q)
+		t.Errorf("got %+v, want urgent with nothing waiting, default, and a queue with 2 waiting drivers", q)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestAListSaysWhatItsDriversWaitFor(t *testing.T) {
 	for query, want := range map[string]string{"": "", "?why=true": testPlacement().Reason} {
 		got := get[api.DriverList](t, s, "/v1/drivers"+query).Drivers
 		if got[0].Reason != want || got[1].Reason != "" {
-			t.Errorf("%s: %+v", query, got)
+			t.Errorf("%s: got %+v, want the reason %q for the first driver only", query, got, want)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func TestWrongListParametersAreNamed(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(query, "=")
 		if w := do(s, "GET", "/v1/drivers?"+query, ""); w.Code != 400 || !strings.Contains(w.Body.String(), name) {
-			t.Errorf("%s: status %d, body %s", query, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 400 with %q", query, w.Code, w.Body, name)
 		}
 	}
 }
@@ -155,17 +155,28 @@ func TestADriverIsShownWithAllItsAttempts(t *testing.T) {
 	s := newServer(t, testConfig(), n)
 	d := get[api.Driver](t, s, "/v1/drivers/"+id)
 	if d.State != "RETRYING" || d.SparkState != "RETRYING" || d.AttemptCount != 1 || d.NextRetryAt == nil || len(d.Attempts) != 1 {
-		t.Fatalf("driver %+v", d)
+		t.Fatalf("got driver %+v, want it RETRYING after one attempt, with the time of the next", d)
 	}
 	a := d.Attempts[0]
-	if a.TaskID != id || a.AgentID != "agent-1" || a.LaunchedAt == nil || a.EndedAt == nil || a.Status == nil || a.Reason != "Mesos lost agent agent.example: exit 1" {
-		t.Errorf("attempt %+v", a)
+	wantEqual(t, "TaskID", a.TaskID, id)
+	wantEqual(t, "AgentID", a.AgentID, "agent-1")
+	if a.LaunchedAt == nil {
+		t.Error("LaunchedAt = nil, want it set")
 	}
-	if st := d.LastStatus; st.State != "TASK_FAILED" || st.Reason != "REASON_AGENT_REMOVED" || st.Source != "SOURCE_AGENT" || st.At.UnixMilli() != 1700000000500 {
-		t.Errorf("status %+v", st)
+	if a.EndedAt == nil {
+		t.Error("EndedAt = nil, want it set")
 	}
+	if a.Status == nil {
+		t.Error("Status = nil, want it set")
+	}
+	wantEqual(t, "Reason", a.Reason, "Mesos lost agent agent.example: exit 1")
+	st := d.LastStatus
+	wantEqual(t, "State", st.State, "TASK_FAILED")
+	wantEqual(t, "Reason", st.Reason, "REASON_AGENT_REMOVED")
+	wantEqual(t, "Source", st.Source, "SOURCE_AGENT")
+	wantEqual(t, "At.UnixMilli", st.At.UnixMilli(), 1700000000500)
 	if diff := cmp.Diff([]string{"a", "b"}, d.AppArgs); diff != "" || d.AppResource != "app.jar" || d.Environment == nil {
-		t.Errorf("description: %+v", d)
+		t.Errorf("description: got %+v, want app.jar with the arguments a and b, and an environment", d)
 	}
 	for path, want := range map[string]int{"/v1/drivers/none": 404, "/v1/drivers/a/b": 404, "/v1/driversx": 468} {
 		if w := do(s, "GET", path, ""); w.Code != want {
@@ -180,6 +191,6 @@ func TestTheClusterIsShownWithoutALeaderToo(t *testing.T) {
 	n.leader = ""
 	c := get[api.Cluster](t, newServer(t, testConfig(), n), "/v1/cluster")
 	if c.Leader != "" || len(c.Nodes) != 1 || !c.Nodes[0].Voter {
-		t.Errorf("cluster %+v", c)
+		t.Errorf("got cluster %+v, want one voter and no leader", c)
 	}
 }

@@ -40,7 +40,7 @@ func followPath(t *testing.T, addr, path string, header ...string) *reader {
 	must(t, err)
 	t.Cleanup(func() { r.Body.Close() })
 	if r.StatusCode != http.StatusOK || r.Header.Get("Content-Type") != "text/event-stream" {
-		t.Fatalf("status %d, %s", r.StatusCode, r.Header)
+		t.Fatalf("got %d %s, want 200 and an event stream", r.StatusCode, r.Header)
 	}
 	lines := bufio.NewScanner(r.Body)
 	lines.Buffer(nil, 1<<20)
@@ -89,19 +89,19 @@ func TestEventsFollowTheChanges(t *testing.T) {
 	addr := listen(t, newServer(t, testConfig(), n))
 	all := follow(t, addr, "?since=0")
 	if e := all.next(); e.Type != api.EventFramework || e.Change != 1 || e.To != "SUBSCRIBED" {
-		t.Errorf("first event %+v", e)
+		t.Errorf("got first event %+v, want the framework's subscription as change 1", e)
 	}
 	id := n.submitNamed("a", "")
 	if e := all.next(); e.Type != api.EventDriver || e.ID != id || e.To != "QUEUED" || e.Driver == nil || e.Driver.Name != "a" {
-		t.Errorf("event %+v", e)
+		t.Errorf("got event %+v, want the queued driver %s, named a", e, id)
 	}
 	n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2"}})
 	if e := all.next(); e.Type != api.EventNode || e.ID != "n2" || e.Driver != nil {
-		t.Errorf("event %+v", e)
+		t.Errorf("got event %+v, want one about node n2, without a driver", e)
 	}
 	resumed := follow(t, addr, "?since=0", "Last-Event-ID", "2")
 	if e := resumed.next(); e.Change != 3 {
-		t.Errorf("resumed behind 2 with %+v", e)
+		t.Errorf("resuming after change 2: got %+v, want change 3", e)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestAPositionIsANumber(t *testing.T) {
 	for _, path := range []string{"/v1/events", "/v1/apps/a/events"} {
 		for _, since := range []string{"x", "-1", "1e3"} {
 			if w := do(s, "GET", path+"?since="+since, ""); w.Code != 400 {
-				t.Errorf("%s since %s: status %d", path, since, w.Code)
+				t.Errorf("%s since %s: got status %d, want 400", path, since, w.Code)
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func TestWithoutAPositionEventsBeginNow(t *testing.T) {
 	r := follow(t, addr, "")
 	n.submitNamed("a", "")
 	if e := r.next(); e.Change != 2 {
-		t.Errorf("first event %+v", e)
+		t.Errorf("got first event %+v, want change 2", e)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestAReaderThatFellBehindIsTold(t *testing.T) {
 	addr := listen(t, newServer(t, testConfig(), n))
 	last := n.state.Feed().Next() - 1
 	if e := follow(t, addr, "?since=0").next(); e.Type != api.EventNode || e.Change >= last {
-		t.Errorf("first of all that are kept: %+v", e)
+		t.Errorf("first of all that are kept: got %+v, want a node event before change %d", e, last)
 	}
 	r := follow(t, addr, "?since=1")
 	if e := r.next(); e.Type != api.EventReset || e.Change != last {
@@ -144,7 +144,7 @@ func TestAReaderThatFellBehindIsTold(t *testing.T) {
 	}
 	n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n3"}})
 	if e := r.next(); e.Change != last+1 || e.Type != api.EventNode {
-		t.Errorf("event after the reset %+v", e)
+		t.Errorf("after the reset: got %+v, want a node event as change %d", e, last+1)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestHeartbeatsKeepAStreamAlive(t *testing.T) {
 		}
 		n.submitNamed("a", "")
 		if e := r.next(); e.Type != api.EventDriver {
-			t.Errorf("event %+v", e)
+			t.Errorf("got event %+v, want a driver event", e)
 		}
 		n.mu.Lock()
 		n.leader = "" // another node may know more
@@ -200,7 +200,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 	for _, path := range []string{"/v1/events", "/v1/apps/a/events"} { // each has a limit of its own
 		open = append(open, followPath(t, addr, path))
 		if w := do(s, "GET", path, ""); w.Code != 429 || w.Header().Get("Retry-After") == "" {
-			t.Errorf("%s: the second stream: status %d", path, w.Code)
+			t.Errorf("%s, second stream: got status %d with %v, want 429 with Retry-After", path, w.Code, w.Header())
 		}
 	}
 	if err := s.Shutdown(context.Background()); err != nil {
@@ -211,7 +211,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 		}
 	}
 	if n := s.streams.count() + s.appStreams.count(); n != 0 {
-		t.Errorf("%d streams are left", n)
+		t.Errorf("got %d open streams, want none", n)
 	}
 }
 
@@ -220,6 +220,6 @@ func TestARetryHasItsReason(t *testing.T) {
 	last := &fsm.Status{State: int32(fsm.TaskFailed), Message: "exited"}
 	d := &fsm.Driver{State: fsm.DriverRetrying, Attempts: []*fsm.Attempt{{Last: last}}, NextAttempt: 1}
 	if e := event(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}); e.Reason != "exited" {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want the reason 'exited'", e)
 	}
 }

@@ -24,15 +24,15 @@ func TestWhyAnExecutorFailedIsToldWithoutSecrets(t *testing.T) {
 	h.says("a", id, strings.Repeat("INFO Executor: x\n", 10_000)+
 		"ERROR CoarseGrainedExecutorBackend: Executor self-exiting\norg.apache.spark.SparkException: no scott:tiger-1 at jdbc://u:lion@h, token=cub\n\tat A.b(C.scala:1)\n")
 	if code := check(t, doc, s, "GET", path, ""); code != 200 {
-		t.Errorf("status %d", code)
+		t.Errorf("got status %d, want 200", code)
 	}
 	why := get[api.Failure](t, s, path)
 	if want := "org.apache.spark.SparkException: no scott:*********(redacted) at "; !strings.HasPrefix(why.Reason, want) {
-		t.Errorf("%+v", why)
+		t.Errorf("got %+v, want a reason that starts with %q", why, want)
 	}
 	for _, secret := range []string{"tiger-1", "lion", "cub"} {
 		if strings.Contains(why.Reason+why.Stderr, secret) {
-			t.Errorf("%s is shown: %+v", secret, why)
+			t.Errorf("got %+v, want %s redacted", why, secret)
 		}
 	}
 }

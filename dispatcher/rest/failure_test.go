@@ -56,7 +56,7 @@ func TestFailedWritesSayWhetherTheyWereExecuted(t *testing.T) {
 				}
 				w := do(s, method, path, body)
 				if got := errorOf(t, w.Body.Bytes()); w.Code != c.status || got.Outcome != c.outcome || (w.Header().Get("Retry-After") != "") != c.retry {
-					t.Errorf("%s: status %d, %+v, %v", r, w.Code, got, w.Header())
+					t.Errorf("%s: got status %d, %+v, %v, want %d, outcome %q, Retry-After: %t", r, w.Code, got, w.Header(), c.status, c.outcome, c.retry)
 				}
 			}
 		})
@@ -69,7 +69,7 @@ func TestClientsHearWhyThereIsNoClusterYet(t *testing.T) {
 	s := newServer(t, testConfig(), n)
 	for _, w := range []*httptest.ResponseRecorder{do(s, "POST", "/v1/submissions/create", minimal), do(s, "GET", "/v1/drivers", "")} {
 		if got := errorOf(t, w.Body.Bytes()); w.Code != 503 || !strings.HasSuffix(got.Message, ": this node does not belong to a cluster yet: it is waiting for n1.") {
-			t.Errorf("status %d, %+v", w.Code, got)
+			t.Errorf("got status %d, %+v, want 503 and a message that the node is waiting for n1", w.Code, got)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestRefusalsThatSparkTellsInBandAreAnsweredInBand(t *testing.T) {
 		w := do(s, "POST", "/v1/submissions/create", minimal)
 		want := fmt.Sprintf("{\n  \"action\" : \"CreateSubmissionResponse\",\n  \"message\" : %q,\n  \"serverSparkVersion\" : \"3.5.1\",\n  \"success\" : false\n}", refused.Message)
 		if w.Code != 200 || w.Body.String() != want {
-			t.Errorf("%s: status %d, body %s", refused.Code, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 200 and %q", refused.Code, w.Code, w.Body, want)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func TestKillAndStatusOfASchedulerThatIsNotReady(t *testing.T) {
 		var got api.SubmissionResponse
 		must(t, json.NewDecoder(w.Body).Decode(&got))
 		if w.StatusCode != http.StatusOK || got.Success || got.Message != notReadyText || got.SubmissionID != "d-1" {
-			t.Errorf("status %d, reply %+v", w.StatusCode, got)
+			t.Errorf("got status %d, reply %+v, want 200 and a refusal for d-1 with %q", w.StatusCode, got, notReadyText)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestAnInvalidPropertyIsNamedWithItsReason(t *testing.T) {
 	n.fail(&launch.InvalidError{Key: "spark.mesos.role", Value: "a/b", Reason: "expected a role"})
 	w := do(newServer(t, testConfig(), n), "POST", "/v1/submissions/create", minimal)
 	if w.Code != 400 || !strings.Contains(w.Body.String(), "Malformed request: spark.mesos.role: expected a role") {
-		t.Errorf("status %d, body %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 400 with the property and the reason", w.Code, w.Body)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestReadsWithoutALeaderPointToStaleReads(t *testing.T) {
 	for _, path := range append(appReads, "/v1/submissions/status/x", "/v1/drivers", "/v1/drivers/x") {
 		w := do(s, "GET", path, "")
 		if w.Code != 503 || !strings.Contains(w.Body.String(), "consistency=stale") || strings.Contains(w.Body.String(), "outcome") {
-			t.Errorf("%s: status %d, body %s", path, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 503 with %q and without %q", path, w.Code, w.Body, "consistency=stale", "outcome")
 		}
 		if strings.HasSuffix(path, "/events") {
 			continue
@@ -135,7 +135,7 @@ func TestReadsWithoutALeaderPointToStaleReads(t *testing.T) {
 			t.Errorf("%s: status %d for a consistency that there is not", path, w.Code)
 		}
 		if w.Header().Get("X-HA-Dispatcher-Node") != "n1" || w.Header().Get("X-HA-Dispatcher-Leader") != "" {
-			t.Errorf("%s: headers %v", path, w.Header())
+			t.Errorf("%s: got headers %v, want the node n1 and no leader", path, w.Header())
 		}
 	}
 }
@@ -146,10 +146,10 @@ func TestAPanicIsAnsweredAndDoesNotLeakASlot(t *testing.T) {
 	s := newServer(t, testConfig(), n)
 	w := do(s, "POST", "/v1/submissions/create", minimal)
 	if w.Code != 500 || !strings.Contains(w.Body.String(), `"outcome" : "unknown"`) {
-		t.Errorf("status %d, body %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 500 with %q", w.Code, w.Body, `"outcome" : "unknown"`)
 	}
 	if got := s.inFlight.count(); got != 0 {
-		t.Errorf("%d requests in flight", got)
+		t.Errorf("got %d requests in flight, want 0", got)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestANodeSaysWhatItDoesNotOffer(t *testing.T) {
 				continue
 			}
 			if w := do(s, method, strings.Replace(r.path, "{id}", "a", 1), body); w.Code != http.StatusNotImplemented {
-				t.Errorf("%s %s: status %d, %s", method, r.path, w.Code, w.Body)
+				t.Errorf("%s %s: got %d %s, want 501", method, r.path, w.Code, w.Body)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func TestNoClientLocksOutTheOthers(t *testing.T) {
 		q.give(requester{kind: "address", name: "10.0.0.1"}, 1)
 	}
 	if q.count() != 0 || len(q.by) != 0 {
-		t.Errorf("%d places are still taken, by %v", q.count(), q.by)
+		t.Errorf("got %d slots taken by %v, want none", q.count(), q.by)
 	}
 }
 

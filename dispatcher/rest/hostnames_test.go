@@ -31,7 +31,7 @@ func TestAPageWhoseNamePointsHereReachesNothing(t *testing.T) {
 		} {
 			w := ask(method, host, path, "")
 			if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "--allow-host") {
-				t.Errorf("%s %s%s: status %d, %s", method, host, path, w.Code, w.Body)
+				t.Errorf("%s %s%s: got %d %s, want 403 with %q", method, host, path, w.Code, w.Body, "--allow-host")
 			}
 		}
 		if w := ask(http.MethodPost, host, "/v1/submissions/create", annsToken); w.Code != http.StatusOK {
@@ -40,7 +40,7 @@ func TestAPageWhoseNamePointsHereReachesNothing(t *testing.T) {
 	}
 	for _, host := range []string{"127.0.0.1:7077", "10.9.8.7", "localhost:7077", "[::1]:7077", "[::1]", "n1.example:7077", "N1.EXAMPLE", "n1.example.", "balancer.example"} {
 		if w := ask(http.MethodPost, host, "/v1/submissions/create", ""); w.Code != http.StatusOK {
-			t.Errorf("%s: status %d, %s", host, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 200", host, w.Code, w.Body)
 		}
 	}
 }

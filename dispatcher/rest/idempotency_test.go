@@ -16,21 +16,21 @@ func TestTheSameKeyGivesTheFirstOutcome(t *testing.T) {
 	first := do(s, "POST", "/v1/submissions/create", minimal, "Idempotency-Key", "k1")
 	again := do(s, "POST", "/v1/submissions/create", minimal, "Idempotency-Key", "k1")
 	if first.Body.String() != again.Body.String() || n.state.View().Len() != 1 {
-		t.Errorf("replies %s and %s, %d drivers", first.Body, again.Body, n.state.View().Len())
+		t.Errorf("got replies %s and %s, %d drivers, want the same reply twice and one driver", first.Body, again.Body, n.state.View().Len())
 	}
 	if first.Header().Get("Idempotency-Replayed") != "" || again.Header().Get("Idempotency-Replayed") != "true" {
-		t.Error("Idempotency-Replayed does not tell the repetition")
+		t.Errorf("got Idempotency-Replayed %q, then %q, want none, then true", first.Header().Get("Idempotency-Replayed"), again.Header().Get("Idempotency-Replayed"))
 	}
 	other := do(s, "POST", "/v1/submissions/create", strings.Replace(minimal, `"t"`, `"u"`, 1), "Idempotency-Key", "k1")
 	if other.Code != 422 || !strings.Contains(other.Body.String(), `"outcome" : "not_executed"`) {
-		t.Errorf("another request with the key: status %d, body %s", other.Code, other.Body)
+		t.Errorf("another request with the key: got %d %s, want 422 with %q", other.Code, other.Body, `"outcome" : "not_executed"`)
 	}
 	var reply api.SubmissionResponse
 	must(t, json.Unmarshal(first.Body.Bytes(), &reply))
 	for range 2 {
 		w := do(s, "POST", "/v1/submissions/kill/"+reply.SubmissionID, "", "Idempotency-Key", "k2")
 		if !strings.Contains(w.Body.String(), "Removed driver while it's still pending") {
-			t.Errorf("kill: %s", w.Body)
+			t.Errorf("kill: got %s, want the removal of the pending driver", w.Body)
 		}
 	}
 	if w := do(s, "POST", "/v1/submissions/kill/another", "", "Idempotency-Key", "k2"); w.Code != 422 {
@@ -72,14 +72,14 @@ func TestANodeThatLagsBehindRecognizesARepeatedRequest(t *testing.T) {
 	n.lagging = true
 	n.fail(raftstore.ErrNoLeader)
 	if got := submit(); got != http.StatusServiceUnavailable || len(n.asked) != 1 {
-		t.Errorf("without a leader: status %d, requests %+v", got, n.asked)
+		t.Errorf("without a leader: got status %d, requests %+v, want 503 and only the first request", got, n.asked)
 	}
 	n.fail(nil)
 	if got := submit(); got != http.StatusOK || n.state.View().Len() != 1 {
-		t.Errorf("status %d, %d drivers", got, n.state.View().Len())
+		t.Errorf("got status %d, %d drivers, want 200 and 1", got, n.state.View().Len())
 	}
 	if held := s.inFlight.count(); held != 0 {
-		t.Errorf("%d requests hold a slot", held)
+		t.Errorf("%d requests hold a slot, want none", held)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestUnfitKeysAreRefused(t *testing.T) {
 	s := newServer(t, testConfig(), newNode())
 	for _, key := range []string{"", strings.Repeat("x", 256), "a\tb", "é"} {
 		if w := do(s, "POST", "/v1/submissions/create", minimal, "Idempotency-Key", key); w.Code != 400 {
-			t.Errorf("key %.10q: status %d", key, w.Code)
+			t.Errorf("key %.10q: got status %d, want 400", key, w.Code)
 		}
 	}
 }
@@ -97,6 +97,6 @@ func TestWarningsReachTheClientBesideSparksFields(t *testing.T) {
 	n.warn = []string{"spark.mesos.x: not known"}
 	w := do(newServer(t, testConfig(), n), "POST", "/v1/submissions/create", minimal)
 	if !strings.HasSuffix(w.Body.String(), ",\n  \"success\" : true,\n  \"warnings\" : [ \"spark.mesos.x: not known\" ]\n}") {
-		t.Errorf("body %s", w.Body)
+		t.Errorf("got body %s, want it to end with the success and the warnings", w.Body)
 	}
 }

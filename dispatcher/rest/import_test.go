@@ -84,16 +84,16 @@ func TestAnImportTellsWhatBecameOfEachDriver(t *testing.T) {
 		w := do(s, http.MethodPost, importPath, c.body)
 		var got api.ImportResponse
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s: %d %s, %v", c.name, w.Code, w.Body, err)
+			t.Errorf("%s: got %d %s, %v, want 200 and %+v", c.name, w.Code, w.Body, err, c.want)
 		}
 		check(t, doc, s, http.MethodPost, importPath, c.body)
 	}
 	if n.trials != 4 || len(n.took) != 6 || len(n.complete) != 2 {
-		t.Errorf("%d trials, %d drivers, completed %v", n.trials, len(n.took), n.complete)
+		t.Errorf("got %d dry runs, %d drivers and the completions %v, want 4, 6 and two", n.trials, len(n.took), n.complete)
 	}
 	refused := do(s, http.MethodPost, importPath, `{"frameworkId":"fw","complete":true,"drivers":[`+driverJSON("bad")+`]}`)
 	if !strings.Contains(refused.Body.String(), `"complete":false`) || len(n.complete) != 2 {
-		t.Errorf("completed although a driver was refused: %s", refused.Body)
+		t.Errorf("with a refused driver: got %s and %d completions, want an incomplete import and still 2", refused.Body, len(n.complete))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestAnImportedDriverArrivesWhole(t *testing.T) {
 	body, err := json.Marshal(api.ImportRequest{FrameworkID: "fw", Drivers: []api.ImportDriver{d}})
 	must(t, err)
 	if w := do(s, http.MethodPost, importPath, string(body)); w.Code != 200 {
-		t.Fatal(w.Body)
+		t.Fatalf("got %d %s, want 200", w.Code, w.Body)
 	}
 	want := dispatcher.ImportedDriver{
 		ID: "d", SubmittedMs: 1, Cores: 2, MemoryMiB: 3, Supervise: true, State: fsm.DriverRetrying, Attempt: 4, TaskID: "d-retry-4", AgentID: "a",
@@ -148,12 +148,12 @@ func TestAnImportThatIsNotUnderstoodIsRefused(t *testing.T) {
 		}
 	}
 	if len(n.took)+len(n.complete) > 0 {
-		t.Error("something was imported")
+		t.Errorf("got %d drivers and %d completions, want none", len(n.took), len(n.complete))
 	}
 	n.err = raftstore.ErrNoLeader
 	for _, body := range []string{`{"frameworkId":"fw","drivers":[` + driverJSON("a") + `]}`, `{"frameworkId":"fw","complete":true}`} {
 		if got := check(t, doc, s, http.MethodPost, importPath, body); got != 503 {
-			t.Errorf("without a leader: status %d", got)
+			t.Errorf("without a leader: got status %d, want 503", got)
 		}
 	}
 	if got := check(t, doc, newServer(t, testConfig(), newNode()), http.MethodPost, importPath, "{}"); got != 501 {

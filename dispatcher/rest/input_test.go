@@ -92,7 +92,7 @@ func TestBadInputAboutApplicationsIsRefused(t *testing.T) {
 		})
 	}
 	if list := get[api.AppList](t, s, "/v1/apps"); len(list.Applications) != 1 || list.Applications[0].Totals[0].Total != 2 {
-		t.Errorf("%+v", list)
+		t.Errorf("got %+v, want one application, still with a total of 2", list)
 	}
 	if e, _ := h.state.Executor("a", "0"); e.State != fsm.ExecutorLaunching {
 		t.Errorf("executor 0 is %s: with an unknown one beside it, none is to be killed", e.State)
@@ -122,7 +122,7 @@ func FuzzAppInput(f *testing.F) {
 		for _, r := range []string{"POST /v1/apps", "PUT /v1/apps/a/totals", "POST /v1/apps/a/kill", "POST /v1/apps/a/exclude", "POST /v1/apps/a/admit"} {
 			method, path, _ := strings.Cut(r, " ")
 			if w := do(s, method, path, body); w.Code >= 500 && !strings.Contains(w.Body.String(), "hosted already") {
-				t.Errorf("%s: status %d, %s", r, w.Code, w.Body)
+				t.Errorf("%s: got %d %s, want no server error", r, w.Code, w.Body)
 			}
 		}
 	})

@@ -3,7 +3,6 @@ package rest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -69,7 +68,7 @@ func TestPartsOfTheOutput(t *testing.T) {
 	} {
 		w := do(s, "GET", "/v1/drivers/"+id+"/logs?"+query, "")
 		if w.Code != 200 || w.Body.String() != want {
-			t.Errorf("%s: status %d, %d bytes, not %d: %.100q", query, w.Code, w.Body.Len(), len(want), w.Body)
+			t.Errorf("%s: got status %d and %d bytes, want 200 and %d: %.100q", query, w.Code, w.Body.Len(), len(want), w.Body)
 		}
 	}
 }
@@ -118,12 +117,12 @@ func TestWhyThereIsNoOutput(t *testing.T) {
 			t.Errorf("%s: status %d, want %d", path, got, c.status)
 		}
 		if w := do(s, "GET", path, ""); !strings.Contains(w.Body.String(), c.why) {
-			t.Errorf("%s: %s", path, w.Body)
+			t.Errorf("%s: got %s, want it to contain %q", path, w.Body, c.why)
 		}
 	}
 	n.broken = errors.New("no route to host")
 	if w := do(s, "GET", "/v1/drivers/"+ended+"/logs", ""); w.Code != 504 || !strings.Contains(w.Body.String(), "no route to host") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 504 with %q", w.Code, w.Body, "no route to host")
 	}
 }
 
@@ -140,10 +139,10 @@ func TestWhereTokensExistLogsNeedOne(t *testing.T) {
 	s := newServer(t, cfg, h.node)
 	for _, path := range []string{"/v1/drivers/" + id + "/logs", "/v1/apps/a/executors/0/logs"} {
 		if w := do(s, "GET", path, ""); w.Code != 401 || strings.Contains(w.Body.String(), "tiger") {
-			t.Errorf("%s for a stranger: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s for a stranger: got %d %s, want 401 without %q", path, w.Code, w.Body, "tiger")
 		}
 		if w := do(s, "GET", path, "", "Authorization", "Bearer "+annsToken); w.Code != 200 || w.Body.String() != "password=tiger" {
-			t.Errorf("%s for ann: %d %s", path, w.Code, w.Body)
+			t.Errorf("%s for ann: got %d %s, want 200 and password=tiger", path, w.Code, w.Body)
 		}
 	}
 }
@@ -174,7 +173,7 @@ func TestAReaderFollowsAnAttemptToItsEnd(t *testing.T) {
 		n.end(id, fsm.TaskFinished)
 		rest, err := io.ReadAll(r.Body)
 		if got := string(first) + string(rest); err != nil || got != latin+latin+latin || r.Header.Get(api.HeaderAttempt) != "1" {
-			t.Errorf("%q, %v, %v", got, err, r.Header)
+			t.Errorf("got %q, %v, %v, want %q three times, from attempt 1", got, err, r.Header, latin)
 		}
 	})(t)
 }
@@ -277,7 +276,7 @@ func TestTheClientFollowsADriverThroughEverything(t *testing.T) {
 	n.broken = errors.New("the agent restarts")
 	n.mu.Unlock()
 	if said := <-notices; !strings.Contains(said, "the agent restarts") {
-		t.Error(said)
+		t.Errorf("got %q, want it to contain %q", said, "the agent restarts")
 	}
 	n.mu.Lock()
 	n.broken = nil
@@ -287,7 +286,7 @@ func TestTheClientFollowsADriverThroughEverything(t *testing.T) {
 	step("the next attempt", begin, latin+latin)
 	n.end(id, fsm.TaskFinished)
 	if err := <-done; err != nil || out.text() != want {
-		t.Errorf("%v\n%q\n%q", err, out.text(), want)
+		t.Errorf("got %q, %v, want %q", out.text(), err, want)
 	}
 	if err := c.Logs(t.Context(), &out, id, client.LogOptions{Attempt: 3}); !errors.Is(err, client.ErrNotFound) {
 		t.Error(err)
@@ -318,7 +317,7 @@ func TestTheClientFollowsAnExecutorToAnotherServer(t *testing.T) {
 	h.says("a", executor, "last words")
 	h.status("a", executor, fsm.TaskFinished, "")
 	if err := <-done; err != nil || out.text() != latin+"last words" {
-		t.Errorf("%v, %q", err, out.text())
+		t.Errorf("got %v, %q, want %q", err, out.text(), latin+"last words")
 	}
 	if err := c.ExecutorLogs(t.Context(), &out, "a", "7", client.LogOptions{Follow: true}); !errors.Is(err, client.ErrNotFound) {
 		t.Error(err)
@@ -342,7 +341,7 @@ func TestLastLines(t *testing.T) {
 		for n := range 6 {
 			want := strings.Join(lines[max(0, len(lines)-n):], "")
 			if at, err := lastLines(read, int64(n)); err != nil || text[at:] != want {
-				t.Errorf("%d lines of %s: %.20q, not %.20q", n, fmt.Sprintf("%.20q", text), text[at:], want)
+				t.Errorf("%d lines of %.20q: got %.20q, %v, want %.20q", n, text, text[at:], err, want)
 			}
 		}
 	}

@@ -103,7 +103,7 @@ func TestAPlainCommandNeedsNeitherResourceNorMainClass(t *testing.T) {
 		`{"action":"CreateSubmissionRequest","clientSparkVersion":"1","appArgs":[],"environmentVariables":{},`+
 			`"sparkProperties":{"spark.app.name":"t","spark.mesos.dispatcher.command":"sleep 1"}}`)
 	if w.Code != http.StatusOK || got.Properties[launch.KeyCommand] != "sleep 1" {
-		t.Errorf("status %d, body %s, submission %+v", w.Code, w.Body, got)
+		t.Errorf("got status %d, body %s, submission %+v, want 200 and the command 'sleep 1'", w.Code, w.Body, got)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestAFileWithAByteOrderMarkIsTheSameRequest(t *testing.T) {
 		n.onSub = func(s launch.Submission) { got = s }
 		w := do(newServer(t, testConfig(), n), "POST", "/v1/submissions/create", sent)
 		if w.Code != http.StatusOK || got.MainClass != "org.example.Ä😀" {
-			t.Errorf("%s: status %d, main class %q, body %s", name, w.Code, got.MainClass, w.Body)
+			t.Errorf("%s: got status %d, main class %q, body %s, want 200 and %q", name, w.Code, got.MainClass, w.Body, "org.example.Ä😀")
 		}
 	}
 }
@@ -139,7 +139,7 @@ func FuzzDecodeCreate(f *testing.F) {
 		var bad *malformedError
 		if err != nil {
 			if !errors.As(err, &bad) {
-				t.Fatalf("error of type %T", err)
+				t.Fatalf("got error of type %T, want %T", err, bad)
 			}
 			return
 		}

@@ -66,7 +66,7 @@ func TestTheDocumentHasEveryRouteAndNoOther(t *testing.T) {
 	slices.Sort(served)
 	slices.Sort(described)
 	if !slices.Equal(served, described) {
-		t.Errorf("served:    %v\ndescribed: %v", served, described)
+		t.Errorf("got the routes\n%v\nwant those of the document\n%v", served, described)
 	}
 	for _, route := range described {
 		method, path, _ := strings.Cut(route, " ")
@@ -128,7 +128,7 @@ func TestTheSparkPluginIsForEveryone(t *testing.T) {
 	cfg.SparkPlugin = []byte("jar")
 	w := do(newServer(t, cfg, newNode()), "GET", "/spark/ha-dispatcher-spark.jar", "")
 	if w.Code != 200 || w.Body.String() != "jar" || w.Header().Get("Content-Type") != "application/java-archive" {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("got %d %v %s, want 200 and the jar as application/java-archive", w.Code, w.Header(), w.Body)
 	}
 }
 
@@ -148,18 +148,18 @@ func TestTheExamplesOfTheDocumentAreTaken(t *testing.T) {
 	w := do(s, "POST", "/v1/apps", example("/v1/apps", "POST"))
 	var st api.AppStatus
 	if err := json.Unmarshal(w.Body.Bytes(), &st); err != nil || w.Code != 201 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("got %d %s, want 201 and an application", w.Code, w.Body)
 	}
 	h.subscribe(st.ID)
 	for range 4 {
 		if w := do(s, "PUT", "/v1/apps/"+st.ID+"/totals", example("/v1/apps/{id}/totals", "PUT")); w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("got %d %s, want 200", w.Code, w.Body)
 		}
 		h.launch(st.ID)
 	}
 	for _, verb := range []string{"kill", "exclude", "admit"} {
 		if w := do(s, "POST", "/v1/apps/"+st.ID+"/"+verb, example("/v1/apps/{id}/"+verb, "POST")); w.Code != 200 {
-			t.Errorf("%s: %d %s", verb, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 200", verb, w.Code, w.Body)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestWritesAcceptOnlyTheDescribedParameters(t *testing.T) {
 			for query, want := range map[string]string{"dryRun=true": "'dryRun'", "Once=true": "'Once'", "once=true;": "cannot parse", "once=true&once=false": "several values"} {
 				w := do(s, method, strings.Replace(r.path, "{id}", "x", 1)+"?"+query, "{}")
 				if e := errorOf(t, w.Body.Bytes()); w.Code != 400 || e.Outcome != notExecuted || !strings.Contains(e.Message, want) {
-					t.Errorf("%s %s?%s: status %d, %+v", method, r.path, query, w.Code, e)
+					t.Errorf("%s %s?%s: got status %d, %+v, want 400 and not_executed with %q", method, r.path, query, w.Code, e, want)
 				}
 			}
 		}
@@ -45,13 +45,13 @@ func TestReadsRefuseMalformedQueries(t *testing.T) {
 		}
 		for _, query := range []string{"user=a;b", "user=100%", "user=&user=x"} {
 			if w := do(s, "GET", strings.NewReplacer("{id}", "x", "{executor}", "0").Replace(r.path)+"?"+query, ""); w.Code != 400 {
-				t.Errorf("%s?%s: status %d", r.path, query, w.Code)
+				t.Errorf("%s?%s: got status %d, want 400", r.path, query, w.Code)
 			}
 		}
 	}
 	for _, path := range []string{"/v1/drivers?state=QUEUED&state=FAILED&label=a%3D1&label=b%3D2", "/v1/submissions/status/x?a;b"} {
 		if w := do(s, "GET", path, ""); w.Code != 200 {
-			t.Errorf("%s: status %d", path, w.Code)
+			t.Errorf("%s: got status %d, want 200", path, w.Code)
 		}
 	}
 }
@@ -60,13 +60,13 @@ func TestEmptyPartsOfAWriteAreRefused(t *testing.T) {
 	s := newServer(t, testConfig(), newNode())
 	for _, path := range []string{"/v1/drivers//resubmit", "/v1/apps//tasks/answer", "/v1/schedules//pause"} {
 		if w := do(s, "POST", path, ""); w.Code != 400 || !strings.Contains(w.Body.String(), "empty segment") {
-			t.Errorf("%s: status %d, %s", path, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want 400 with %q", path, w.Code, w.Body, "empty segment")
 		}
 	}
 	for _, values := range [][]string{{""}, {`""`}, {"1", "2"}} {
 		x := &exchange{r: &http.Request{Header: http.Header{"If-Match": values}}}
 		if _, f := x.revision(); f == nil || f.status != 400 {
-			t.Errorf("If-Match %q: %+v", values, f)
+			t.Errorf("If-Match %q: got %+v, want status 400", values, f)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestEveryRouteAsksForItsRole(t *testing.T) {
 			for _, role := range []fsm.Role{fsm.RoleRead, fsm.RoleSubmit, fsm.RoleOperate} {
 				refused := ask(method, path, func(r *http.Request) { withCertificate(r, string(role)) }) == http.StatusForbidden
 				if refused == (public || role.Includes(needed)) {
-					t.Errorf("%s %s needs %s; with the role %s it is refused: %t", method, path, needed, role, refused)
+					t.Errorf("%s %s needs %s; with the role %s: refused = %t, want %t", method, path, needed, role, refused, !refused)
 				}
 			}
 			if refused := ask(method, path, func(*http.Request) {}) == http.StatusUnauthorized; refused == public {
@@ -68,7 +68,7 @@ func TestEveryRouteAsksForItsRole(t *testing.T) {
 			}
 			refused := ask(method, path, func(r *http.Request) { r.RemoteAddr = "10.1.0.1:5" }) == http.StatusUnauthorized
 			if refused == (public || strings.HasPrefix(path, "/v1/submissions/")) {
-				t.Errorf("%s %s from a trusted network is refused: %t", method, path, refused)
+				t.Errorf("%s %s from a trusted network: refused = %t, want %t", method, path, refused, !refused)
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func TestWhoSubmitsMayKillOnlyTheirOwnDrivers(t *testing.T) {
 		var created api.SubmissionResponse
 		w := ask(who, "/v1/submissions/create", minimal)
 		if err := json.Unmarshal(w.Body.Bytes(), &created); err != nil || !created.Success {
-			t.Fatalf("submission by %q: %d %s", who, w.Code, w.Body)
+			t.Fatalf("submission by %q: got %d %s, want success", who, w.Code, w.Body)
 		}
 		return created.SubmissionID
 	}
@@ -137,11 +137,11 @@ func TestTheDriverOfAnotherCannotBeKilledTheMomentItIsSubmitted(t *testing.T) {
 		withCertificate(r, "sue")
 		w := httptest.NewRecorder()
 		if s.ServeHTTP(w, r); w.Code != want || strings.Contains(w.Body.String(), `"success" : true`) {
-			t.Errorf("%s: status %d, %s", path, w.Code, w.Body)
+			t.Errorf("%s: got %d %s, want %d without %q", path, w.Code, w.Body, want, `"success" : true`)
 		}
 	}
 	if d, _ := n.state.Driver(created.SubmissionID); d.State != fsm.DriverQueued {
-		t.Errorf("the driver is %s", d.State)
+		t.Errorf("the driver is %s, want QUEUED", d.State)
 	}
 }
 

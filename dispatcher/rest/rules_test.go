@@ -73,7 +73,7 @@ func TestStatusRules(t *testing.T) {
 				st.Uuid = nil
 				text := statusText(st)
 				if text != dump(id, c.dump) {
-					t.Errorf("dump %q", text)
+					t.Errorf("got dump %q, want %q", text, dump(id, c.dump))
 				}
 				message = "\n  \"message\" : " + quoted(statusText(d.LastStatus())) + ","
 			}
@@ -94,7 +94,7 @@ func TestStatusRules(t *testing.T) {
 			w := httptest.NewRecorder()
 			newServer(t, testConfig(), newNode()).ServeHTTP(w, r)
 			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"driverState" : "`+want[0]+`"`) || !strings.Contains(w.Body.String(), `"success" : `+want[1]) {
-				t.Errorf("%q: %d %s", agent, w.Code, w.Body)
+				t.Errorf("%q: got %d %s, want 200, driverState %s and success %s", agent, w.Code, w.Body, want[0], want[1])
 			}
 		}
 	})
@@ -146,7 +146,7 @@ func TestClientsOfTheStandaloneMasterHearItsWords(t *testing.T) {
 	}
 	for _, s := range fsm.DriverStates {
 		if standaloneStates[s] == "" {
-			t.Errorf("no word for %s", s)
+			t.Errorf("standaloneStates lacks %s", s)
 		}
 	}
 }
@@ -183,14 +183,14 @@ func TestKillRules(t *testing.T) {
 				t.Errorf("status %d\n%s\nwant\n%s", w.Code, w.Body, want)
 			}
 			if w := do(s, "GET", "/v1/submissions/status/"+id, ""); !strings.Contains(w.Body.String(), `"driverState" : "`+c.after+`"`) {
-				t.Errorf("afterwards %s", w.Body)
+				t.Errorf("afterwards: got %s, want the state %s", w.Body, c.after)
 			}
 		})
 	}
 	t.Run("nowhere", func(t *testing.T) {
 		w := do(newServer(t, testConfig(), newNode()), "POST", "/v1/submissions/kill/x", "")
 		if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"message" : "Cannot find driver"`) || !strings.Contains(w.Body.String(), `"success" : false`) {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("got %d %s, want 200 and the refusal 'Cannot find driver'", w.Code, w.Body)
 		}
 	})
 }
@@ -225,13 +225,13 @@ func TestPathRules(t *testing.T) {
 	} {
 		w := do(s, c.method, c.path, "")
 		if w.Code != c.code || !strings.Contains(w.Body.String(), c.text) {
-			t.Errorf("%s %s: %d %s", c.method, c.path, w.Code, w.Body)
+			t.Errorf("%s %s: got %d %s, want %d with %q", c.method, c.path, w.Code, w.Body, c.code, c.text)
 		}
 		if got := w.Header().Get("Content-Type"); got != "application/json;charset=utf-8" {
-			t.Errorf("%s %s: content type %q", c.method, c.path, got)
+			t.Errorf("%s %s: got content type %q, want %q", c.method, c.path, got, "application/json;charset=utf-8")
 		}
 		if c.code == 468 != strings.Contains(w.Body.String(), `"highestProtocolVersion" : "v1"`) {
-			t.Errorf("%s %s: %s", c.method, c.path, w.Body)
+			t.Errorf("%s %s: got %s, want highestProtocolVersion if and only if the status is 468", c.method, c.path, w.Body)
 		}
 	}
 }
@@ -255,14 +255,14 @@ func TestMessageRules(t *testing.T) {
 	} {
 		for _, v := range c.good {
 			if w := do(s, "POST", "/v1/submissions/create", with(key, v)); w.Code != http.StatusOK {
-				t.Errorf("%s=%s: %d %s", key, v, w.Code, w.Body)
+				t.Errorf("%s=%s: got %d %s, want 200", key, v, w.Code, w.Body)
 			}
 		}
 		for _, v := range c.bad {
 			w := do(s, "POST", "/v1/submissions/create", with(key, v))
 			want := fmt.Sprintf("Validation of message CreateSubmissionRequest failed! Property '%s' expected %s value: actual was '%s'.", key, c.kind, v)
 			if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
-				t.Errorf("%s=%s: %d %s", key, v, w.Code, w.Body)
+				t.Errorf("%s=%s: got %d %s, want 400 with %q", key, v, w.Code, w.Body, want)
 			}
 		}
 	}
@@ -275,12 +275,12 @@ func TestMessageRules(t *testing.T) {
 		`"action":"CreateSubmissionRequest",`:       "Action field not found in JSON",
 	} {
 		if w := do(s, "POST", "/v1/submissions/create", strings.Replace(minimal, field, "", 1)); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
-			t.Errorf("without %s: %d %s", field, w.Code, w.Body)
+			t.Errorf("without %s: got %d %s, want 400 with %q", field, w.Code, w.Body, want)
 		}
 	}
 	for _, optional := range []string{`"appArgs":[],`, `"environmentVariables":{},`} { // since Spark 4
 		if w := do(s, "POST", "/v1/submissions/create", strings.Replace(minimal, optional, "", 1)); w.Code != http.StatusOK {
-			t.Errorf("without %s: %d %s", optional, w.Code, w.Body)
+			t.Errorf("without %s: got %d %s, want 200", optional, w.Code, w.Body)
 		}
 	}
 	python := strings.Replace(minimal, `"mainClass":"org.example.App"`, `"mainClass":""`, 1)

@@ -87,7 +87,7 @@ func TestADerivedNameFollowsTheCommand(t *testing.T) {
 			u.SparkProperties[launch.KeyAppName] = &c.given
 		}
 		if sub, _, err := updatedSubmission(d, u); err != nil || sub.Properties[launch.KeyAppName] != c.want {
-			t.Errorf("%+v: %v, %v", c, sub.Properties, err)
+			t.Errorf("%+v: got %v, %v, want the name %q", c, sub.Properties, err, c.want)
 		}
 	}
 }

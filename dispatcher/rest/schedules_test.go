@@ -130,7 +130,7 @@ func TestSchedulesAreSetAndChanged(t *testing.T) {
 			t.Errorf("%s: status %d, want %d: %s", c.what, w.Code, c.status, w.Body)
 		}
 		if c.what == "an operator does" && !strings.Contains(w.Body.String(), `"user":"ann"`) {
-			t.Errorf("%s: %s", c.what, w.Body)
+			t.Errorf("%s: got %s, want it to contain %q", c.what, w.Body, `"user":"ann"`)
 		}
 	}
 }

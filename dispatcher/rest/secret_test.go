@@ -46,7 +46,7 @@ func TestTheSecretOfAnApplicationOpensThisApplicationOnly(t *testing.T) {
 		for r, body := range requests {
 			method, path, _ := strings.Cut(r, " ")
 			if w := do(s, method, path, body, header...); w.Code != http.StatusUnauthorized {
-				t.Errorf("%s with %s: status %d", r, name, w.Code)
+				t.Errorf("%s with %s: got status %d, want 401", r, name, w.Code)
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func TestTheSecretOfAnApplicationOpensThisApplicationOnly(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(r, " ")
 		if w := do(s, method, path, body, mine...); w.Code != http.StatusUnauthorized {
-			t.Errorf("%s: status %d", r, w.Code)
+			t.Errorf("%s: got status %d, want 401", r, w.Code)
 		}
 	}
 	followPath(t, listen(t, s), "/v1/apps/a/events", mine...).want("executor snapshot 0:LAUNCHING")
@@ -78,7 +78,7 @@ func TestTheSecretOutlivesTheApplicationWithoutReopeningIt(t *testing.T) {
 		t.Errorf("after the end: status %d", w.Code)
 	}
 	if w := do(s, "DELETE", "/v1/apps/a", "", header...); w.Code != http.StatusOK {
-		t.Errorf("stopped again: status %d", w.Code)
+		t.Errorf("stopped again: got status %d, want 200", w.Code)
 	}
 	if w := do(s, "GET", "/v1/apps/forgotten/events", "", header...); w.Code != http.StatusNotFound {
 		t.Errorf("an application that is forgotten: status %d", w.Code)
@@ -96,20 +96,20 @@ func TestARepeatedRegistrationGivesTheSecretToWhoeverKnowsTheKey(t *testing.T) {
 		w := do(s, "POST", "/v1/apps", application(`,"id":"a"`), header...)
 		var a api.AppRegistration
 		if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil || a.ID != "a" {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("got %d %s, want the application a", w.Code, w.Body)
 		}
 		return a.Secret
 	}
 	first := register("Idempotency-Key", "k")
 	if again := register("Idempotency-Key", "k"); first == "" || again != first {
-		t.Errorf("secret %q, then %q", first, again)
+		t.Errorf("got secret %q, then %q, want the same secret twice", first, again)
 	}
 	if other := register("Idempotency-Key", "another") + register(); other != "" {
-		t.Errorf("others get %q", other)
+		t.Errorf("other requests got %q, want no secret", other)
 	}
 	for _, path := range appReads[:3] {
 		if text := do(s, "GET", path, "").Body.String(); strings.Contains(text, "secret") || strings.Contains(text, first) {
-			t.Errorf("%s shows it: %s", path, text)
+			t.Errorf("%s: got %s, want no secret", path, text)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestADriverRegistersItsOwnApplicationOnly(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(r, " ")
 		if w := do(s, method, path, body, header...); w.Code != 401 {
-			t.Errorf("%s: status %d", r, w.Code)
+			t.Errorf("%s: got status %d, want 401", r, w.Code)
 		}
 	}
 	if code := register(mine, header); code != 201 {
@@ -195,7 +195,7 @@ func TestOnlyOperatorsRegisterApplicationsOfOthersDrivers(t *testing.T) {
 	} {
 		body := strings.Replace(application(""), `{}`, `{"`+sparkconf.FrameworkID.Name+`":"`+c.framework+`"}`, 1)
 		if w := do(s, "POST", "/v1/apps", body, "Authorization", c.who); w.Code != c.want {
-			t.Errorf("%+v: status %d, %s", c, w.Code, w.Body)
+			t.Errorf("%+v: got %d %s, want %d", c, w.Code, w.Body, c.want)
 		}
 	}
 }

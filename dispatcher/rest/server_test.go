@@ -65,7 +65,7 @@ func TestBodiesAreLimited(t *testing.T) {
 	s := newServer(t, cfg, newNode())
 	big := strings.Replace(minimal, `"t"`, `"`+strings.Repeat("x", 100<<10)+`"`, 1)
 	if w := do(s, "POST", "/v1/submissions/create", big); w.Code != 413 || !strings.Contains(w.Body.String(), "not_executed") {
-		t.Errorf("announced: status %d, body %s", w.Code, w.Body)
+		t.Errorf("announced: got %d %s, want 413 with %q", w.Code, w.Body, "not_executed")
 	}
 	addr := listen(t, s)
 	req, _ := http.NewRequest(http.MethodPost, "http://"+addr+"/v1/submissions/create", io.MultiReader(strings.NewReader(big))) // chunked
@@ -73,7 +73,7 @@ func TestBodiesAreLimited(t *testing.T) {
 	must(t, err)
 	r.Body.Close()
 	if r.StatusCode != http.StatusRequestEntityTooLarge {
-		t.Errorf("chunked: status %d", r.StatusCode)
+		t.Errorf("chunked: got status %d, want 413", r.StatusCode)
 	}
 	if got := s.bodies.count(); got != 0 {
 		t.Errorf("%d bytes of body memory are not given back", got)
@@ -109,7 +109,7 @@ func TestABodyThatNobodyWantsDoesNotCostTheReply(t *testing.T) {
 				}
 				reply, err := http.ReadResponse(bufio.NewReader(conn), nil)
 				if err != nil || reply.StatusCode != c.status {
-					t.Fatalf("%+v, %v", reply, err)
+					t.Fatalf("got %+v, %v, want status %d", reply, err, c.status)
 				}
 				reply.Body.Close()
 			})
@@ -134,7 +134,7 @@ func TestNoClientTakesAllBodyMemory(t *testing.T) {
 		}
 		synctest.Wait()
 		if w := do(s, "POST", "/v1/submissions/create", half+minimal, "Authorization", "Bearer "+annsToken); w.Code != 200 {
-			t.Errorf("status %d, body %s", w.Code, w.Body)
+			t.Errorf("got %d %s, want 200", w.Code, w.Body)
 		}
 	})(t)
 }
@@ -144,10 +144,10 @@ func TestBodyMemoryIsSharedOut(t *testing.T) {
 	cfg.Limits.MaxBodyMemory = 100 << 10
 	s := newServer(t, cfg, newNode())
 	if w := do(s, "POST", "/v1/submissions/create", strings.Repeat(" ", 200<<10)+minimal); w.Code != 503 {
-		t.Errorf("status %d, body %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 503", w.Code, w.Body)
 	}
 	if w := do(s, "POST", "/v1/submissions/create", minimal); w.Code != 200 || s.bodies.count() != 0 {
-		t.Errorf("afterwards: status %d, %d bytes held", w.Code, s.bodies.count())
+		t.Errorf("afterwards: got status %d, %d bytes held, want 200 and 0", w.Code, s.bodies.count())
 	}
 }
 
@@ -168,12 +168,12 @@ func TestRequestsAtOnceAreLimited(t *testing.T) {
 	eventually(t, "both wait", func() bool { return s.inFlight.count() == 2 })
 	code, text := post(t, addr, minimal)
 	if code != 503 || !strings.Contains(text, "not_executed") {
-		t.Errorf("the third: status %d, body %s", code, text)
+		t.Errorf("the third: got %d %s, want 503 with %q", code, text, "not_executed")
 	}
 	close(n.hold)
 	for range 2 {
 		if code := <-replies; code != 200 {
-			t.Errorf("status %d", code)
+			t.Errorf("got status %d, want 200", code)
 		}
 	}
 	eventually(t, "slots are given back", func() bool { return s.inFlight.count() == 0 })
@@ -238,7 +238,7 @@ func TestAnotherPortLimitsEachWriteAndNotTheWholeResponse(t *testing.T) {
 		must(t, err)
 		defer r.Body.Close()
 		if n, err := io.Copy(io.Discard, r.Body); n != 3*64<<10 || err != nil {
-			t.Errorf("%d bytes, %v", n, err)
+			t.Errorf("got %d bytes, %v, want %d", n, err, 3*64<<10)
 		}
 		fmt.Fprint(dial(t, ln.addr), "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
 		time.Sleep(10 * limit)
@@ -266,13 +266,13 @@ func TestALargeBodyMayWaitForAContinueOnAnOldConnection(t *testing.T) {
 		time.Sleep(2 * cfg.Limits.WriteTimeout) // let the old deadline pass
 		fmt.Fprintf(c, "%sExpect: 100-continue\r\n\r\n", head)
 		if line, err := in.ReadString('\n'); err != nil || !strings.Contains(line, "100 Continue") {
-			t.Fatalf("%q, %v", line, err)
+			t.Fatalf("got %q, %v, want it to contain %q", line, err, "100 Continue")
 		}
 		_, _ = in.ReadString('\n')
 		fmt.Fprint(c, minimal)
 		second, err := http.ReadResponse(in, nil)
 		if err != nil || second.StatusCode != http.StatusOK {
-			t.Fatalf("%+v, %v", second, err)
+			t.Fatalf("got %+v, %v, want status 200", second, err)
 		}
 	})
 }
@@ -311,7 +311,7 @@ func TestQuietConnectionsMakeRoomForNewOnes(t *testing.T) {
 		idle[i] = dial(t, addr)
 	}
 	if code, text := post(t, addr, minimal); code != 200 {
-		t.Errorf("status %d, body %s", code, text)
+		t.Errorf("got %d %s, want 200", code, text)
 	}
 	eventually(t, "there are no more than four", func() bool {
 		s.conns.mu.Lock()
@@ -319,7 +319,7 @@ func TestQuietConnectionsMakeRoomForNewOnes(t *testing.T) {
 		return len(s.conns.open) <= 4
 	})
 	if _, err := io.ReadAll(idle[0]); err != nil && !strings.Contains(err.Error(), "reset") {
-		t.Errorf("the first connection: %v", err)
+		t.Errorf("the first connection: got %v, want it closed or reset", err)
 	}
 }
 
@@ -339,7 +339,7 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 	<-s.stopping
 	close(n.hold)
 	if code := <-reply; code != 200 {
-		t.Errorf("status %d", code)
+		t.Errorf("got status %d, want 200", code)
 	}
 	if err := <-down; err != nil {
 		t.Errorf("Shutdown: %v", err)
@@ -403,7 +403,7 @@ func TestAClientCertificateIsAnIdentity(t *testing.T) {
 		}
 	}
 	if len(n.asked) != 1 || n.asked[0].User != "carol" {
-		t.Errorf("requests %+v", n.asked)
+		t.Errorf("got requests %+v, want one by carol", n.asked)
 	}
 }
 
@@ -428,7 +428,7 @@ func TestACertificateIsReadAgainWhenItChanges(t *testing.T) {
 	} {
 		cfg.TLS = broken
 		if _, err := New(cfg, newNode(), nil, nil); err == nil {
-			t.Errorf("%+v is accepted", broken)
+			t.Errorf("%+v: got no error, want one", broken)
 		}
 	}
 }

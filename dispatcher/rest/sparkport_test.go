@@ -55,12 +55,12 @@ func TestTheSparkPortServesSubmissionsAndNothingElse(t *testing.T) {
 	var created api.SubmissionResponse
 	code, text := ask("POST", "/v1/submissions/create", minimal)
 	if err := json.Unmarshal([]byte(text), &created); err != nil || !created.Success {
-		t.Fatalf("submission: status %d, %s", code, text)
+		t.Fatalf("submission: got %d %s, want success", code, text)
 	}
 	anns := do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken)
 	var hers api.SubmissionResponse
 	if err := json.Unmarshal(anns.Body.Bytes(), &hers); err != nil || !hers.Success {
-		t.Fatalf("ann's submission: %s", anns.Body)
+		t.Fatalf("ann's submission: got %s, want success", anns.Body)
 	}
 	for path, want := range map[string]int{
 		"POST /v1/submissions/kill/" + hers.SubmissionID:    403, // only her credentials may
@@ -83,7 +83,7 @@ func TestTheSparkPortServesSubmissionsAndNothingElse(t *testing.T) {
 			}
 			refused++
 			if code, text := ask(method, strings.Replace(r.path, "{id}", "x", 1), minimal); code != 403 {
-				t.Errorf("%s %s: status %d, %s", method, r.path, code, text)
+				t.Errorf("%s %s: got %d %s, want 403", method, r.path, code, text)
 			}
 		}
 	}
@@ -97,11 +97,11 @@ func TestTheSparkPortServesOnlyTrustedNetworks(t *testing.T) {
 	for _, path := range []string{"POST /v1/submissions/create", "GET /v1/submissions/status/x", "GET /v1/drivers"} {
 		method, path, _ := strings.Cut(path, " ")
 		if code, text := ask(method, path, minimal); code != 403 {
-			t.Errorf("%s: status %d, %s", path, code, text)
+			t.Errorf("%s: got %d %s, want 403", path, code, text)
 		}
 	}
 	const want = `msg=audit action="POST /v1/submissions/create"`
 	if text := log.String(); strings.Count(text, want) != 1 || !strings.Contains(text, "outcome=not_executed status=403") {
-		t.Errorf("the refused submission is not in the audit log: %s", text)
+		t.Errorf("got the log %s, want one line with %q, refused with status 403", text, want)
 	}
 }

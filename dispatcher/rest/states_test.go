@@ -46,13 +46,13 @@ func TestPollsDoNotDecodeTheSubmission(t *testing.T) {
 		}
 		poll, reply := poller(t, spec), ""
 		if n := testing.AllocsPerRun(5, func() { reply = poll() }); n > properties/2 || !strings.Contains(reply, want) {
-			t.Errorf("%s: %v allocations for %s", master, n, reply)
+			t.Errorf("%s: got %v allocations for %s, want at most %d for %s", master, n, reply, properties/2, want)
 		}
 	}
 }
 
 func TestPollsOfADamagedSubmissionFail(t *testing.T) {
 	if reply := poller(t, []byte{0xff})(); !strings.HasPrefix(reply, "500 ") {
-		t.Error(reply)
+		t.Errorf("got %q, want status 500", reply)
 	}
 }

@@ -84,7 +84,7 @@ func TestDoublesAreWrittenAsInJava(t *testing.T) {
 		}
 	}
 	if got := string(appendJavaDouble(nil, math.NaN())); got != "NaN" {
-		t.Errorf("NaN is written %s", got)
+		t.Errorf("got %s, want NaN", got)
 	}
 }
 

@@ -59,14 +59,14 @@ func TestATokenOfTheClusterHasItsRoleAndItsUser(t *testing.T) {
 		var created api.CreatedToken
 		w := do(s, "POST", "/v1/tokens", body, root...)
 		if err := json.Unmarshal(w.Body.Bytes(), &created); err != nil || w.Code != http.StatusCreated {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("got %d %s, want 201 and a token", w.Code, w.Body)
 		}
 		return []string{"Authorization", "Bearer " + created.Secret}
 	}
 	ci, laptop, monitor := create(`{"name":"ci","role":"submit","user":"ann"}`), create(`{"name":"laptop","role":"submit","user":"ann"}`), create(`{"name":"monitor","role":"read"}`)
 	var driver api.SubmissionResponse
 	if err := json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, ci...).Body.Bytes(), &driver); err != nil || !driver.Success || n.asked[0].User != "ann" {
-		t.Fatalf("%+v %+v %v", driver, n.asked, err)
+		t.Fatalf("got %+v %+v %v, want a successful submission by ann", driver, n.asked, err)
 	}
 	for _, c := range []struct {
 		what, method, path, body string
@@ -95,7 +95,7 @@ func TestATokenOfTheClusterHasItsRoleAndItsUser(t *testing.T) {
 		}
 	}
 	if list := do(s, "GET", "/v1/tokens", "", root...).Body.String(); strings.Contains(list, "of-laptop") || !strings.Contains(list, `"createdBy":"root"`) {
-		t.Error(list)
+		t.Errorf("got %q, want a list with the creator and without the secret", list)
 	}
 }
 
@@ -116,17 +116,17 @@ func TestANodeThatLagsBehindDoesNotRefuseAToken(t *testing.T) {
 	}
 	n.fail(raftstore.ErrNoLeader)
 	if got := submit(secret); got != http.StatusServiceUnavailable {
-		t.Errorf("without a leader: status %d", got)
+		t.Errorf("without a leader: got status %d, want 503", got)
 	}
 	if got := submit(bobsToken); got != http.StatusUnauthorized { // cannot be one of the cluster's
 		t.Errorf("another text, without a leader: status %d", got)
 	}
 	n.fail(nil)
 	if got := submit(secret); got != http.StatusOK {
-		t.Errorf("with a leader: status %d", got)
+		t.Errorf("with a leader: got status %d, want 200", got)
 	}
 	if got := submit(secret + "x"); got != http.StatusUnauthorized {
-		t.Errorf("a wrong token: status %d", got)
+		t.Errorf("a wrong token: got status %d, want 401", got)
 	}
 }
 
@@ -134,10 +134,10 @@ func TestAnOpenNodeCreatesNoTokens(t *testing.T) {
 	n := newNode()
 	w := do(newServer(t, testConfig(), n), "POST", "/v1/tokens", `{"name":"later","role":"operate"}`)
 	if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "--auth-tokens") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 409 with %q", w.Code, w.Body, "--auth-tokens")
 	}
 	if all, err := n.Tokens(t.Context()); len(all) != 0 || err != nil {
-		t.Error(all, err)
+		t.Errorf("got the tokens %v, %v, want none", all, err)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestTheOutcomeOfATokenMayBeUnknown(t *testing.T) {
 	n.fail(errors.Join(raftstore.ErrOutcomeUnknown))
 	w := do(newServer(t, cfg, n), "POST", "/v1/tokens", `{"name":"ci","role":"read"}`, "Authorization", "Bearer "+annsToken)
 	if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), `"unknown"`) || !strings.Contains(w.Body.String(), "revoke it") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 503 with %q and %q", w.Code, w.Body, `"unknown"`, "revoke it")
 	}
 }
 
@@ -168,7 +168,7 @@ func TestAResponseWithoutEndEndsWithItsToken(t *testing.T) {
 			r.Header.Set("Authorization", "Bearer "+secret)
 			w, err := http.DefaultClient.Do(r)
 			if err != nil || w.StatusCode != http.StatusOK {
-				t.Fatal(path, w, err)
+				t.Fatalf("%s: got %v, %v, want status 200", path, w, err)
 			}
 			defer w.Body.Close()
 			open = append(open, w)
@@ -179,7 +179,7 @@ func TestAResponseWithoutEndEndsWithItsToken(t *testing.T) {
 		for _, w := range open {
 			time.AfterFunc(time.Hour, func() { w.Body.Close() })
 			if _, _ = io.Copy(io.Discard, w.Body); time.Since(began) > time.Minute {
-				t.Fatalf("%s goes on", w.Request.URL.Path)
+				t.Fatalf("%s ended after %v, want at most a minute", w.Request.URL.Path, time.Since(began))
 			}
 		}
 	})(t)

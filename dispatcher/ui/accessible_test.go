@@ -88,7 +88,7 @@ func TestPagesAreAccessibleInARealBrowser(t *testing.T) {
 				select {
 				case text := <-report:
 					if text != "" {
-						t.Errorf("%s:\n%s", target, text)
+						t.Errorf("%s: got these accessibility problems, want none:\n%s", target, text)
 					}
 				case <-r.Context().Done():
 					t.Errorf("%s was not examined", target)

@@ -91,12 +91,12 @@ func TestAKillDoesNotReloadThePageInARealBrowser(t *testing.T) {
 		document.addEventListener("htmx:after:swap", () => fetch("/done"));
 		document.querySelector("dialog .go").click();`, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/submissions/kill/"+id {
-			t.Error(r.URL)
+			t.Errorf("got a request for %s, want one that kills %s", r.URL, id)
 		}
 		fmt.Fprint(w, `{"success": true}`)
 	})
 	if loads == 0 || strings.Contains(between(t, dom, "<dialog", ">"), "open") {
-		t.Error("the page does not show the outcome")
+		t.Errorf("got %d loads and <dialog%s>, want at least one load and a closed dialog", loads, between(t, dom, "<dialog", ">"))
 	}
 }
 
@@ -122,7 +122,7 @@ func TestSeveralDriversAreKilledInARealBrowser(t *testing.T) {
 		fmt.Fprint(w, `{"success": true, "message": "Killing driver"}`)
 	})
 	if killed.Load() != 4 { // all that have not ended, except the one that is being killed
-		t.Errorf("%d requests", killed.Load())
+		t.Errorf("got %d requests, want 4", killed.Load())
 	}
 	wantAll(t, dom, "Kill 4 drivers?", "1 driver of 4 failed.", `<code>`+ids[fsm.DriverQueued]+`</code> queued <span class="failed">it has ended</span>`,
 		`<code>`+ids[fsm.DriverRunning]+`</code> running <span class="done">Killing driver</span>`, "6 drivers selected")
@@ -169,7 +169,7 @@ func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
 		fmt.Fprint(w, `{"id": "driver-other", "skipped": true}`)
 	})
 	if len(posted) != failures-2 {
-		t.Fatalf("%d requests", len(posted))
+		t.Fatalf("got %d requests, want %d", len(posted), failures-2)
 	}
 	for _, id := range ids[1 : failures-1] {
 		if got := <-posted; got != "/v1/drivers/"+id+"/resubmit?once=true" {

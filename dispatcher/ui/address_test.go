@@ -15,7 +15,7 @@ func TestPagesRefuseAQueryThatWouldLoseAFilter(t *testing.T) {
 	for _, page := range []string{"/drivers?state=QUEUED&q=50%", "/drivers?user=&user=x", "/schedules?q=a;b"} {
 		status, body := get(t, actingPages(b), page)
 		if status != http.StatusBadRequest {
-			t.Errorf("%s: status %d", page, status)
+			t.Errorf("%s: got status %d, want 400", page, status)
 		}
 		wantNone(t, body, "data-post")
 	}
@@ -39,7 +39,7 @@ func TestRedirectsKeepThePrefixOfAProxy(t *testing.T) {
 		pages.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://node"+path, nil))
 		from, _ := url.Parse("http://proxy/prefix" + path)
 		if to, err := from.Parse(w.Header().Get("Location")); err != nil || to.String() != "http://proxy/prefix"+want {
-			t.Errorf("%s leads to %v, %v", path, to, err)
+			t.Errorf("%s leads to %v, %v, want http://proxy/prefix%s", path, to, err, want)
 		}
 	}
 }

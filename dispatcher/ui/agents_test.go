@@ -55,7 +55,7 @@ func TestAgentsSayWhatIsFreeAndWhatKeepsWorkAway(t *testing.T) {
 	cfg := testConfig()
 	wantNone(t, getOK(t, b.pages(cfg), "/"), ">Agents<")
 	if code, _ := get(t, b.pages(cfg), "/agents"); code != http.StatusNotFound {
-		t.Errorf("without agents: %d", code)
+		t.Errorf("without agents: got %d, want 404", code)
 	}
 	cfg.Agents = b.agents(120, nil)
 	p := b.pages(cfg)
@@ -75,7 +75,7 @@ func TestAgentsSayWhatIsFreeAndWhatKeepsWorkAway(t *testing.T) {
 	wantAll(t, getOK(t, p, "/"+strings.ReplaceAll(next, "&amp;", "&")), "First", "Next →")
 	for _, bad := range []string{"state=BROKEN", "cursor=%21", "q=" + strings.Repeat("x", 201)} {
 		if code, body := get(t, p, "/agents?"+bad); code != http.StatusBadRequest || !strings.Contains(body, "All agents") {
-			t.Errorf("%s: %d", bad, code)
+			t.Errorf("%s: got %d, want 400 and a link to all agents:\n%s", bad, code, body)
 		}
 	}
 

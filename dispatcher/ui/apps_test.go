@@ -58,7 +58,7 @@ func TestAnApplicationWithoutExecutorsComesFirstAndSaysWhy(t *testing.T) {
 	p := b.pages(cfg)
 	list := getOK(t, p, "/apps")
 	if first, second, third := strings.Index(list, "app?id=starving"), strings.Index(list, "app?id=served"), strings.Index(list, "app?id=over"); first < 0 || first > second || second > third {
-		t.Errorf("places %d, %d, %d", first, second, third)
+		t.Errorf("got starving, served and over at offsets %d, %d and %d, want them in this order", first, second, third)
 	}
 	wantAll(t, list, "0 of 2 executors running: all agents are excluded", "2 of 2 executors running", "stopped on request of ann")
 	wantNone(t, getOK(t, p, "/apps?q=ETL"), "starving")
@@ -74,10 +74,10 @@ func TestAnApplicationWithoutExecutorsComesFirstAndSaysWhy(t *testing.T) {
 	wantAll(t, getOK(t, p, "/app?id=served&executor=1"), `href="./v1/apps/served/executors/1/logs?stream=stderr&amp;tail=10000"`,
 		"Output of executor 1 on h2", `href="http://mesos.example/#/agents/a2/frameworks/fw-1/executors/1/browse"`)
 	if code, page := get(t, p, "/app?id=served&executor=9"); code != 404 || !strings.Contains(page, "Cannot find executor 9 of served") {
-		t.Errorf("%d %s", code, page)
+		t.Errorf("got %d %s, want 404 with %q", code, page, "Cannot find executor 9 of served")
 	}
 	if code, page := get(t, p, "/app?id=nobody"); code != 404 || !strings.Contains(page, "Cannot find application nobody") {
-		t.Errorf("%d %s", code, page)
+		t.Errorf("got %d %s, want 404 with %q", code, page, "Cannot find application nobody")
 	}
 }
 
@@ -107,7 +107,7 @@ func TestHowManyExecutorsAnApplicationHas(t *testing.T) {
 		"1 executor running, any number wanted": {Running: 1, Totals: []api.ProfileTotal{{Total: fsm.Unlimited}}},
 	} {
 		if got := executorsOf(&a); got != want {
-			t.Errorf("%q, not %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

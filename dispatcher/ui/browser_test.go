@@ -118,10 +118,10 @@ func TestPagesInARealBrowser(t *testing.T) {
 			wantAll(t, dom, tc.want...)
 			wantAll(t, dom, `data-htmx-powered="true"`) // the scripts have run
 			for _, line := range complaints(log) {
-				t.Error(line)
+				t.Errorf("the browser reported: %s", line)
 			}
 			if info, err := os.Stat(picture); err != nil || info.Size() < 10_000 {
-				t.Errorf("%v, %+v", err, info)
+				t.Errorf("got %v, %+v, want a screenshot of at least 10 kB", err, info)
 			}
 			if dir := os.Getenv(screenshotsEnv); dir != "" {
 				album(t, chromium, tc.address, filepath.Join(dir, name))
@@ -372,7 +372,7 @@ func TestOutputIsLiveInARealBrowser(t *testing.T) {
 			defer server.Close()
 			dom, _ := browse(t, chromium, server.URL+tc.page, "--dump-dom")
 			if got := html.UnescapeString(between(t, dom, `aria-label="stdout"`, "</pre>")); !strings.HasSuffix(got, ">"+tc.want) {
-				t.Errorf("%q, not %q", got, tc.want)
+				t.Errorf("got %q, want %q", got, tc.want)
 			}
 			if dir := os.Getenv(screenshotsEnv); dir != "" {
 				album(t, chromium, server.URL+tc.page, filepath.Join(dir, tc.name))

@@ -65,7 +65,7 @@ func TestAPageWhoseVisitorHasGoneIsNotRendered(t *testing.T) {
 	w := httptest.NewRecorder()
 	p.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
 	if w.Body.Len() > 0 {
-		t.Errorf("%d bytes were sent", w.Body.Len())
+		t.Errorf("got %d bytes, want none", w.Body.Len())
 	}
 	b.impossibles, b.others = 0, 0
 	if getOK(t, p, "/"); b.impossibles != 1 || b.others != 1 {

@@ -272,7 +272,7 @@ func getOK(t testing.TB, h http.Handler, target string) string {
 	t.Helper()
 	code, body := get(t, h, target)
 	if code != http.StatusOK {
-		t.Fatalf("%s: %d\n%s", target, code, body)
+		t.Fatalf("%s: got %d, want 200:\n%s", target, code, body)
 	}
 	return body
 }
@@ -290,7 +290,7 @@ func wantNone(t *testing.T, page string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if strings.Contains(page, part) {
-			t.Errorf("the page has %q", part)
+			t.Errorf("the page has %q, want it absent", part)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestSpan(t *testing.T) {
 		3_600_000: "1 h", 5_400_000: "1 h 30 min", 90_000_000: "1 d 1 h", 86_400_000_000: "1000 d",
 	} {
 		if got := span(1000, 1000+ms); got != want {
-			t.Errorf("%d ms: %q, not %q", ms, got, want)
+			t.Errorf("%d ms: got %q, want %q", ms, got, want)
 		}
 	}
 }
@@ -22,12 +22,12 @@ func TestSpan(t *testing.T) {
 func TestNumbers(t *testing.T) {
 	for f, want := range map[float64]string{1: "1.0", 0.5: "0.5", 0: "0.0", 1000000: "1000000.0", 2.25: "2.25"} {
 		if got := decimal(f); got != want {
-			t.Errorf("%v: %q", f, got)
+			t.Errorf("%v: got %q, want %q", f, got, want)
 		}
 	}
 	for n, want := range map[int]string{-1: "0", 0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567"} {
 		if got := grouped(n); got != want {
-			t.Errorf("%d: %q", n, got)
+			t.Errorf("%d: got %q, want %q", n, got, want)
 		}
 	}
 }
@@ -37,12 +37,12 @@ func TestTimesWithoutACalendarAreNone(t *testing.T) {
 	nan := 0.0
 	for _, seconds := range []float64{0, -1, 1e18, nan / nan} {
 		if text := p.stateText(&fsm.Status{Timestamp: seconds}); strings.Contains(text, "Time") {
-			t.Errorf("%v is %v", seconds, text)
+			t.Errorf("timestamp %v: got %v, want no time", seconds, text)
 		}
 	}
 	cfg := testConfig()
 	cfg.Location = time.FixedZone("CET", 3600)
 	if at := newBackend(t).pages(cfg).at(testStart); at.Text != "2026/11/22 12:24:17" || at.ISO != "2026-11-22T12:24:17.000+01:00" {
-		t.Errorf("%+v", at)
+		t.Errorf("got %+v, want 2026/11/22 12:24:17 at +01:00", at)
 	}
 }

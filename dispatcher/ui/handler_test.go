@@ -263,11 +263,11 @@ func TestHeadersMethodsAndErrors(t *testing.T) {
 			default:
 				code = http.StatusMethodNotAllowed
 				if w.Header().Get("Allow") != "GET, HEAD" {
-					t.Errorf("%s %s: Allow is %q", method, target, w.Header().Get("Allow"))
+					t.Errorf("%s %s: got Allow %q, want GET, HEAD", method, target, w.Header().Get("Allow"))
 				}
 			}
 			if w.Code != code {
-				t.Errorf("%s %.40s: %d, not %d", method, target, w.Code, code)
+				t.Errorf("%s %.40s: got %d, want %d", method, target, w.Code, code)
 			}
 			for _, name := range []string{"Content-Security-Policy", "X-Content-Type-Options", "X-Frame-Options", "Referrer-Policy"} {
 				if w.Header().Get(name) == "" {
@@ -294,7 +294,7 @@ func TestConsistencyIsTold(t *testing.T) {
 	b.fresh = errors.New("no leader")
 	code, page := get(t, p, "/driver?id=x&consistency=linearizable")
 	if code != http.StatusServiceUnavailable {
-		t.Errorf("status %d", code)
+		t.Errorf("got status %d, want 503", code)
 	}
 	wantAll(t, page, "needs the leader", `href="./driver?id=x"`)
 	wantAll(t, getOK(t, p, "/"), "Queued Drivers")
@@ -404,7 +404,7 @@ func TestStaticFilesAreKeptUntilTheyChange(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body.Close()
 		if r.StatusCode != http.StatusOK || len(body) == 0 || !strings.Contains(r.Header.Get("Cache-Control"), "immutable") {
-			t.Errorf("%s: %d, %d bytes, %v", name, r.StatusCode, len(body), r.Header)
+			t.Errorf("%s: got %d, %d bytes, %v, want 200 and an immutable body", name, r.StatusCode, len(body), r.Header)
 		}
 		q, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL+"/static/"+name, nil)
 		q.Header.Set("If-None-Match", r.Header.Get("Etag"))
@@ -426,7 +426,7 @@ func TestLinksThatCannotBeFollowedAreRefused(t *testing.T) {
 	} {
 		for _, cfg := range []Config{{HistoryServerURL: value}, {ProxyBaseURL: value}} {
 			if _, err := New(cfg, newBackend(t)); (err == nil) != allowed {
-				t.Errorf("%q: %v", value, err)
+				t.Errorf("%q: got %v, want success: %t", value, err, allowed)
 			}
 		}
 	}
@@ -479,6 +479,6 @@ func TestPagesAreCompressed(t *testing.T) {
 	}
 	page, err := io.ReadAll(content)
 	if err != nil || len(page) < 10*size {
-		t.Errorf("%d bytes for %d, %v", size, len(page), err)
+		t.Errorf("got %d bytes for %d, %v, want compression to a tenth", size, len(page), err)
 	}
 }

@@ -50,7 +50,7 @@ func TestListPagesForthAndBack(t *testing.T) {
 				at = follow(page, "next")
 			}
 			if len(pages) != 3 || len(all) != 2*listed+30 || len(slices.Compact(slices.Clone(all))) != len(all) {
-				t.Errorf("%d pages, %d drivers", len(pages), len(all))
+				t.Errorf("got %d pages, %d drivers, want 3 pages with %d distinct drivers", len(pages), len(all), 2*listed+30)
 			}
 			if !slices.IsSortedFunc(all, func(a, b string) int { return strings.Compare(b, a) }) {
 				t.Error("the latest is not first")
@@ -61,7 +61,7 @@ func TestListPagesForthAndBack(t *testing.T) {
 			}
 			first := getOK(t, p, follow(back, "prev"))
 			if !slices.Equal(idsOn(first), idsOn(pages[0])) || follow(first, "prev") != "" {
-				t.Error("the way back does not end on the first page")
+				t.Errorf("paging back: got %v with the previous page %q, want %v and none", idsOn(first), follow(first, "prev"), idsOn(pages[0]))
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func TestSearchFindsByIDNameClassAndUser(t *testing.T) {
 	} {
 		page := getOK(t, p, "/drivers?q="+url.QueryEscape(query))
 		if got := idsOn(page); len(got) != want {
-			t.Errorf("%q: %d found, not %d", query, len(got), want)
+			t.Errorf("%q: got %d drivers, want %d", query, len(got), want)
 		}
 		wantAll(t, page, `name="q" maxlength="200" value="`+strings.TrimSpace(query)+`"`)
 	}
@@ -96,7 +96,7 @@ func TestStatesFilter(t *testing.T) {
 	for state, id := range ids {
 		page := getOK(t, p, "/drivers?state="+strings.ToLower(string(state)))
 		if got := idsOn(page); !slices.Equal(got, []string{id}) {
-			t.Errorf("%s: %v, not %s", state, got, id)
+			t.Errorf("%s: got %v, want %s", state, got, id)
 		}
 		wantAll(t, page, `href="./drivers" aria-current="true">`+string(state)+"</a>")
 	}
@@ -104,10 +104,10 @@ func TestStatesFilter(t *testing.T) {
 	wantAll(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`, `href="./drivers?q=killed" aria-current="true">KILLED</a>`)
 	wantAll(t, between(t, page, `class="filter"`, "</form>"), `type="hidden" name="state" value="KILLED"`) // for a new search
 	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Active))); len(got) != 3 {
-		t.Errorf("launched: %v", got)
+		t.Errorf("launched: got %v, want 3 drivers", got)
 	}
 	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Terminal))); len(got) != 5 {
-		t.Errorf("finished: %v", got)
+		t.Errorf("finished: got %v, want 5 drivers", got)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestFirstPageIsCutAndLeadsOn(t *testing.T) {
 	} {
 		part := between(t, page, heading, "</section>")
 		if got := len(idsOn(part)); got != indexRows {
-			t.Errorf("%s: %d rows", heading, got)
+			t.Errorf("%s: got %d rows, want %v", heading, got, indexRows)
 		}
 		wantAll(t, part, more)
 	}
@@ -156,7 +156,7 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/drivers?state=RETRYING&state=FAILED")
 	if got := idsOn(page); len(got) != groupRows+3 || strings.Count(page, "<details") != 1 {
-		t.Errorf("%d drivers in one group of 87 and 3 others", len(got))
+		t.Errorf("got %d drivers and %d groups, want %d and 1", len(got), strings.Count(page, "<details"), groupRows+3)
 	}
 	group := between(t, page, "<details", "</details>")
 	wantAll(t, group, "<b>87</b>", "Cannot create file /reports/…/part-…. Name node", "part-00267. Name node")
@@ -167,7 +167,7 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	wantAll(t, all, "Failed because of: ", `href="./drivers?state=RETRYING&amp;state=FAILED">Any cause</a>`, `type="hidden" name="cause"`)
 	apart := getOK(t, p, "/"+html.UnescapeString(between(t, page, `Grouped by cause. <a href="./`, `"`)))
 	if got := idsOn(apart); len(got) != 90 || strings.Contains(apart, "<details") {
-		t.Errorf("%d drivers one by one", len(got))
+		t.Errorf("got %d drivers and %d groups, want 90 and none", len(got), strings.Count(apart, "<details"))
 	}
 
 	for i := range groupsShown + 5 { // more causes than fit on a page
@@ -175,7 +175,7 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	}
 	page = getOK(t, p, "/drivers?state=FAILED")
 	if first, next := idsOn(page), idsOn(getOK(t, p, follow(page, "next"))); len(first) != groupsShown || len(next) != 5 {
-		t.Errorf("%d causes, then %d", len(first), len(next))
+		t.Errorf("got %d causes, then %d, want %d and 5", len(first), len(next), groupsShown)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestListByQueueUserAndLabel(t *testing.T) {
 	} {
 		page := getOK(t, p, "/drivers?"+filter)
 		if got := idsOn(page); len(got) != want {
-			t.Errorf("%s: %d drivers, not %d", filter, len(got), want)
+			t.Errorf("%s: got %d drivers, want %d", filter, len(got), want)
 		}
 		value := html.EscapeString(between(t, filter+"&", "=", "&"))
 		wantAll(t, between(t, page, `class="filter"`, "</form>"), ` value="`+value+`"`)
@@ -206,12 +206,12 @@ func TestImpossibleDriversAreStuckAtOnce(t *testing.T) {
 	b.impossible = map[string]string{id: "0 of 3 agents have had 800 cpus free so far"}
 	stuck := between(t, getOK(t, p, "/"), "Stuck Drivers", "</section>")
 	if got := idsOn(stuck); !slices.Equal(got, []string{id}) {
-		t.Errorf("stuck: %v", got)
+		t.Errorf("stuck: got %v, want only %s", got, id)
 	}
 	page := getOK(t, p, "/drivers?stuck=true")
 	wantAll(t, page, "<h1>Stuck drivers</h1>", `type="hidden" name="stuck"`)
 	if got := idsOn(page); !slices.Equal(got, []string{id}) {
-		t.Errorf("listed: %v", got)
+		t.Errorf("listed: got %v, want only %s", got, id)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestManyAttemptsAreCut(t *testing.T) {
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/driver?id="+id)
 	if got := strings.Count(page, "/browse"); got != attemptRows {
-		t.Errorf("%d attempts shown", got)
+		t.Errorf("got %d attempts, want %d", got, attemptRows)
 	}
 	wantAll(t, page, `href="./driver?attempts=all&amp;id=`+id)
 	if got := strings.Count(getOK(t, p, "/driver?id="+id+"&attempts=all"), "/browse"); got != 2*attemptRows {
@@ -248,7 +248,7 @@ func TestSearchIsBoundedAndContinues(t *testing.T) {
 	wantAll(t, page, "No drivers match.")
 	// An exact id is found at once, wherever it is.
 	if got := idsOn(getOK(t, p, "/drivers?q="+testPrefix+"0003")); len(got) != 1 {
-		t.Errorf("found %v", got)
+		t.Errorf("found %v, want one driver", got)
 	}
 }
 

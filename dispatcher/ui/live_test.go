@@ -63,7 +63,7 @@ func TestThePageOfAgentsIsFetchedOften(t *testing.T) {
 		w := httptest.NewRecorder()
 		p.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/"+address, nil))
 		if n := strings.Count(w.Body.String(), "event: changed"); n < 3 {
-			t.Errorf("%d events:\n%s", n, w.Body)
+			t.Errorf("got %d events, want at least 3:\n%s", n, w.Body)
 		}
 	})
 }

@@ -85,7 +85,7 @@ func TestEachRowHasItsID(t *testing.T) {
 		rows := regexp.MustCompile(`<tr id="[^"]+"><td`).FindAllString(page, -1)
 		slices.Sort(rows)
 		if len(slices.Compact(slices.Clone(rows))) != strings.Count(page, `<td class="id" `) {
-			t.Errorf("%s: %v", target, rows)
+			t.Errorf("%s: got %v, want a distinct ID for each row", target, rows)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestPagesOfSchedules(t *testing.T) {
 	wantAll(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run", "v1/schedules/nightly-report/pause")
 	wantAll(t, getOK(t, p, "/schedule?id=weekly"), "v1/schedules/weekly/resume", "until the disks are replaced")
 	if code, page := get(t, p, "/schedule?id=x"); code != 404 {
-		t.Errorf("%d %s", code, page)
+		t.Errorf("got %d %s, want 404", code, page)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestSchedulesArePagedAndSearched(t *testing.T) {
 	}
 	for _, target := range []string{"/schedules?limit=0", "/schedules?problems=perhaps"} {
 		if code, _ := get(t, p, target); code != 400 {
-			t.Errorf("%s: status %d", target, code)
+			t.Errorf("%s: got status %d, want 400", target, code)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func TestTheTimelineShowsTheBacklogOfANight(t *testing.T) {
 	wantNone(t, between(t, page, `class="load"`, "</section>"), "<a ")
 	for _, q := range []string{"from=x&minutes=120", "from=1", "from=-1&minutes=120", "from=1&minutes=7", "from=9223372036854775807&minutes=10"} {
 		if code, page := get(t, p, "/timeline?"+q); code != 400 || !strings.Contains(page, "Invalid period") {
-			t.Errorf("%s: %d", q, code)
+			t.Errorf("%s: got %d, want 400 for an invalid period:\n%s", q, code, page)
 		}
 	}
 	wantAll(t, getOK(t, p, "/timeline?from=0&minutes=1440"), "No drivers in this period.")
@@ -151,7 +151,7 @@ func TestWhatADriverDidOverTime(t *testing.T) {
 		got := ""
 		spans(d, 99, func(what deed, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
 		if got != strings.TrimSuffix(want, "launching") {
-			t.Errorf("%q, not %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func TestThoseThatLostTheMostTimeGetBars(t *testing.T) {
 	}
 	for i, c := range r.cut() {
 		if c.lost != int64(all-1-i) {
-			t.Fatalf("%d is in place %d", c.lost, i)
+			t.Fatalf("rank %d: got %d, want %d", i, c.lost, all-1-i)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func TestCurvesCountSharesOfSteps(t *testing.T) {
 	l.finish()
 	for i, want := range map[int][3]float64{0: {1, 0}, 1: {0.5, 0.8 + 0.5}, 2: {0, 1 + 0.5 + 0.5, 1}, 3: {0, 0.8}, 4: {}, steps - 1: {0.5, 0}} {
 		if got := [3]float64{l.sum[waited][i], l.sum[ran][i], float64(l.failed[i])}; fmt.Sprintf("%.3f", got) != fmt.Sprintf("%.3f", want) {
-			t.Errorf("step %d: %v, not %v", i, got, want)
+			t.Errorf("step %d: got %v, want %v", i, got, want)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func TestBarsAreShort(t *testing.T) {
 	tr.add(broke, -10, -5)
 	tr.add(waited, cells*1000, cells*2000)
 	if got := fmt.Sprint(tr.pieces()); got != fmt.Sprintf("[{ran 0 5} {failed 5 1} {ran 6 %d}]", cells-6) {
-		t.Error(got)
+		t.Errorf("got %q, want a run of 5 cells, a failure of 1, and a run for the rest", got)
 	}
 }
 

@@ -94,7 +94,7 @@ func TestContainersOfExecutorsReachMesos(t *testing.T) {
 				t.Errorf("command %s, want %s", got, program)
 			}
 			if status, text := do(t, http.MethodDelete, apps+"/"+name, ""); status != http.StatusOK {
-				t.Errorf("%d %s", status, text)
+				t.Errorf("got %d %s, want 200", status, text)
 			}
 		})
 	}

@@ -46,7 +46,7 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 		must(t, err)
 		reply, err := replies.ReadSlice('}')
 		if err != nil || !bytes.Contains(reply, []byte(`"success" : true`)) {
-			t.Fatalf("%v: %s", err, reply)
+			t.Fatalf("got %s, %v, want success", reply, err)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestDriverDefaultsThatCannotWorkAreLogged(t *testing.T) {
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		start(t, cfg)
 		if text := log.String(); !strings.Contains(text, driverDefault+key) || !strings.Contains(text, c.want) {
-			t.Errorf("%s: %s", key, text)
+			t.Errorf("%s: got %s, want it to contain %q and %q", key, text, driverDefault+key, c.want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestHostingIsRefusedWithAWrongConfiguration(t *testing.T) {
 		cfg := single(t)
 		cfg.Backends, cfg.Spark = true, sparkconf.New(map[string]string{key: value})
 		if err := refused(t, cfg); !strings.Contains(err.Error(), key) {
-			t.Errorf("%s=%s: %v", key, value, err)
+			t.Errorf("%s=%s: got %v, want an error with %q", key, value, err, key)
 		}
 	}
 }
@@ -40,24 +40,26 @@ func TestHostingWithoutMesos(t *testing.T) {
 	wait.Until(t, "the reason why nothing happens", func() bool {
 		_, body := get(t, n.RESTURL()+"/v1/apps/pi")
 		if err := json.Unmarshal([]byte(body), &st); err != nil {
-			t.Fatal(err, body)
+			t.Fatalf("decoding %s: %v", body, err)
 		}
 		return strings.Contains(st.Problem, "refused") && st.LeaderURL != "" // the node publishes its addresses meanwhile
 	})
-	if st.State != api.AppStarting || st.User != "spark" || st.Leader != "n1" || st.LeaderURL != n.RESTURL() || st.FailoverTimeoutMs != 600_000 {
-		t.Errorf("%+v", st)
-	}
+	wantEqual(t, "State", st.State, api.AppStarting)
+	wantEqual(t, "User", st.User, "spark")
+	wantEqual(t, "Leader", st.Leader, "n1")
+	wantEqual(t, "LeaderURL", st.LeaderURL, n.RESTURL())
+	wantEqual(t, "FailoverTimeoutMs", st.FailoverTimeoutMs, 600_000)
 	for wrong, body := range map[string]string{
 		"spark.cores.max": strings.Replace(app, `"properties":{}`, `"properties":{"spark.cores.max":"many"}`, 1),
 		"driverUrl":       strings.Replace(app, "spark://", "http://", 1),
 		"user":            strings.Replace(app, `"name"`, `"user":"root","name"`, 1),
 	} {
 		if status, text := do(t, http.MethodPost, n.RESTURL()+"/v1/apps", body); status != http.StatusBadRequest || !strings.Contains(text, wrong) {
-			t.Errorf("%s: %d %s", wrong, status, text)
+			t.Errorf("%s: got %d %s, want 400 with %q", wrong, status, text, wrong)
 		}
 	}
 	if status, text := do(t, http.MethodDelete, n.RESTURL()+"/v1/apps/pi", ""); status != http.StatusOK {
-		t.Errorf("%d %s", status, text)
+		t.Errorf("got %d %s, want 200", status, text)
 	}
 	// A framework may be left in Mesos, so Mesos must be asked.
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})

@@ -39,6 +39,6 @@ func TestANodeKnowsItsNames(t *testing.T) {
 		}
 	}
 	if got := ask(n.WebURL(), "/healthz", "probe.example"); got != 200 {
-		t.Errorf("healthz: status %d", got)
+		t.Errorf("healthz: got status %d, want 200", got)
 	}
 }

@@ -77,7 +77,7 @@ func TestNodeSpeaksToMesosByHTTPSWithARealZooKeeper(t *testing.T) {
 			n := start(t, secured(t, master, caFile))
 			wait.Until(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
 			if at := n.State().Framework().Master; at != "https://"+addr {
-				t.Errorf("subscribed at %s", at)
+				t.Errorf("subscribed at %s, want https://%s", at, addr)
 			}
 		})
 	}
@@ -98,6 +98,6 @@ func TestTheAgentsOfAMesosWithTLSAreListed(t *testing.T) {
 	n := start(t, secured(t, "mesos://"+addr, caFile))
 	wait.Until(t, "the subscription", func() bool { ready, _ := n.Ready(t.Context()); return ready })
 	if status, body := get(t, n.RESTURL()+"/v1/agents"); status != 200 || !strings.Contains(body, `"cpus"`) {
-		t.Errorf("%d: %s", status, body)
+		t.Errorf("got %d %s, want 200 and the agents' cpus", status, body)
 	}
 }

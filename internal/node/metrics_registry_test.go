@@ -27,7 +27,7 @@ func TestTheShortcutForMetricsServesTheSameText(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(shared.direct) != 0 || len(private.direct) != 1 {
-		t.Errorf("a caller's registry has %d shortcuts, and the node's own has %d", len(shared.direct), len(private.direct))
+		t.Errorf("a caller's registry has %d shortcuts and the node's own has %d, want 0 and 1", len(shared.direct), len(private.direct))
 	}
 	want, w := scrape(shared, "").Body.String(), scrape(private, "gzip")
 	z, err := gzip.NewReader(w.Body)
@@ -40,6 +40,6 @@ func TestTheShortcutForMetricsServesTheSameText(t *testing.T) {
 
 	private.direct[0] = prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return nil, errors.New("broken") })
 	if w := scrape(private, "gzip"); w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "broken") {
-		t.Errorf("an error is sent as %d %q", w.Code, w.Body)
+		t.Errorf("got %d %q, want 500 with the collector's error", w.Code, w.Body)
 	}
 }

@@ -20,7 +20,7 @@ func TestPagesActOnlyWhereTheRESTServerMight(t *testing.T) {
 	} {
 		cfg := Config{WebUIAddr: c.addr, REST: rest.Config{Addr: "127.0.0.1:7077", Auth: c.auth}}
 		if got := cfg.pagesMayAct(); got != c.want {
-			t.Errorf("%s with %+v: %t", c.addr, c.auth, got)
+			t.Errorf("%s with %+v: got %t, want %v", c.addr, c.auth, got, c.want)
 		}
 	}
 }

@@ -32,13 +32,13 @@ func TestReleasedDataOpens(t *testing.T) {
 			restored := data.restore()
 			want := inventory(t, restored)
 			if strings.Count(want, "application ") != 2 || strings.Count(want, "driver ") < 12 {
-				t.Errorf("the backup has only\n%s", want)
+				t.Errorf("got this backup, want 2 applications and at least 12 drivers:\n%s", want)
 			}
 			data.checkDrivers(restored)
 			data.checkSettings(restored)
 			for i, n := range data.open() {
 				if got := inventory(t, n); got != want {
-					t.Errorf("n%d has\n%s\nthe backup has\n%s", i+1, got, want)
+					t.Errorf("n%d: got\n%s\nwant what the backup has:\n%s", i+1, got, want)
 				}
 				data.checkDrivers(n)
 				data.checkSettings(n)
@@ -195,7 +195,7 @@ func answer[T any](t *testing.T, n *node.Node, path string) (value T) {
 			return false
 		}
 		if err := json.Unmarshal([]byte(body), &value); err != nil || status != http.StatusOK {
-			t.Fatalf("%s: HTTP %d, %v: %s", path, status, err, body)
+			t.Fatalf("%s: got %d %s (%v), want 200 and JSON", path, status, body, err)
 		}
 		return true
 	})

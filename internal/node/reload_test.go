@@ -35,9 +35,9 @@ func TestDoubledSlashesOnTheWebPort(t *testing.T) {
 	must(t, err)
 	defer resp.Body.Close()
 	if to := resp.Header.Get("Location"); to != "../timeline" {
-		t.Errorf("redirected to %q", to)
+		t.Errorf("redirected to %q, want ../timeline", to)
 	}
 	if status, body := do(t, http.MethodPost, web+"/v1/drivers//resubmit", ""); status != http.StatusBadRequest {
-		t.Errorf("%d: %s", status, body)
+		t.Errorf("got %d %s, want 400", status, body)
 	}
 }

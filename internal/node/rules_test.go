@@ -45,17 +45,19 @@ func TestFrameworkRules(t *testing.T) {
 	t.Run("as upstream registers", func(t *testing.T) {
 		got, n := registration(t, nil, func(c *node.Config) { c.User = "spark"; c.PublicHost = "public.example" })
 		f := got.Framework
-		if f.GetName() != "Spark Cluster" || f.GetUser() != "spark" || !f.GetCheckpoint() || f.GetFailoverTimeout() != 2147483647.0 || f.ID != nil {
-			t.Errorf("%v", f)
-		}
+		wantEqual(t, "Name", f.GetName(), "Spark Cluster")
+		wantEqual(t, "User", f.GetUser(), "spark")
+		wantEqual(t, "Checkpoint", f.GetCheckpoint(), true)
+		wantEqual(t, "FailoverTimeout", f.GetFailoverTimeout(), 2147483647.0)
+		wantEqual(t, "ID", f.ID, nil)
 		if url := f.GetWebUiURL(); url != n.WebURL() || !strings.HasPrefix(url, "http://public.example:") || strings.HasSuffix(url, ":0") {
-			t.Errorf("web UI %s", url)
+			t.Errorf("got web UI %s, want %s, on public.example and with a real port", url, n.WebURL())
 		}
 		if diff := cmp.Diff([]string{"*"}, f.Roles); diff != "" {
-			t.Error(diff)
+			t.Errorf("mismatch (-want +got):\n%s", diff)
 		}
 		if got.Credentials.Principal() != "" {
-			t.Errorf("principal %q", got.Credentials.Principal())
+			t.Errorf("got principal %q, want none", got.Credentials.Principal())
 		}
 	})
 	t.Run("properties", func(t *testing.T) {
@@ -68,17 +70,21 @@ func TestFrameworkRules(t *testing.T) {
 		for _, c := range f.Capabilities {
 			gpus = gpus || c.Type == mesos.FrameworkInfo_Capability_GPU_RESOURCES
 		}
-		if f.GetWebUiURL() != "https://ui.example/spark" || f.GetName() != "mine" || !gpus || f.GetFailoverTimeout() != (7*24*time.Hour).Seconds() ||
-			!cmp.Equal(f.Roles, []string{"batch"}) || got.Credentials.Principal() != "p" {
-			t.Errorf("%v %v", f, got.Credentials)
+		wantEqual(t, "WebUiURL", f.GetWebUiURL(), "https://ui.example/spark")
+		wantEqual(t, "Name", f.GetName(), "mine")
+		wantEqual(t, "GPU capability", gpus, true)
+		wantEqual(t, "FailoverTimeout", f.GetFailoverTimeout(), (7 * 24 * time.Hour).Seconds())
+		if !cmp.Equal(f.Roles, []string{"batch"}) {
+			t.Errorf("Roles = %q, want only batch", f.Roles)
 		}
+		wantEqual(t, "Credentials.Principal", got.Credentials.Principal(), "p")
 	})
 	t.Run("principal of the environment", func(t *testing.T) {
 		got, _ := registration(t, nil, func(c *node.Config) {
 			c.Env = env(map[string]string{"SPARK_MESOS_PRINCIPAL": "env", "SPARK_MESOS_SECRET": "s"})
 		})
 		if got.Credentials.Principal() != "env" {
-			t.Errorf("%v", got.Credentials)
+			t.Errorf("got %v, want the principal env", got.Credentials)
 		}
 	})
 }
@@ -104,7 +110,7 @@ func TestAnOutageOfMesosIsLoggedOnce(t *testing.T) {
 	for _, msg := range []string{`msg="not subscribed to Mesos, retrying"`, `msg="no node can reach mesos; this one remains the leader"`} {
 		wait.Until(t, "a second attempt", func() bool { return log.Contains("level=DEBUG " + msg) })
 		if n := strings.Count(log.String(), "level=WARN "+msg); n != 1 {
-			t.Errorf("%d warnings with %s", n, msg)
+			t.Errorf("got %d warnings with %s, want 1", n, msg)
 		}
 	}
 }
@@ -139,7 +145,7 @@ func TestPropertiesAreChecked(t *testing.T) {
 				t.Errorf("no %q in: %v", c.want, err)
 			}
 			if strings.Contains(err.Error(), "hunter2") || strings.Count(err.Error(), "\n") > 0 {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want one line without the secret", err)
 			}
 		})
 	}
@@ -181,7 +187,7 @@ func TestPropertiesWithoutEffectAreLogged(t *testing.T) {
 		delete(got, key)
 	}
 	if len(got) != 0 {
-		t.Errorf("further keys: %v", got)
+		t.Errorf("further keys: got %v, want none", got)
 	}
 }
 
@@ -213,7 +219,7 @@ func TestPagesAreForThoseWhoMayRead(t *testing.T) {
 	n := start(t, cfg)
 	for path, want := range map[string]int{"/": 401, "/metrics": 401, "/driver?id=x": 401, "/cluster": 401, "/healthz": 200, "/readyz": 503} {
 		if status, body := get(t, n.WebURL()+path); status != want {
-			t.Errorf("%s: %d %s", path, status, body)
+			t.Errorf("%s: got %d %s, want %d", path, status, body, want)
 		}
 	}
 	for path, want := range map[string]int{"/": 200, "/metrics": 200} {
@@ -224,7 +230,7 @@ func TestPagesAreForThoseWhoMayRead(t *testing.T) {
 		must(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != want {
-			t.Errorf("%s with a token: %d", path, resp.StatusCode)
+			t.Errorf("%s with a token: got %d, want %d", path, resp.StatusCode, want)
 		}
 	}
 }
@@ -246,16 +252,16 @@ func TestLivePagesAreLimited(t *testing.T) {
 	first := open()
 	defer first.Body.Close()
 	if first.StatusCode != http.StatusOK {
-		t.Fatalf("the first: status %d", first.StatusCode)
+		t.Fatalf("the first: got status %d, want 200", first.StatusCode)
 	}
 	second := open()
 	body, _ := io.ReadAll(second.Body)
 	second.Body.Close()
 	if second.StatusCode != http.StatusTooManyRequests || second.Header.Get("Retry-After") == "" || !strings.Contains(string(body), "Too many live pages") {
-		t.Errorf("the second: status %d, %v\n%s", second.StatusCode, second.Header, body)
+		t.Errorf("the second: got status %d, %v, want 429 with Retry-After and the reason:\n%s", second.StatusCode, second.Header, body)
 	}
 	if status, _ := get(t, n.WebURL()+"/"); status != http.StatusOK {
-		t.Errorf("a page: status %d", status)
+		t.Errorf("a page: got status %d, want 200", status)
 	}
 	first.Body.Close()
 	wait.Until(t, "room for another", func() bool {
@@ -271,7 +277,7 @@ func TestProfilesHaveTheirOwnPort(t *testing.T) {
 	cfg.REST.Auth.TokenFile, cfg.PprofAddr = tokens(t), "127.0.0.1:0"
 	n := start(t, cfg)
 	if status, body := get(t, n.PprofURL()+"/goroutine?debug=1"); status != 200 || !strings.HasPrefix(body, "goroutine profile:") {
-		t.Errorf("%d %.100s", status, body)
+		t.Errorf("got %d %.100s, want 200 and a goroutine profile", status, body)
 	}
 	if status, _ := get(t, n.WebURL()+"/debug/pprof/"); status != 404 {
 		t.Errorf("the pages' port: status %d", status)
@@ -311,7 +317,7 @@ func TestPoisonSubmissions(t *testing.T) {
 		status, text := do(t, http.MethodPost, n.RESTURL()+"/v1/submissions/create", string(body))
 		var answer api.SubmissionResponse
 		if err := json.Unmarshal([]byte(text), &answer); err != nil {
-			t.Fatalf("%d %s", status, text)
+			t.Fatalf("got %d %s, want JSON: %v", status, text, err)
 		}
 		return status, answer
 	}
@@ -319,7 +325,7 @@ func TestPoisonSubmissions(t *testing.T) {
 		t.Helper()
 		status, answer := submit(t, nil)
 		if status != http.StatusOK || !answer.Success {
-			t.Fatalf("%d %+v", status, answer)
+			t.Fatalf("got %d %+v, want 200 and success", status, answer)
 		}
 		return answer.SubmissionID
 	}
@@ -344,7 +350,7 @@ func TestPoisonSubmissions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			status, answer := submit(t, poison.props, poison.args...)
 			if status != poison.status || answer.Success || !strings.Contains(answer.Message, poison.want) {
-				t.Errorf("%d %+v", status, answer)
+				t.Errorf("got %d %+v, want %d and a refusal with %q", status, answer, poison.status, poison.want)
 			}
 			ids = append(ids, good(t))
 		})
@@ -359,7 +365,7 @@ func TestPoisonSubmissions(t *testing.T) {
 			return answer.DriverState == "FINISHED"
 		})
 		if !strings.Contains(state, "TASK_FINISHED") {
-			t.Errorf("%s: %s", id, state)
+			t.Errorf("%s: got %s, want it to contain %q", id, state, "TASK_FINISHED")
 		}
 	}
 }

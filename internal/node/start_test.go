@@ -43,7 +43,7 @@ func refused(t *testing.T, cfg node.Config) error {
 	n, err := node.Start(t.Context(), cfg)
 	if err == nil {
 		n.Crash()
-		t.Fatalf("started with %+v", cfg)
+		t.Fatalf("the node started with %+v, want an error", cfg)
 	}
 	return err
 }
@@ -91,15 +91,15 @@ func TestMesosIsNotThere(t *testing.T) {
 		var status int
 		status, body = get(t, n.WebURL()+"/readyz")
 		if status != http.StatusServiceUnavailable {
-			t.Fatalf("readyz: %d %s", status, body)
+			t.Fatalf("readyz: got %d %s, want 503", status, body)
 		}
 		return strings.Contains(body, "connection refused")
 	})
 	if !strings.Contains(body, "not subscribed to mesos at "+cfg.Master) {
-		t.Errorf("readyz: %s", body)
+		t.Errorf("readyz: got %s, want it to contain %q", body, "not subscribed to mesos at "+cfg.Master)
 	}
 	if status, body := get(t, n.WebURL()+"/healthz"); status != http.StatusOK {
-		t.Errorf("healthz: %d %s", status, body)
+		t.Errorf("healthz: got %d %s, want 200", status, body)
 	}
 	for path, method := range map[string]string{
 		"/v1/submissions/create": http.MethodPost, "/v1/submissions/kill/driver-1": http.MethodPost, "/v1/submissions/status/driver-1": http.MethodGet,
@@ -114,7 +114,7 @@ func TestMesosIsNotThere(t *testing.T) {
 			t.Fatalf("%s: %v in %s", path, err, body)
 		}
 		if status != http.StatusOK || answer.Success || answer.Message != "Scheduler is not ready to take requests" {
-			t.Errorf("%s: %d %s", path, status, body)
+			t.Errorf("%s: got %d %s, want 200 and a refusal because the scheduler is not ready", path, status, body)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func TestMesosComesLater(t *testing.T) {
 		return status == http.StatusOK
 	})
 	if status, body := do(t, http.MethodPost, n.RESTURL()+"/v1/submissions/create", create); status != 200 || !strings.Contains(body, `"success" : true`) {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("got %d %s, want 200 with %q", status, body, `"success" : true`)
 	}
 	n.Crash()
 }
@@ -161,7 +161,7 @@ func TestPortInUse(t *testing.T) {
 			}
 			err = refused(t, cfg)
 			if !errors.Is(err, node.ErrPortInUse) || !strings.Contains(err.Error(), ln.Addr().String()) {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want ErrPortInUse with %q", err, ln.Addr().String())
 			}
 			if _, err := os.Stat(cfg.DataDir); err == nil {
 				t.Error("a node that could not start left data behind")
@@ -180,7 +180,7 @@ func TestBadConfiguration(t *testing.T) {
 	err := refused(t, cfg)
 	for _, key := range []string{"spark.mesos.maxDrivers", "spark.mesos.cluster.retry.wait.max", "spark.mesos.rejectOfferDuration", "spark.mesos.dispatcher.queue.fast"} {
 		if !strings.Contains(err.Error(), key) {
-			t.Errorf("%s is not named: %v", key, err)
+			t.Errorf("got %v, want an error that names %s", err, key)
 		}
 	}
 	for name, spoil := range map[string]func(*node.Config){

@@ -20,7 +20,7 @@ func TestPagesByHTTPS(t *testing.T) {
 	cfg.WebTLS = rest.TLSConfig{CertFile: cert, KeyFile: key}
 	n := start(t, cfg)
 	if !strings.HasPrefix(n.WebURL(), "https://") || !strings.HasPrefix(n.RESTURL(), "http://") {
-		t.Fatal(n.WebURL(), n.RESTURL())
+		t.Fatalf("got the web UI at %s and REST at %s, want HTTPS and HTTP", n.WebURL(), n.RESTURL())
 	}
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}}
 	defer transport.CloseIdleConnections()
@@ -28,7 +28,7 @@ func TestPagesByHTTPS(t *testing.T) {
 	must(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		t.Error(resp.Status)
+		t.Errorf("got %q, want 200", resp.Status)
 	}
 	for _, wrong := range []rest.TLSConfig{{CertFile: cert}, {KeyFile: key}, {CertFile: key, KeyFile: cert}} {
 		cfg := single(t)
@@ -46,10 +46,10 @@ func TestSparkSubmitsBesideHTTPS(t *testing.T) {
 	cfg.SparkAddr = "127.0.0.1:0"
 	n := start(t, cfg)
 	if !strings.HasPrefix(n.RESTURL(), "https://") || !strings.HasPrefix(n.SparkURL(), "http://") {
-		t.Fatal(n.RESTURL(), n.SparkURL())
+		t.Fatalf("got REST at %s and the Spark port at %s, want HTTPS and HTTP", n.RESTURL(), n.SparkURL())
 	}
 	if code, text := get(t, n.SparkURL()+"/v1/submissions/status/driver-1"); code != http.StatusOK || !strings.Contains(text, "SubmissionStatusResponse") {
-		t.Errorf("status %d: %s", code, text)
+		t.Errorf("got %d %s, want 200 with %q", code, text, "SubmissionStatusResponse")
 	}
 	if code, text := get(t, n.SparkURL()+"/v1/cluster"); code != http.StatusForbidden {
 		t.Errorf("the cluster by the port for submissions: status %d, %s", code, text)
@@ -70,11 +70,11 @@ func TestTLSToMesosIsThatOfLibprocess(t *testing.T) {
 		"LIBPROCESS_SSL_ENABLED": "1", "LIBPROCESS_SSL_CA_FILE": cert, "LIBPROCESS_SSL_CERT_FILE": cert, "LIBPROCESS_SSL_KEY_FILE": key,
 	}))
 	if got.TLS == nil || got.TLS.InsecureSkipVerify || got.TLS.RootCAs == nil || len(got.TLS.Certificates) != 1 {
-		t.Errorf("%+v", got.TLS)
+		t.Errorf("got %+v, want verification against a CA, and one client certificate", got.TLS)
 	}
 	got, _ = registration(t, nil, with(map[string]string{"LIBPROCESS_SSL_ENABLED": "true", "LIBPROCESS_SSL_VERIFY_CERT": "false"}))
 	if got.TLS == nil || !got.TLS.InsecureSkipVerify {
-		t.Errorf("%+v", got.TLS)
+		t.Errorf("got %+v, want TLS without verification", got.TLS)
 	}
 	for name, variables := range map[string]map[string]string{
 		"LIBPROCESS_SSL_ENABLED":   {"LIBPROCESS_SSL_ENABLED": "maybe"},
@@ -84,7 +84,7 @@ func TestTLSToMesosIsThatOfLibprocess(t *testing.T) {
 		cfg := single(t)
 		cfg.Env = env(variables)
 		if err := refused(t, cfg); !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want an error with %q", name, err, name)
 		}
 	}
 }

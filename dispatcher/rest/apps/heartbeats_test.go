@@ -24,6 +24,6 @@ func TestHeartbeatsOfApplicationsThatAreGoneAreForgotten(t *testing.T) {
 	g.note(&api.AppStatus{ID: "a"})
 	g.wait()
 	if len(g.of) != 1 || g.heard("a").IsZero() {
-		t.Errorf("%d entries", len(g.of))
+		t.Errorf("got %d entries, want only that of a", len(g.of))
 	}
 }

@@ -82,7 +82,7 @@ func TestTheRouterHandsOutEachChangeOnce(t *testing.T) {
 					}
 					total := c.App.Total(0)
 					if last >= 0 && total != last+1 || c.Number < from {
-						t.Errorf("change %d of a stream from %d: total %d behind %d", c.Number, from, total, last)
+						t.Errorf("got change %d with the total %d, want change %d or later with the total after %d", c.Number, total, from, last)
 					}
 					last = total
 				}
@@ -94,7 +94,7 @@ func TestTheRouterHandsOutEachChangeOnce(t *testing.T) {
 					continue
 				}
 				if p := sub.position(next); p < next || p > state.Feed().Next() {
-					t.Errorf("position %d at %d", p, next)
+					t.Errorf("got position %d, want one from %d to the end of the feed", p, next)
 				}
 				select {
 				case <-wake:

@@ -25,7 +25,7 @@ func TestAnExportedScheduleIsReadBackHoweverItWasSaved(t *testing.T) {
 	wide, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(windows)))
 	for _, data := range [][]byte{file.Bytes(), []byte(windows), wide} {
 		if got, err := Parse("f", data); err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].NewSchedule, want) {
-			t.Errorf("%q: %+v, %v", data, got, err)
+			t.Errorf("%q: got %+v, %v, want only %+v", data, got, err, want)
 		}
 	}
 }
