@@ -13,11 +13,11 @@ import (
 // passesArguments annotates a command whose arguments after the first are for another program, and may be empty.
 const passesArguments = "passes arguments"
 
-// strictWords makes every command exit with exitUsage and a helpful message if
+// enforceUsage makes every command exit with exitUsage and a helpful message if
 // it has too few or too many arguments, or an unknown subcommand. By default,
 // Cobra exits with the code of a failed request, and prints the help for an
 // unknown subcommand.
-func strictWords(c *cobra.Command) {
+func enforceUsage(c *cobra.Command) {
 	if c.HasSubCommands() && c.RunE == nil {
 		c.Args = cobra.ArbitraryArgs
 		c.DisableFlagsInUseLine = true
@@ -46,16 +46,16 @@ func strictWords(c *cobra.Command) {
 			case c.Name() == "serve": // uses Spark's error messages
 				return err
 			}
-			return usageError("%s\nUsage: %s\nSee '%s --help'", wrongCount(c, args), c.UseLine(), c.CommandPath())
+			return usageError("%s\nUsage: %s\nSee '%s --help'", argCountMessage(c, args), c.UseLine(), c.CommandPath())
 		}
 	}
 	for _, sub := range c.Commands() {
-		strictWords(sub)
+		enforceUsage(sub)
 	}
 }
 
-// wrongCount describes the missing or extra argument.
-func wrongCount(c *cobra.Command, args []string) string {
+// argCountMessage describes the missing or extra argument.
+func argCountMessage(c *cobra.Command, args []string) string {
 	use, _, _ := strings.Cut(c.Use, " [")
 	use, _, _ = strings.Cut(use, " --")
 	if want := strings.Fields(use)[1:]; len(args) < len(want) {
@@ -67,8 +67,8 @@ func wrongCount(c *cobra.Command, args []string) string {
 func unknownVerb(c *cobra.Command, word string) error {
 	text := fmt.Sprintf("unknown command %q for %q", word, c.CommandPath())
 	c.SuggestionsMinimumDistance = min(2, len(word)/2)
-	if like := c.SuggestionsFor(word); len(like) > 0 {
-		text += "; did you mean '" + strings.Join(like, "' or '") + "'?"
+	if suggestions := c.SuggestionsFor(word); len(suggestions) > 0 {
+		text += "; did you mean '" + strings.Join(suggestions, "' or '") + "'?"
 	}
 	return usageError("%s\nSee '%s --help'", text, c.CommandPath())
 }

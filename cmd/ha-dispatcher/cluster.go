@@ -139,7 +139,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 			return err
 		}
 	}
-	voters, well := 0, 0
+	voters, healthy := 0, 0
 	problems, warnings := []string{}, []string{} // [] in JSON, not null
 	if cl.Problem != "" {                        // its information about the others is outdated
 		problems, cl.Nodes, cl.Certificates = append(problems, cl.Problem), nil, nil
@@ -148,7 +148,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 		if n.Voter {
 			voters++
 			if n.Healthy {
-				well++
+				healthy++
 			}
 		}
 		switch {
@@ -175,7 +175,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	majority := voters/2 + 1
 	switch {
 	case cl.Problem != "":
-	case well < majority:
+	case healthy < majority:
 		problems = append(problems, fmt.Sprintf("%d of the %d voters must be up and have their data; if that is impossible, see 'ha-dispatcher cluster recover --help'", majority, voters))
 	case cl.Leader == "":
 		problems = append(problems, "no leader is known")
@@ -185,15 +185,15 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	if cl.Framework.State != "SUBSCRIBED" && cl.Leader != "" && cl.Problem == "" {
 		problems = append(problems, fmt.Sprintf("the framework is %s: %s", cl.Framework.State, cmp.Or(cl.Framework.Problem, "the leader's log says why")))
 	}
-	spare := well - majority
+	spare := healthy - majority
 	if asJSON {
 		err = printJSON(os.Stdout, map[string]any{
-			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": well, "canLose": max(spare, 0), "problems": problems, "warnings": warnings,
+			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": healthy, "canLose": max(spare, 0), "problems": problems, "warnings": warnings,
 			"queueFull": cl.QueueFull, "deadlocks": append([]api.Deadlock{}, cl.Deadlocks...),
 		})
 	} else {
 		if cl.Problem == "" {
-			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, well, voters, max(spare, 0))
+			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, healthy, voters, max(spare, 0))
 		}
 		for _, p := range problems {
 			fmt.Println("problem:", p)
@@ -211,7 +211,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	switch {
 	case err != nil:
 		return err
-	case !served || well < majority || cl.Framework.RefusesDrivers || cl.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
+	case !served || healthy < majority || cl.Framework.RefusesDrivers || cl.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
 		return &exitError{exitUnavailable, errors.New("submissions are refused")}
 	case len(problems) > 0:
 		return &exitError{exitFailed, nil}

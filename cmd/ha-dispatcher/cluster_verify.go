@@ -32,7 +32,7 @@ func newVerify() *cobra.Command {
 			if err := show(asJSON, v, func(w io.Writer) { printVerification(w, v) }); err != nil {
 				return err
 			}
-			return verdictOf(v)
+			return verificationError(v)
 		})
 	c.Long = `Compares checksums of the nodes' states at one log index. It changes nothing and does not hold up
 submissions. The leader also does this regularly, and 'cluster health' reports what either has found.
@@ -58,8 +58,8 @@ func printVerification(w io.Writer, v *api.Verification) {
 	}
 }
 
-// verdictOf returns nil if all nodes agree.
-func verdictOf(v *api.Verification) error {
+// verificationError returns nil if all nodes agree.
+func verificationError(v *api.Verification) error {
 	var differ, skipped []string
 	for _, n := range v.Nodes {
 		if n.Differs {

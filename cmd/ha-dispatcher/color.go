@@ -14,9 +14,9 @@ var colors = map[string]string{
 
 const normalColor = "39"
 
-// painter returns a function that colors the state of a driver if out is a terminal. See
+// stateColorizer returns a function that colors the state of a driver if out is a terminal. See
 // https://no-color.org.
-func painter(out *os.File) func(state string) string {
+func stateColorizer(out *os.File) func(state string) string {
 	if !isTerminal(out) || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
 		return func(state string) string { return state }
 	}

@@ -86,8 +86,8 @@ func nodeIDs(ctx context.Context, c *client.Client, _ string) (ids []string) {
 	return ids
 }
 
-// flagWords returns the values of flags that take one of a few words.
-func flagWords() map[string][]string {
+// flagChoices returns the values of flags that take one of a few words.
+func flagChoices() map[string][]string {
 	words := map[string][]string{"log-format": {"text", "json"}, "log-store": {"wal", "bolt"}, "profile": {"lan", "wan"}, "output": {"wide"}, "role": {"read", "submit", "operate"}}
 	for _, l := range fsm.Lifecycles() {
 		if l.Name() == "driver" {

@@ -84,7 +84,7 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 		return withPositions(file, err)
 	}
 	cfg.Logger = slog.New(slog.NewTextHandler(f.out, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if err := joined(cfg.Check(), checkDataDir(cfg.DataDir), checkCertificates(cfg)); err != nil {
+	if err := joinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkCertificates(cfg)); err != nil {
 		return withPositions(file, err)
 	}
 	for _, w := range cfg.Exposed() {

@@ -31,7 +31,7 @@ $HA_DISPATCHER_SERVERS, commands ignore the default.`,
 		RunE: func(*cobra.Command, []string) error { return listContexts() },
 	}
 	use := contextVerb("use NAME", "Use this cluster by default", func(name, path string) error {
-		return writeWhole(currentFile(path), 0o600, content([]byte(name+"\n")))
+		return writeAtomically(currentFile(path), 0o600, content([]byte(name+"\n")))
 	})
 	remove := contextVerb("remove NAME", "Remove a named cluster", func(name, path string) error {
 		if _, current := contexts(); current == name {
@@ -63,7 +63,7 @@ func newContextAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), writeWhole(path, 0o600, content([]byte(text))))
+			return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), writeAtomically(path, 0o600, content([]byte(text))))
 		},
 	}
 	cf.registerConnection(c)

@@ -109,7 +109,7 @@ func watchDev(ctx context.Context, cluster *devcluster.Cluster) error {
 	defer signal.Stop(again)
 	look := time.NewTicker(100 * time.Millisecond)
 	defer look.Stop()
-	var told []string
+	var reported []string
 	for {
 		select {
 		case <-ctx.Done():
@@ -123,12 +123,12 @@ func watchDev(ctx context.Context, cluster *devcluster.Cluster) error {
 			for _, n := range started {
 				fmt.Fprintf(os.Stderr, "%s starts again, with pid %d\n", n.ID, n.PID)
 			}
-			told = nil
+			reported = nil
 		case <-look.C:
 		}
 		ended := cluster.Ended()
 		for _, name := range ended {
-			if slices.Contains(told, name) {
+			if slices.Contains(reported, name) {
 				continue
 			}
 			next := fmt.Sprintf("to start it again, run: kill -USR1 %d", os.Getpid())
@@ -137,6 +137,6 @@ func watchDev(ctx context.Context, cluster *devcluster.Cluster) error {
 			}
 			fmt.Fprintf(os.Stderr, "%s has ended; its log is %s\n%s\n", name, cluster.LogFile(name), next)
 		}
-		told = ended
+		reported = ended
 	}
 }

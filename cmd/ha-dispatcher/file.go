@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// writeWhole writes a file atomically, so that not even a power failure leaves a partial file.
-func writeWhole(path string, mode os.FileMode, write func(*os.File) error) error {
+// writeAtomically writes a file atomically, so that not even a power failure leaves a partial file.
+func writeAtomically(path string, mode os.FileMode, write func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func writeWhole(path string, mode os.FileMode, write func(*os.File) error) error
 	return nil
 }
 
-// content returns a write function for writeWhole that writes data.
+// content returns a write function for writeAtomically that writes data.
 func content(data []byte) func(*os.File) error {
 	return func(f *os.File) error {
 		_, err := f.Write(data)

@@ -21,16 +21,16 @@ match, --latest selects the most recently submitted one.`
 
 // finder resolves a driver id, id prefix or name.
 type finder struct {
-	latest  bool
-	careful bool // the command changes the driver, so a vague prefix won't do
+	latest bool
+	strict bool // the command changes the driver, so a vague prefix won't do
 }
 
 // idTime matches the time in a driver's id, with the hyphen before it.
 var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
 
-// vague reports whether a prefix of a driver's id is more likely a slip, such as "driver-$UNSET" or part of another
+// isTooShort reports whether a prefix of a driver's id is more likely a mistake, such as "driver-$UNSET" or part of another
 // schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
-func vague(prefix string, d api.Summary) bool {
+func isTooShort(prefix string, d api.Summary) bool {
 	at := idTime.FindStringIndex(d.ID)
 	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
 		return false
@@ -64,7 +64,7 @@ func (f finder) driver(ctx context.Context, c *client.Client, word string) (stri
 		if d.Name != word && !strings.HasPrefix(d.ID, word) {
 			continue
 		}
-		if f.careful && d.Name != word && vague(word, d) {
+		if f.strict && d.Name != word && isTooShort(word, d) {
 			passed = cmp.Or(passed, d.ID)
 			continue
 		}

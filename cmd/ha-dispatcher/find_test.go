@@ -127,11 +127,11 @@ func TestColorsOnATerminalOnly(t *testing.T) {
 	terminal, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // a character device, like a terminal
 	must(t, err)
 	defer terminal.Close()
-	if got := painter(terminal)("FAILED"); got != "\x1b[31mFAILED\x1b[0m" {
+	if got := stateColorizer(terminal)("FAILED"); got != "\x1b[31mFAILED\x1b[0m" {
 		t.Errorf("got %q, want %q", got, "\x1b[31mFAILED\x1b[0m")
 	}
 	t.Setenv("NO_COLOR", "1")
-	if got := painter(terminal)("FAILED"); got != "FAILED" {
+	if got := stateColorizer(terminal)("FAILED"); got != "FAILED" {
 		t.Errorf("NO_COLOR: got %q, want %q", got, "FAILED")
 	}
 }

@@ -86,19 +86,19 @@ func newList() *cobra.Command {
 // printDrivers prints a table that fits into a terminal of 80 columns, unless it is wide.
 func printDrivers(out *os.File, drivers []api.Summary, wide bool) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	paint := painter(out)
+	colorize := stateColorizer(out)
 	header, submitted := "NAME", "01-02 15:04"
 	if wide { // names go near the end, because tabwriter counts wide characters as one column
 		header, submitted = "AGENT\tQUEUE\tUSER\tCORES\tMIB\tNAME\tLABELS\tREASON", time.DateTime
 	}
-	fmt.Fprintln(w, "ID\t"+paint("STATE")+"\tSUBMITTED\tATTEMPTS\t"+header)
+	fmt.Fprintln(w, "ID\t"+colorize("STATE")+"\tSUBMITTED\tATTEMPTS\t"+header)
 	for _, d := range drivers {
 		rest := plain(d.Name)
 		if wide {
 			rest = fmt.Sprintf("%s\t%s\t%s\t%g\t%d\t%s\t%s\t%s", cmp.Or(d.AgentHost, d.AgentID), plain(d.Queue), plain(d.User), d.Cores, d.MemMiB,
 				rest, plain(d.Labels), plain(firstLine(d.Reason)))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", d.ID, paint(d.State), d.SubmittedAt.Local().Format(submitted), d.AttemptCount, rest)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", d.ID, colorize(d.State), d.SubmittedAt.Local().Format(submitted), d.AttemptCount, rest)
 	}
 	return w.Flush()
 }

@@ -49,7 +49,7 @@ func stopSignals() []os.Signal {
 
 func run(ctx context.Context, args []string, stderr io.Writer) int {
 	root := newRoot()
-	root.SetArgs(asReleased(args))
+	root.SetArgs(upgradeLegacyArgs(args))
 	root.SetErr(stderr)
 	err := checkFlagValues(args)
 	if err == nil {
@@ -83,8 +83,8 @@ func usageError(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
-// joined returns all errors as one, with the exit code of the first that has one.
-func joined(errs ...error) error {
+// joinErrors returns all errors as one, with the exit code of the first that has one.
+func joinErrors(errs ...error) error {
 	err := errors.Join(errs...)
 	var first *exitError
 	if errors.As(err, &first) {
@@ -121,8 +121,8 @@ With three nodes, the cluster continues if one of them dies. It does not need Zo
 	})
 	root.AddCommand(commands()...)
 	root.InitDefaultCompletionCmd()
-	completeFlags(root, flagWords())
-	strictWords(root)
+	completeFlags(root, flagChoices())
+	enforceUsage(root)
 	// A group of commands does nothing by itself.
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not (and .HasSubCommands .DisableFlagsInUseLine))}}", 1))
 	return root

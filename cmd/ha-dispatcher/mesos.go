@@ -159,7 +159,7 @@ func runMesos(ctx context.Context, opts localmesos.Options, readyFile string) er
 	}
 	if readyFile != "" {
 		raw, _ := json.Marshal(map[string]any{"url": m.URL(), "pid": os.Getpid()})
-		if err := writeWhole(readyFile, 0o600, content(append(raw, '\n'))); err != nil {
+		if err := writeAtomically(readyFile, 0o600, content(append(raw, '\n'))); err != nil {
 			m.Close()
 			return err
 		}

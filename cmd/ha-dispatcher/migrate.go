@@ -95,15 +95,15 @@ func (f *migrateFlags) run(ctx context.Context) error {
 // nothing.
 func progressTo(w io.Writer) func(step string, done, total int) {
 	var current string
-	var said time.Time
+	var lastPrinted time.Time
 	return func(step string, done, total int) {
 		if done > 0 && step != current {
-			current, said = step, time.Now()
+			current, lastPrinted = step, time.Now()
 		}
-		if done > 0 && time.Since(said) < time.Second {
+		if done > 0 && time.Since(lastPrinted) < time.Second {
 			return
 		}
-		said = time.Now()
+		lastPrinted = time.Now()
 		fmt.Fprintf(w, "%d of %d drivers %s\n", done, total, step)
 	}
 }

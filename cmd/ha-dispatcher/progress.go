@@ -22,7 +22,7 @@ type progress struct {
 	at          time.Time
 }
 
-func (p *progress) tell(d *api.Driver) {
+func (p *progress) report(d *api.Driver) {
 	state, why := stage(d)
 	text := plain(state + why)
 	if text == p.said || state == p.state && time.Since(p.at) < sameState {
@@ -55,7 +55,7 @@ func stage(d *api.Driver) (state, why string) {
 func (p *progress) watch(ctx context.Context, c *client.Client, id string) {
 	for ctx.Err() == nil {
 		if d, err := c.Get(ctx, id); err == nil && d.FinishedAt == nil { // errors are reported elsewhere
-			p.tell(d)
+			p.report(d)
 		}
 		retry.Sleep(ctx, 500*time.Millisecond)
 	}

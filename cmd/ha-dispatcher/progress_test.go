@@ -33,7 +33,7 @@ func TestProgressOfADriver(t *testing.T) {
 			{Summary: api.Summary{State: "FINISHED", AgentHost: "h2", FinishedAt: &ended}},
 		} {
 			d.ID = "d"
-			p.tell(&d)
+			p.report(&d)
 		}
 		want := `d QUEUED: no agent has 9 cpus free
 d LAUNCHING on h1, which is fetching its files
@@ -45,10 +45,10 @@ d FINISHED
 		if out.String() != want {
 			t.Errorf("%s\nwant\n%s", out.String(), want)
 		}
-		p.tell(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("a")})
+		p.report(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("a")})
 		time.Sleep(sameState)
 		out.Reset()
-		if p.tell(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("b")}); !strings.Contains(out.String(), "b") {
+		if p.report(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("b")}); !strings.Contains(out.String(), "b") {
 			t.Error("the new reason is not told")
 		}
 	})

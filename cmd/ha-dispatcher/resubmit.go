@@ -53,7 +53,7 @@ The new driver belongs to you, even if the original was somebody else's.
 					if again {
 						return oncePerJob(drivers), nil
 					}
-					open, skipped, err = which.unrepeated(c.Context(), cl, drivers, key != "")
+					open, skipped, err = which.withoutRepeats(c.Context(), cl, drivers, key != "")
 					return open, err
 				}
 				started := map[string]bool{}

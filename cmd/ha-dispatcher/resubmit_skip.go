@@ -26,9 +26,9 @@ func oncePerJob(drivers []api.Summary) []api.Summary {
 	return slices.DeleteFunc(drivers, func(d api.Summary) bool { return selected[d.ResubmittedAs] })
 }
 
-// unrepeated splits the selected drivers into those to resubmit, and those that the same command may have dealt
+// withoutRepeats splits the selected drivers into those to resubmit, and those that the same command may have dealt
 // with before. keyed means that the command has an idempotency key.
-func (f *filter) unrepeated(ctx context.Context, cl *client.Client, drivers []api.Summary, keyed bool) (open []api.Summary, skipped []string, err error) {
+func (f *filter) withoutRepeats(ctx context.Context, cl *client.Client, drivers []api.Summary, keyed bool) (open []api.Summary, skipped []string, err error) {
 	selected := idSet(drivers)
 	for _, d := range drivers {
 		// With a key, this may be a retry. Only the server can tell, and then returns the same ids as before.

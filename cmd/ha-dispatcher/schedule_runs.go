@@ -131,10 +131,10 @@ func cancelOutcome(s, after *api.Schedule) string {
 func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name string, asJSON bool) (err error) {
 	var from, to period.End
 	if !f.failed || f.from != "" || f.to != "" {
-		if from, err = parseMoment("--from", f.from); err != nil {
+		if from, err = parseDateOrTime("--from", f.from); err != nil {
 			return err
 		}
-		if to, err = parseMoment("--to", f.to); err != nil {
+		if to, err = parseDateOrTime("--to", f.to); err != nil {
 			return err
 		}
 	}
@@ -210,8 +210,8 @@ func warnOfRepeats(times []time.Time, runs []api.Summary) {
 	}
 }
 
-// parseMoment parses a date, or a time that is in the local time zone unless the text specifies one.
-func parseMoment(flag, text string) (end period.End, err error) {
+// parseDateOrTime parses a date, or a time that is in the local time zone unless the text specifies one.
+func parseDateOrTime(flag, text string) (end period.End, err error) {
 	if end.UnmarshalText([]byte(text)) == nil {
 		return end, nil
 	}

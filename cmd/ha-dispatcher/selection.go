@@ -28,7 +28,7 @@ type several struct {
 }
 
 func (s *several) register(c *cobra.Command) {
-	s.careful = true
+	s.strict = true
 	s.filter.register(c.Flags())
 	s.finder.register(c.Flags())
 	c.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask for confirmation")

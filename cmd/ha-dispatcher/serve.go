@@ -235,12 +235,12 @@ func (f *serveFlags) config() (node.Config, error) {
 		Master:     strings.TrimPrefix(f.master, "mesos://"), Name: f.name, Spark: spark, Version: version, Backends: f.backends,
 		Logger: f.logger(),
 	}
-	if onPagesPort, err := strconv.ParseBool(f.pprof); err == nil {
-		cfg.Profiling = onPagesPort
+	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
+		cfg.Profiling = onWebPort
 	} else {
 		cfg.PprofAddr = f.pprof
 	}
-	if err := joined(append(wrong, f.replication(&cfg, host), f.access(&cfg))...); err != nil {
+	if err := joinErrors(append(wrong, f.replication(&cfg, host), f.access(&cfg))...); err != nil {
 		return cfg, err
 	}
 	if f.verbose {
@@ -346,7 +346,7 @@ func (f *serveFlags) access(cfg *node.Config) error {
 	if f.authReads && f.authTokens == "" && f.restCA == "" {
 		wrong = append(wrong, usageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
 	}
-	return joined(wrong...)
+	return joinErrors(wrong...)
 }
 
 func (f *serveFlags) logger() *slog.Logger {
@@ -373,5 +373,5 @@ func (f *serveFlags) print(conf sparkconf.Conf, properties string) {
 func writeReady(path string, n *node.Node) error {
 	text := fmt.Sprintf(`{"id":%q,"pid":%d,"rest":%q,"spark":%q,"webui":%q,"pprof":%q,"at":%q}`+"\n",
 		n.ID(), os.Getpid(), n.RESTURL(), n.SparkURL(), n.WebURL(), n.PprofURL(), time.Now().Format(time.RFC3339Nano))
-	return writeWhole(path, 0o600, content([]byte(text)))
+	return writeAtomically(path, 0o600, content([]byte(text)))
 }

@@ -106,7 +106,7 @@ func (f *shuffleFlags) run(c *cobra.Command) error {
 	}
 	if f.readyFile != "" {
 		raw, _ := json.Marshal(addresses)
-		if err := writeWhole(f.readyFile, 0o600, content(append(raw, '\n'))); err != nil {
+		if err := writeAtomically(f.readyFile, 0o600, content(append(raw, '\n'))); err != nil {
 			return errors.Join(err, s.Close())
 		}
 	}

@@ -47,11 +47,11 @@ leader runs with --encryption-key-file. It replaces an earlier backup, but no ot
 	return c
 }
 
-// writeBackup is writeWhole for a backup. It refuses to replace a file with other content.
+// writeBackup is writeAtomically for a backup. It refuses to replace a file with other content.
 func writeBackup(path string, write func(*os.File) error) error {
 	st, err := os.Stat(path)
 	switch {
-	case err != nil: // a new file, or writeWhole reports it
+	case err != nil: // a new file, or writeAtomically reports it
 	case !st.Mode().IsRegular(): // a pipe or a device must be written to, not replaced
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -63,7 +63,7 @@ func writeBackup(path string, write func(*os.File) error) error {
 			return err
 		}
 	}
-	return writeWhole(path, 0o600, write)
+	return writeAtomically(path, 0o600, write)
 }
 
 // checkIsBackup returns an error unless a file starts like a backup, which may be encrypted or damaged.

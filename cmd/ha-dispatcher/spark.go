@@ -128,5 +128,5 @@ func cacheForSpark(extension string, data []byte) (string, error) {
 	if cached, err := os.ReadFile(path); err == nil && bytes.Equal(cached, data) {
 		return path, nil
 	}
-	return path, writeWhole(path, 0o600, content(data))
+	return path, writeAtomically(path, 0o600, content(data))
 }

@@ -96,7 +96,7 @@ func printDriver(out *os.File, d *api.Driver) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	row := func(name string, value any) { fmt.Fprintf(w, "%s\t%s\n", name, plain(fmt.Sprint(value))) }
 	row("id", d.ID)
-	fmt.Fprintf(w, "state\t%s\n", painter(out)(d.State))
+	fmt.Fprintf(w, "state\t%s\n", stateColorizer(out)(d.State))
 	if d.Reason != "" {
 		row("reason", d.Reason)
 	}

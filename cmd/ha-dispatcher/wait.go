@@ -37,25 +37,25 @@ func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *clientFlag
 	for _, w := range warnings {
 		fmt.Fprintln(os.Stderr, "warning:", plain(w))
 	}
-	told := &progress{out: os.Stderr}
+	reporter := &progress{out: os.Stderr}
 	if cf.json {
-		told.out = io.Discard
+		reporter.out = io.Discard
 	}
 	if a.follow {
 		fmt.Fprintln(os.Stderr, id)
 		reading, stop := context.WithCancel(ctx)
 		var watching sync.WaitGroup
-		watching.Go(func() { told.watch(reading, c, id) })
+		watching.Go(func() { reporter.watch(reading, c, id) })
 		err := followLogs(ctx, cf, id)
 		stop()
 		watching.Wait()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "cannot print the output:", err)
 		}
-		return await(ctx, c, cf, id, io.Discard, told)
+		return await(ctx, c, cf, id, io.Discard, reporter)
 	}
 	if a.wait {
-		return await(ctx, c, cf, id, os.Stdout, told)
+		return await(ctx, c, cf, id, os.Stdout, reporter)
 	}
 	if cf.json {
 		return printJSON(os.Stdout, reply)
@@ -101,7 +101,7 @@ func explained(d *api.Driver) bool {
 }
 
 // await waits until a driver has ended, and reports its progress.
-func await(ctx context.Context, c *client.Client, cf *clientFlags, id string, out io.Writer, told *progress) error {
+func await(ctx context.Context, c *client.Client, cf *clientFlags, id string, out io.Writer, reporter *progress) error {
 	unexplained := 0
 	for {
 		d, err := c.Get(ctx, id)
@@ -111,7 +111,7 @@ func await(ctx context.Context, c *client.Client, cf *clientFlags, id string, ou
 		if err != nil { // not exitUnavailable, or a script would submit it again
 			return &exitError{exitUnknown, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err)}
 		}
-		told.tell(d)
+		reporter.report(d)
 		if d.FinishedAt != nil && !explained(d) && unexplained < reasonPolls {
 			unexplained++ // the leader reads its stderr only after it has ended
 		} else if d.FinishedAt != nil {

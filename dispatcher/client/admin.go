@@ -53,7 +53,7 @@ func (c *Client) ResetFramework(ctx context.Context) (*api.Cluster, error) {
 
 // Verify compares checksums of the nodes' states. A difference is reported in the result, not as an error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", harmless: true, extra: api.ClusterChangeLimit})
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", readOnly: true, extra: api.ClusterChangeLimit})
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 func (c *Client) prefer(ctx context.Context, node string) {
 	for i, server := range c.servers {
 		if c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server).node == node {
-			c.good.Store(int64(i))
+			c.preferred.Store(int64(i))
 			return
 		}
 	}
@@ -127,7 +127,7 @@ func (c *Client) transferByProxy(ctx context.Context, method, path string, in io
 		answered := errors.As(err, &refused)
 		switch {
 		case answered && refused.lostByProxy() && in != nil:
-			return conclude(err, true)
+			return withOutcome(err, true)
 		case answered && refused.lostByProxy(), answered && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted:
 		case errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown):
 		default:
@@ -170,7 +170,7 @@ func (c *Client) transfer(ctx context.Context, server, method, path string, in i
 	req.Header.Set("Content-Type", "application/octet-stream")
 	reply, err := c.http.Do(req)
 	if err != nil {
-		return conclude(fmt.Errorf("%w: %w", ErrUnavailable, err), sent.Load() && in != nil)
+		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), sent.Load() && in != nil)
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {

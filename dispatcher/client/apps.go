@@ -43,7 +43,7 @@ func (c *Client) RegisterApp(ctx context.Context, a api.Application, key string,
 	if err := reply.decode(st); err != nil {
 		return nil, false, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
-	c.remember(st.Nodes)
+	c.setMembers(st.Nodes)
 	return st, reply.status == http.StatusOK, nil
 }
 
@@ -56,7 +56,7 @@ func (c *Client) ForApp(a *api.AppRegistration) *Client {
 	}
 	own := &Client{cfg: c.cfg, servers: c.servers, http: c.http}
 	own.cfg.Token = a.Secret
-	own.good.Store(c.good.Load())
+	own.preferred.Store(c.preferred.Load())
 	own.members.Store(c.members.Load())
 	return own
 }
@@ -153,13 +153,13 @@ func (c *Client) changeApp(ctx context.Context, method, path string, change any)
 // ErrNotOffered.
 func (c *Client) AppEvents(ctx context.Context, id string, since uint64) iter.Seq2[api.AppEvent, error] {
 	return func(yield func(api.AppEvent, error) bool) {
-		f := &follower[api.AppEvent]{c: c, path: appPath(id, "/events"), last: since}
+		f := &eventReader[api.AppEvent]{c: c, path: appPath(id, "/events"), last: since}
 		if since == 0 {
 			f.last = FromNow
 		}
 		f.yield = func(e api.AppEvent) bool {
 			if e.App != nil {
-				c.remember(e.App.Nodes)
+				c.setMembers(e.App.Nodes)
 			}
 			return yield(e, nil) && (e.App == nil || !e.App.Over())
 		}

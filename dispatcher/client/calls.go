@@ -35,7 +35,7 @@ func (c *Client) DryRun(ctx context.Context, r api.CreateRequest) (*api.DryRun, 
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/drivers/dry-run", body: body, harmless: true})
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/drivers/dry-run", body: body, readOnly: true})
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (c *Client) change(ctx context.Context, r *request) (*api.SubmissionRespons
 	}
 	if !reply.Success {
 		outcome := api.OutcomeNotExecuted
-		if a.maybe && r.body != nil { // the queue may have had room for an earlier attempt, whose response was lost
+		if a.maybeExecuted && r.body != nil { // the queue may have had room for an earlier attempt, whose response was lost
 			outcome = api.OutcomeUnknown
 		}
 		return reply, &APIError{Server: a.server, Status: http.StatusOK, Message: reply.Message, Outcome: outcome}
@@ -136,7 +136,7 @@ func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
 		if out.Leader != "" {
 			break
 		}
-		c.good.Add(1) // this node may be cut off from the others
+		c.preferred.Add(1) // this node may be cut off from the others
 	}
 	return out, nil
 }

@@ -37,12 +37,12 @@ type Config struct {
 
 // Client is a client for one cluster. It is safe for concurrent use.
 type Client struct {
-	cfg     Config
-	servers []string                 // in cfg
-	members atomic.Pointer[[]string] // other members learned from the cluster; may be nil
-	http    *http.Client
-	good    atomic.Int64 // index of the last server that responded
-	reached atomic.Bool  // a server has responded
+	cfg       Config
+	servers   []string                 // in cfg
+	members   atomic.Pointer[[]string] // other members learned from the cluster; may be nil
+	http      *http.Client
+	preferred atomic.Int64 // index of the last server that responded
+	reached   atomic.Bool  // a server has responded
 }
 
 // New creates a client. It does not connect yet.

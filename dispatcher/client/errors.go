@@ -89,7 +89,7 @@ func apiError(server string, reply *http.Response, body []byte) *APIError {
 	e := &APIError{Server: server, Status: reply.StatusCode}
 	var r api.ErrorResponse
 	if err := json.Unmarshal(body, &r); err != nil || r.Message == "" {
-		e.kind, e.Message = notFromNode, describeForeign(server, reply, body)
+		e.kind, e.Message = notFromNode, describeProxyResponse(server, reply, body)
 		return e
 	}
 	e.Message, e.Outcome = r.Message, r.Outcome
@@ -121,8 +121,8 @@ func unknownRoute(e *APIError) bool {
 // wellFormed is false if an id such as "" or ".." has turned a path into a different one.
 func wellFormed(escaped string) bool { return path.Clean(escaped) == escaped }
 
-// describeForeign describes a response that no node has written.
-func describeForeign(server string, reply *http.Response, body []byte) string {
+// describeProxyResponse describes a response that no node has written.
+func describeProxyResponse(server string, reply *http.Response, body []byte) string {
 	const most = 500
 	text := strings.TrimSpace(string(body))
 	if len(text) > most {

@@ -71,7 +71,7 @@ func TestResponsesOfAProxyAreNotThoseOfANode(t *testing.T) {
 
 func TestAClientBehindAProxyIgnoresTheAddressesOfNodes(t *testing.T) {
 	c := tryingOnce(t, "http://127.0.0.1:1/prefix")
-	c.remember([]string{"http://127.0.0.1:2"})
+	c.setMembers([]string{"http://127.0.0.1:2"})
 	if got := c.search().servers; len(got) != 1 {
 		t.Errorf("got %q, want only the proxy", got)
 	}

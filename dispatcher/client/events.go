@@ -20,9 +20,9 @@ import (
 const FromNow = ^uint64(0)
 
 const (
-	// silence is how long a stream may be silent before it counts as broken;
+	// idleTimeout is how long a stream may be silent before it counts as broken;
 	// servers send a heartbeat every 15 s.
-	silence = time.Minute
+	idleTimeout = time.Minute
 	// maxEvent is the maximum length of a line in a stream.
 	maxEvent = 4 << 20
 )
@@ -37,7 +37,7 @@ const (
 // solve, or ErrUnavailable if no server was reachable for Config.RetryFor.
 func (c *Client) Events(ctx context.Context, since uint64) iter.Seq2[api.Event, error] {
 	return func(yield func(api.Event, error) bool) {
-		f := &follower[api.Event]{c: c, path: "/v1/events", last: since}
+		f := &eventReader[api.Event]{c: c, path: "/v1/events", last: since}
 		f.yield = func(e api.Event) bool { return yield(e, nil) }
 		if err := f.run(ctx); err != nil {
 			yield(api.Event{}, err)
@@ -45,8 +45,8 @@ func (c *Client) Events(ctx context.Context, since uint64) iter.Seq2[api.Event, 
 	}
 }
 
-// follower reads one sequence of events over any number of connections.
-type follower[T any] struct {
+// eventReader reads one sequence of events over any number of connections.
+type eventReader[T any] struct {
 	c    *Client
 	path string
 	// last is the id of the last event, or FromNow. Events without an id belong
@@ -59,7 +59,7 @@ type follower[T any] struct {
 
 var errStopped = errors.New("the caller stopped")
 
-func (f *follower[T]) run(ctx context.Context) error {
+func (f *eventReader[T]) run(ctx context.Context) error {
 	for s := f.c.search(); ; {
 		f.served = false
 		err := f.follow(ctx, s.server())
@@ -79,7 +79,7 @@ func (f *follower[T]) run(ctx context.Context) error {
 }
 
 // follow reads one stream until it breaks.
-func (f *follower[T]) follow(ctx context.Context, server string) error {
+func (f *eventReader[T]) follow(ctx context.Context, server string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watchdog := time.AfterFunc(f.c.cfg.AttemptTimeout, cancel)
@@ -101,12 +101,12 @@ func (f *follower[T]) follow(ctx context.Context, server string) error {
 	lines.Buffer(make([]byte, 0, 16<<10), maxEvent)
 	var id, kind, data string
 	for lines.Scan() {
-		watchdog.Reset(silence)
+		watchdog.Reset(idleTimeout)
 		line := lines.Text()
 		switch name, value, _ := strings.Cut(line, ": "); {
 		case strings.HasPrefix(line, ": changes from "):
 			if f.begin(strings.TrimPrefix(line, ": changes from ")) {
-				f.c.meet(ctx, server)
+				f.c.discoverMembers(ctx, server)
 			}
 		case line == ":": // by the first heartbeat, the server has had time to catch up
 			f.missing = 0
@@ -117,11 +117,11 @@ func (f *follower[T]) follow(ctx context.Context, server string) error {
 		case name == "data":
 			data = value
 		case line == "":
-			if kind == api.EventReset && f.elsewhere() {
+			if kind == api.EventReset && f.shouldTryAnotherServer() {
 				return fmt.Errorf("%s: the node does not have the changes after number %d", server, f.last)
 			}
 			if kind == api.EventNode {
-				f.c.meet(ctx, server)
+				f.c.discoverMembers(ctx, server)
 			}
 			f.served = true
 			if err := f.event(id, data); err != nil {
@@ -139,8 +139,8 @@ func (f *follower[T]) follow(ctx context.Context, server string) error {
 // begin records where a stream of changes starts, so that it can be continued
 // even if it breaks before its first event. It returns false for an application's
 // stream, which starts with a snapshot that must be read completely first.
-func (f *follower[T]) begin(first string) (changes bool) {
-	if _, changes = any(f).(*follower[api.Event]); !changes {
+func (f *eventReader[T]) begin(first string) (changes bool) {
+	if _, changes = any(f).(*eventReader[api.Event]); !changes {
 		return false
 	}
 	if n, err := strconv.ParseUint(first, 10, 64); err == nil && n > 0 && f.last == FromNow {
@@ -149,9 +149,9 @@ func (f *follower[T]) begin(first string) (changes bool) {
 	return true
 }
 
-// elsewhere reports whether to try another server for the changes after the last event, because this one does
+// shouldTryAnotherServer reports whether to try another server for the changes after the last event, because this one does
 // not have them yet or has dropped them. If most servers lack them, they are gone.
-func (f *follower[T]) elsewhere() bool {
+func (f *eventReader[T]) shouldTryAnotherServer() bool {
 	if f.last == FromNow {
 		return false
 	}
@@ -161,7 +161,7 @@ func (f *follower[T]) elsewhere() bool {
 
 // event processes the lines before a blank line. An id without data only
 // updates the position.
-func (f *follower[T]) event(id, data string) error {
+func (f *eventReader[T]) event(id, data string) error {
 	var e T
 	if data != "" {
 		if err := json.Unmarshal([]byte(data), &e); err != nil {

@@ -32,7 +32,7 @@ type LogOptions struct {
 // server: the first one may be paused or cut off.
 const quiet = 15 * time.Second
 
-var errQuiet = errors.New("no output")
+var errNoOutput = errors.New("no output")
 
 // Logs writes the output of a driver to w, byte for byte. It continues at another server if one
 // fails.
@@ -121,14 +121,14 @@ func (l *logReader) next(d *api.Driver) bool {
 
 // read copies the rest of a task's output.
 func (l *logReader) read(ctx context.Context) error {
-	s, noticed := l.c.search(), ""
+	s, lastNotice := l.c.search(), ""
 	if !l.o.Follow {
-		s.lacking = append(s.lacking, http.StatusGatewayTimeout) // a connection to the agent
+		s.serverSpecific = append(s.serverSpecific, http.StatusGatewayTimeout) // a connection to the agent
 	}
 	for {
 		before := l.offset
 		err := l.stream(ctx, s.server())
-		if errors.Is(err, errQuiet) || l.offset > before {
+		if errors.Is(err, errNoOutput) || l.offset > before {
 			s.served()
 			l.stale = false
 		}
@@ -147,8 +147,8 @@ func (l *logReader) read(ctx context.Context) error {
 			return ctx.Err()
 		case status == http.StatusGatewayTimeout && l.o.Follow: // the agent may return, or the driver starts elsewhere
 			s.since = time.Now()
-			if noticed != refused.Message {
-				noticed = refused.Message
+			if lastNotice != refused.Message {
+				lastNotice = refused.Message
 				l.o.Notice(err)
 			}
 		case status == http.StatusNotFound && l.stale:
@@ -209,10 +209,10 @@ func (l *logReader) stream(ctx context.Context, server string) error {
 	}
 	l.o.Tail, l.begun = nil, true // resume by offset from now on
 	if l.o.Follow {
-		l.c.meet(ctx, server)
+		l.c.discoverMembers(ctx, server)
 	}
 	watchdog.Stop()
-	watchdog = time.AfterFunc(quiet, func() { cancel(errQuiet) })
+	watchdog = time.AfterFunc(quiet, func() { cancel(errNoOutput) })
 	buf := make([]byte, 64<<10)
 	for {
 		watchdog.Reset(quiet)
@@ -227,8 +227,8 @@ func (l *logReader) stream(ctx context.Context, server string) error {
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
-		case err != nil && errors.Is(context.Cause(ctx), errQuiet):
-			return errQuiet
+		case err != nil && errors.Is(context.Cause(ctx), errNoOutput):
+			return errNoOutput
 		case err != nil:
 			return fmt.Errorf("%s: %w", server, err)
 		}

@@ -26,57 +26,57 @@ type request struct {
 	key    string // idempotency key
 	// ifMatch is the revision that the request is about, or empty.
 	ifMatch string
-	// harmless marks a POST that changes nothing.
-	harmless bool
+	// readOnly marks a POST that changes nothing.
+	readOnly bool
 	// extra is additional time for the server, on top of the AttemptTimeout.
 	extra time.Duration
 }
 
 // reads reports whether the request changes nothing.
-func (r *request) reads() bool { return r.method == http.MethodGet || r.harmless }
+func (r *request) reads() bool { return r.method == http.MethodGet || r.readOnly }
 
 // repeatable reports whether the request is idempotent.
 func (r *request) repeatable() bool { return r.reads() || r.key != "" }
 
 // attempt is the result of one request to one server.
 type attempt struct {
-	server string
-	node   string // that responded
-	status int
-	body   []byte // of a successful response
-	err    error
-	retry  bool // retrying is safe and may help
-	maybe  bool // it may have been executed
+	server        string
+	node          string // that responded
+	status        int
+	body          []byte // of a successful response
+	err           error
+	retry         bool // retrying is safe and may help
+	maybeExecuted bool // it may have been executed
 }
 
 const maxReply = 64 << 20
 
 // do sends r until a server responds, or until retrying is unsafe or too late.
 func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
-	maybe := false
+	maybeExecuted := false
 	for s := c.search(); ; {
 		a := c.attempt(ctx, r, s.server())
-		maybe = maybe || a.maybe
+		maybeExecuted = maybeExecuted || a.maybeExecuted
 		if a.err == nil {
-			c.good.Store(int64(s.index))
-			a.maybe = maybe
+			c.preferred.Store(int64(s.index))
+			a.maybeExecuted = maybeExecuted
 			return a, nil
 		}
 		if !a.retry {
-			return nil, conclude(a.err, maybe)
+			return nil, withOutcome(a.err, maybeExecuted)
 		}
 		if err := s.next(ctx, a.err); err != nil {
-			return nil, conclude(err, maybe)
+			return nil, withOutcome(err, maybeExecuted)
 		}
 	}
 }
 
-// conclude adds that an earlier attempt may have been executed, unless the
+// withOutcome adds that an earlier attempt may have been executed, unless the
 // error itself settles the question.
-func conclude(err error, maybe bool) error {
+func withOutcome(err error, maybeExecuted bool) error {
 	var refused *APIError
 	final := errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusUnprocessableEntity)
-	if !maybe || final || errors.Is(err, ErrOutcomeUnknown) {
+	if !maybeExecuted || final || errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
@@ -94,13 +94,13 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 	}
 	if err != nil {
 		a.err = fmt.Errorf("%s: %w", server, err)
-		a.maybe = sent.Load() && !r.reads()
-		a.retry = !a.maybe || r.repeatable()
+		a.maybeExecuted = sent.Load() && !r.reads()
+		a.retry = !a.maybeExecuted || r.repeatable()
 		return a
 	}
 	a.node = reply.Header.Get("X-Ha-Dispatcher-Node")
 	if a.status = reply.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
-		a.judge(r, apiError(server, reply, a.body))
+		a.classifyRefusal(r, apiError(server, reply, a.body))
 	}
 	return a
 }
@@ -113,12 +113,12 @@ func watch(ctx context.Context) (_ context.Context, sent *atomic.Bool) {
 	}), sent
 }
 
-// judge decides whether a retry is safe after a refusal.
-func (a *attempt) judge(r *request, e *APIError) {
+// classifyRefusal decides whether a retry is safe after a refusal.
+func (a *attempt) classifyRefusal(r *request, e *APIError) {
 	a.err = e
-	a.maybe = (e.Outcome == api.OutcomeUnknown || e.lostByProxy()) && !r.reads()
-	harmless := e.Outcome == api.OutcomeNotExecuted || e.Status < http.StatusInternalServerError || e.Status == http.StatusNotImplemented
-	a.retry = harmless || r.repeatable()
+	a.maybeExecuted = (e.Outcome == api.OutcomeUnknown || e.lostByProxy()) && !r.reads()
+	notExecuted := e.Outcome == api.OutcomeNotExecuted || e.Status < http.StatusInternalServerError || e.Status == http.StatusNotImplemented
+	a.retry = notExecuted || r.repeatable()
 }
 
 // send sends r once. lastEvent is for event streams.

@@ -21,17 +21,17 @@ type search struct {
 	backoff retry.Backoff // between rounds, in which each server is tried
 	since   time.Time     // start of the current run of failures
 	failed  []error       // this round's errors, one per server
-	// lacking lists the HTTP statuses that apply only to the current server.
-	lacking []int
+	// serverSpecific lists the HTTP statuses that apply only to the current server.
+	serverSpecific []int
 }
 
 func (c *Client) search() *search {
 	s := &search{c: c, since: time.Now(), backoff: retry.Backoff{Least: 50 * time.Millisecond, Most: time.Second}}
-	s.learn()
-	s.index = int(c.good.Load()) % len(s.servers)
-	s.lacking = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotImplemented, http.StatusInternalServerError}
+	s.refreshServers()
+	s.index = int(c.preferred.Load()) % len(s.servers)
+	s.serverSpecific = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotImplemented, http.StatusInternalServerError}
 	if c.cfg.Stale {
-		s.lacking = append(s.lacking, http.StatusNotFound)
+		s.serverSpecific = append(s.serverSpecific, http.StatusNotFound)
 	}
 	return s
 }
@@ -42,10 +42,10 @@ func (s *search) server() string { return s.servers[s.index] }
 func (s *search) served() {
 	s.since, s.failed = time.Now(), nil
 	s.backoff.Reset()
-	s.learn()
+	s.refreshServers()
 }
 
-func (s *search) learn() {
+func (s *search) refreshServers() {
 	s.servers = s.c.servers
 	if more := s.c.members.Load(); more != nil {
 		s.servers = append(slices.Clip(s.servers), *more...)
@@ -56,7 +56,7 @@ func (s *search) learn() {
 // next moves to the next server after err, pausing after each round. It returns an error if there is no point in
 // continuing: all servers would fail the same way, or none has worked for Config.RetryFor.
 func (s *search) next(ctx context.Context, err error) error {
-	if s.shared(err) {
+	if s.refusedByAll(err) {
 		return err
 	}
 	s.failed = append(s.failed, err)
@@ -66,7 +66,7 @@ func (s *search) next(ctx context.Context, err error) error {
 	}
 	round := s.failed
 	s.failed = nil
-	if err := s.conclude(round); err != nil {
+	if err := s.permanentError(round); err != nil {
 		return err
 	}
 	if ctx.Err() == nil && time.Since(s.since) <= s.c.cfg.RetryFor && s.backoff.Wait(ctx) {
@@ -79,21 +79,21 @@ func (s *search) next(ctx context.Context, err error) error {
 	return err
 }
 
-// conclude returns an error if the next round would end like this one.
-func (s *search) conclude(round []error) error {
-	lacking := 0
+// permanentError returns an error if the next round would end like this one.
+func (s *search) permanentError(round []error) error {
+	serverSpecific := 0
 	for _, err := range round {
 		var refused *APIError
 		if errors.As(err, &refused) && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden) {
 			return err // and no other server has accepted it
 		}
-		if refused != nil && s.lacks(refused) || s.c.misdirected(err) {
-			lacking++
+		if refused != nil && s.isServerSpecific(refused) || s.c.misdirected(err) {
+			serverSpecific++
 		}
 	}
 	last := round[len(round)-1]
 	switch {
-	case lacking < len(round):
+	case serverSpecific < len(round):
 		return nil
 	case s.c.misdirected(last):
 		return fmt.Errorf("%w: %w", ErrUnavailable, last)
@@ -101,29 +101,29 @@ func (s *search) conclude(round []error) error {
 	return last
 }
 
-// shared reports whether every server would refuse the request.
-func (s *search) shared(err error) bool {
+// refusedByAll reports whether every server would refuse the request.
+func (s *search) refusedByAll(err error) bool {
 	var refused *APIError
 	if !errors.As(err, &refused) {
 		return false
 	}
-	return strings.HasPrefix(refused.Message, heldBack) || refused.Status < http.StatusInternalServerError &&
-		refused.Status != http.StatusTooManyRequests && !s.lacks(refused)
+	return strings.HasPrefix(refused.Message, limitRefusalPrefix) || refused.Status < http.StatusInternalServerError &&
+		refused.Status != http.StatusTooManyRequests && !s.isServerSpecific(refused)
 }
 
-// lacks reports whether a refusal applies only to the server that sent it.
-func (s *search) lacks(refused *APIError) bool {
+// isServerSpecific reports whether a refusal applies only to the server that sent it.
+func (s *search) isServerSpecific(refused *APIError) bool {
 	return refused.kind == noRoute || refused.kind == notFromNode && refused.Status < http.StatusInternalServerError && refused.Status != http.StatusTooManyRequests ||
-		slices.Contains(s.lacking, refused.Status)
+		slices.Contains(s.serverSpecific, refused.Status)
 }
 
-// heldBack begins the refusal of a driver because a limit or a pause holds back too many others; the name of
+// limitRefusalPrefix begins the refusal of a driver because a limit or a pause holds back too many others; the name of
 // the limit follows. That lasts until drivers end or an operator acts, so the caller is told at once.
-const heldBack = "Already reached maximum submission size: "
+const limitRefusalPrefix = "Already reached maximum submission size: "
 
-// meet asks a server for the cluster's members, because all servers in Config may be replaced while a stream is
+// discoverMembers asks a server for the cluster's members, because all servers in Config may be replaced while a stream is
 // open. A client that uses only HTTPS ignores other addresses.
-func (c *Client) meet(ctx context.Context, server string) {
+func (c *Client) discoverMembers(ctx context.Context, server string) {
 	a := c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server)
 	var now api.Cluster
 	if a.err != nil || a.decode(&now) != nil {
@@ -133,10 +133,10 @@ func (c *Client) meet(ctx context.Context, server string) {
 	for _, n := range now.Nodes {
 		urls = append(urls, n.REST)
 	}
-	c.remember(urls)
+	c.setMembers(urls)
 }
 
-func (c *Client) remember(members []string) {
+func (c *Client) setMembers(members []string) {
 	if len(members) == 0 || c.proxied() { // older servers send none
 		return
 	}

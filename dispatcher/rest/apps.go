@@ -36,7 +36,7 @@ func (n appNode) Mount(routes []routing.Route[apps.Exchange]) {
 		}
 		n.s.appRoutes = append(n.s.appRoutes, &route{
 			name: r.Name, path: r.Path, role: r.Role, readable: r.Readable, private: r.Private,
-			stream: r.Stream, large: r.Large, quiet: r.Quiet, event: r.Event, methods: methods, parameters: r.Parameters,
+			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, event: r.Event, methods: methods, parameters: r.Parameters,
 		})
 	}
 }
@@ -69,7 +69,7 @@ func (a appExchange) ID() string               { return a.x.arg }
 func (a appExchange) Executor() string         { return a.x.executor }
 func (a appExchange) Decode(v any) error       { return a.x.readInto(v).err() }
 func (a appExchange) Enter() error             { return a.x.admit().err() }
-func (a appExchange) Leave()                   { a.x.leave() }
+func (a appExchange) Leave()                   { a.x.releaseSlot() }
 func (a appExchange) SetDetail(text string)    { a.x.detail = text }
 func (a appExchange) Reply(v any)              { a.x.replyJSON(v) }
 
@@ -89,7 +89,7 @@ func (a appExchange) BeginChange() (api.Request, error) {
 }
 
 func (a appExchange) CheckFramework(app *api.Application) error { return a.x.checkFramework(app).err() }
-func (a appExchange) FromDriver(app *fsm.App) bool              { return a.x.speaksFor(app) }
+func (a appExchange) FromDriver(app *fsm.App) bool              { return a.x.isDriverOf(app) }
 
 func (a appExchange) ReplyRegistered(app api.AppRegistration, known bool) {
 	a.x.arg = app.ID
@@ -109,19 +109,19 @@ func (a appExchange) Position() (next uint64, given bool, err error) {
 }
 
 func (a appExchange) Stream(changes sse.Source, v sse.View) (*sse.Stream, func(), error) {
-	leave, f := a.x.enter(a.x.s.appStreams, "event streams of applications")
-	return a.x.stream(changes, v), leave, f.err()
+	release, f := a.x.acquireStream(a.x.s.appStreams, "event streams of applications")
+	return a.x.stream(changes, v), release, f.err()
 }
 
 func (a appExchange) Connect() (routing.Connection, func(), error) {
 	x := a.x
-	leave, f := x.enter(x.s.appStreams, "connections of drivers")
+	release, f := x.acquireStream(x.s.appStreams, "connections of drivers")
 	return routing.Connection{
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
-		Authenticate:   func() error { return x.checkAgain().err() },
+		Authenticate:   func() error { return x.reauthenticate().err() },
 		Stopping:       x.s.stopping,
-	}, leave, f.err()
+	}, release, f.err()
 }
 
 func (a appExchange) SendOutput(find routing.FindTask) {

@@ -18,7 +18,7 @@ import (
 // audit logs who requested a change, from where, and the outcome. It logs only the ids in the request, because
 // anything else may be secret. Only the first call for a request has an effect.
 func (x *exchange) audit() {
-	if x.audited || x.route.quiet || x.route.methods[x.r.Method] == nil || !x.changes() {
+	if x.audited || x.route.noAudit || x.route.methods[x.r.Method] == nil || !x.changes() {
 		return
 	}
 	if x.r.Method == http.MethodGet && x.requiredRole() != fsm.RoleOperate {
@@ -42,8 +42,8 @@ func (x *exchange) audit() {
 func (x *exchange) requestID() string {
 	if x.id == "" {
 		x.id = x.r.Header.Get("X-Request-Id")
-		unusual := func(r rune) bool { return r <= ' ' || r > '~' }
-		if x.id == "" || len(x.id) > 128 || strings.ContainsFunc(x.id, unusual) {
+		unprintable := func(r rune) bool { return r <= ' ' || r > '~' }
+		if x.id == "" || len(x.id) > 128 || strings.ContainsFunc(x.id, unprintable) {
 			x.id = strconv.FormatUint(rand.Uint64(), 36)
 		}
 	}

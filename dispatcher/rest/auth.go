@@ -154,9 +154,9 @@ func (x *exchange) unauthorized() *failure {
 	return f
 }
 
-// checkAgain returns nil if a streaming response may continue. For example, the token may have been revoked
+// reauthenticate returns nil if a streaming response may continue. For example, the token may have been revoked
 // since the response began.
-func (x *exchange) checkAgain() *failure {
+func (x *exchange) reauthenticate() *failure {
 	return x.s.auth.check(&exchange{s: x.s, w: x.w, r: x.r, route: x.route, arg: x.arg, executor: x.executor})
 }
 
@@ -171,14 +171,14 @@ func (a *authenticator) identify(x *exchange) (caller, *failure) {
 		if user, ok := a.find(secret, name); ok {
 			return caller{user, fsm.RoleOperate, "token " + user}, nil
 		}
-		if c, f := x.ofToken(name, secret); f != nil || c.role != "" {
+		if c, f := x.callerByToken(name, secret); f != nil || c.role != "" {
 			return c, f
 		}
 	}
 	if x.r.TLS != nil && len(x.r.TLS.VerifiedChains) > 0 {
 		// It may have expired since the connection began.
 		if c := x.r.TLS.VerifiedChains[0][0]; time.Now().Before(c.NotAfter) {
-			return a.cfg.Auth.ofCertificate(nameOf(c)), nil
+			return a.cfg.Auth.callerByCertificate(nameOf(c)), nil
 		}
 	}
 	return caller{}, nil
@@ -194,8 +194,8 @@ func nameOf(c *x509.Certificate) string {
 	return cmp.Or(names...)
 }
 
-// ofCertificate returns the caller whose certificate has this name.
-func (c AuthConfig) ofCertificate(name string) caller {
+// callerByCertificate returns the caller whose certificate has this name.
+func (c AuthConfig) callerByCertificate(name string) caller {
 	role, listed := c.CertificateRoles[name]
 	if !listed {
 		role = c.CertificateRoles["*"]

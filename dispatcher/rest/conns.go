@@ -15,14 +15,14 @@ import (
 type connTable struct {
 	max int
 
-	mu    sync.Mutex
-	open  map[net.Conn]*list.Element // nil element: processing a request
-	quiet *list.List                 // of net.Conn, longest idle first
-	by    map[string]int             // open connections of each client
+	mu   sync.Mutex
+	open map[net.Conn]*list.Element // nil element: processing a request
+	idle *list.List                 // of net.Conn, longest idle first
+	by   map[string]int             // open connections of each client
 }
 
-func newConnTable(most int) *connTable {
-	return &connTable{max: most, open: make(map[net.Conn]*list.Element), quiet: list.New(), by: make(map[string]int)}
+func newConnTable(limit int) *connTable {
+	return &connTable{max: limit, open: make(map[net.Conn]*list.Element), idle: list.New(), by: make(map[string]int)}
 }
 
 // changed is an http.Server ConnState callback.
@@ -42,7 +42,7 @@ func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 	defer t.mu.Unlock()
 	e, known := t.open[c]
 	if e != nil {
-		t.quiet.Remove(e)
+		t.idle.Remove(e)
 		t.open[c] = nil
 	}
 	switch {
@@ -50,7 +50,7 @@ func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 		return t.add(c)
 	case !known: // it was evicted
 	case state == http.StateIdle:
-		t.open[c] = t.quiet.PushBack(c)
+		t.open[c] = t.idle.PushBack(c)
 	case state == http.StateClosed, state == http.StateHijacked:
 		t.remove(c)
 	}
@@ -59,17 +59,17 @@ func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 
 func (t *connTable) add(c net.Conn) (victim net.Conn) {
 	client := clientOf(c)
-	greedy := t.by[client] > t.max-len(t.open)
+	overShare := t.by[client] > t.max-len(t.open)
 	t.by[client]++
-	t.open[c] = t.quiet.PushBack(c)
-	if !greedy && len(t.open) <= t.max {
+	t.open[c] = t.idle.PushBack(c)
+	if !overShare && len(t.open) <= t.max {
 		return nil
 	}
-	e := t.quiet.Front()
-	for greedy && clientOf(e.Value.(net.Conn)) != client {
+	e := t.idle.Front()
+	for overShare && clientOf(e.Value.(net.Conn)) != client {
 		e = e.Next() // the last one is c
 	}
-	victim = t.quiet.Remove(e).(net.Conn)
+	victim = t.idle.Remove(e).(net.Conn)
 	t.remove(victim)
 	return victim
 }

@@ -34,8 +34,8 @@ func TestAClientWithManyRequestsLeavesConnectionsToOthers(t *testing.T) {
 	for c := range table.open {
 		table.changed(c, http.StateClosed)
 	}
-	if len(table.open)+len(table.by)+table.quiet.Len() > 0 {
-		t.Errorf("got open connections %v, by client %v, and %d idle ones, want none", table.open, table.by, table.quiet.Len())
+	if len(table.open)+len(table.by)+table.idle.Len() > 0 {
+		t.Errorf("got open connections %v, by client %v, and %d idle ones, want none", table.open, table.by, table.idle.Len())
 	}
 }
 

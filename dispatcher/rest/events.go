@@ -30,19 +30,19 @@ const (
 // id is the number of its change, which is the same on every node, so a reader
 // whose node goes away can continue on another one.
 func (x *exchange) events() {
-	leave, f := x.enter(x.s.streams, "event streams")
+	release, f := x.acquireStream(x.s.streams, "event streams")
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	defer leave()
+	defer release()
 	feed := x.s.service.Feed()
 	next, f := x.firstChange(feed)
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	st := x.stream(feed, everything{x.s.service, &x.s.encoded})
+	st := x.stream(feed, clusterView{x.s.service, &x.s.encoded})
 	st.Next = next
 	st.Pause = func() time.Duration { return min(time.Duration(x.s.streams.count()-1)*pausePerReader, maxPause) }
 	if st.Open() == nil {
@@ -55,7 +55,7 @@ func (x *exchange) stream(changes sse.Source, v sse.View) *sse.Stream {
 	response := sse.Response{
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
-		Allowed:        func() bool { return x.checkAgain() == nil },
+		Allowed:        func() bool { return x.reauthenticate() == nil },
 		Heartbeat:      x.s.cfg.Limits.EventHeartbeat, Stopping: x.s.stopping,
 	}
 	return &sse.Stream{Response: response, Feed: changes, View: v}
@@ -83,30 +83,30 @@ func oldest(feed *fsm.Feed) uint64 {
 	}))
 }
 
-// everything is the view of the feed for GET /v1/events.
-type everything struct {
+// clusterView is the view of the feed for GET /v1/events.
+type clusterView struct {
 	service *service
 	encoded *sse.Shared[[]byte]
 }
 
-func (everything) Reset(st *sse.Stream) {
+func (clusterView) Reset(st *sse.Stream) {
 	st.Next = st.Feed.Next()
 	st.Append(st.Next-1, api.EventReset, api.Event{Type: api.EventReset, Change: st.Next - 1})
 }
 
-func (v everything) Show(st *sse.Stream, c *fsm.Change) {
+func (v clusterView) Show(st *sse.Stream, c *fsm.Change) {
 	st.AppendEncoded(c.Number, v.encoded.Get(c, func(c *fsm.Change) []byte {
 		e := event(c)
 		return sse.Encode(e.Type, e)
 	}))
 }
 
-func (everything) Idle(*sse.Stream) {}
+func (clusterView) Idle(*sse.Stream) {}
 
-func (everything) Tick(*sse.Stream) {}
+func (clusterView) Tick(*sse.Stream) {}
 
 // Beat also ends the stream if this node is cut off, so that the reader switches to a more current node.
-func (v everything) Beat(st *sse.Stream) {
+func (v clusterView) Beat(st *sse.Stream) {
 	st.AppendHeartbeat(sse.NoID)
 	st.Done = v.service.Leader() == ""
 }

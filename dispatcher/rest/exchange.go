@@ -42,7 +42,7 @@ var jsonContentType = []string{"application/json;charset=utf-8"}
 
 // reply sends a complete response with a JSON body.
 func (x *exchange) reply(status int, body []byte) {
-	defer x.leave() // not earlier: the response takes memory until the client has read it
+	defer x.releaseSlot() // not earlier: the response takes memory until the client has read it
 	x.status = status
 	x.audit() // first, so that the line exists if the node dies after responding
 	h := x.w.Header()
@@ -122,10 +122,10 @@ func (x *exchange) body() (body []byte, release func(), f *failure) {
 	}
 	p := bodies.Get().(*[]byte)
 	b := (*p)[:0]
-	borrower, borrowed := x.requester(), 0
+	client, reserved := x.requester(), 0
 	release = func() {
-		if borrowed > 0 {
-			x.s.bodies.give(borrower, borrowed)
+		if reserved > 0 {
+			x.s.bodies.release(client, reserved)
 		}
 		if cap(b) <= keepBuffer {
 			*p = b[:0]
@@ -136,11 +136,11 @@ func (x *exchange) body() (body []byte, release func(), f *failure) {
 		if len(b) == cap(b) {
 			grown := max(2*cap(b), 4<<10)
 			if more := grown - cap(b); grown > keepBuffer {
-				if !x.s.bodies.take(borrower, more) {
+				if !x.s.bodies.tryAcquire(client, more) {
 					release()
 					return nil, nil, tryAgain("too many large requests at once")
 				}
-				borrowed += more
+				reserved += more
 			}
 			b = append(make([]byte, 0, grown), b...)
 		}
@@ -184,7 +184,7 @@ func (x *exchange) drain() {
 // admit takes a slot of MaxInFlight. reply releases it once the response is sent.
 func (x *exchange) admit() *failure {
 	r := x.requester()
-	if !x.s.inFlight.take(r, 1) {
+	if !x.s.inFlight.tryAcquire(r, 1) {
 		return tryAgain("the node has too many requests at once, in total or from this client")
 	}
 	x.admitted, x.holder = true, r
@@ -226,10 +226,10 @@ func (x *exchange) admitChange() (dispatcher.Request, *failure) {
 	return dispatcher.Request{Key: key, User: x.user, Address: address}, f
 }
 
-func (x *exchange) leave() {
+func (x *exchange) releaseSlot() {
 	if x.admitted {
 		x.admitted = false
-		x.s.inFlight.give(x.holder, 1)
+		x.s.inFlight.release(x.holder, 1)
 	}
 }
 
@@ -272,7 +272,7 @@ func (x *exchange) keyOfUser(key string) (string, *failure) {
 	if keysByUser := x.s.cfg.KeysByUser; keysByUser != nil && !keysByUser() {
 		// This node may just be lagging. If it used a different key, a retry would count as a new request.
 		if _, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable); err != nil {
-			return "", undecided("whether it is a retry", err)
+			return "", cannotDetermine("whether it is a retry", err)
 		}
 		if !keysByUser() {
 			return key, nil
@@ -284,13 +284,13 @@ func (x *exchange) keyOfUser(key string) (string, *failure) {
 // panicked responds to a request whose handler panicked.
 func (x *exchange) panicked(p any) {
 	if p == http.ErrAbortHandler { //nolint:errorlint // it is the value itself that net/http panics with
-		x.leave()
+		x.releaseSlot()
 		x.audit()
 		panic(p)
 	}
 	x.s.log.Error("request handler panicked", "route", x.route.name, "panic", p, "stack", string(debug.Stack()))
 	if x.status != 0 {
-		x.leave()
+		x.releaseSlot()
 		return
 	}
 	f := &failure{status: http.StatusInternalServerError, message: "Internal server error: this is a bug; see the node's log for details."}

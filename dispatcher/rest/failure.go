@@ -85,10 +85,10 @@ func tryAgain(why string) *failure {
 	}
 }
 
-// undecided is tryAgain for a question that needs a current view, which err prevented.
-func undecided(question string, err error) *failure {
+// cannotDetermine is tryAgain for a question that needs a current view, which err prevented.
+func cannotDetermine(question string, err error) *failure {
 	f := tryAgain("this node cannot tell at the moment " + question)
-	if why := unfounded(err); why != "" {
+	if why := noClusterReason(err); why != "" {
 		f.message = "The request was not executed" + why
 	} else if errors.Is(err, raftstore.ErrRemoved) {
 		f.message = "The request was not executed: " + err.Error()
@@ -108,12 +108,12 @@ func tooLarge(limit int64) *failure {
 // to be harmless means an unknown outcome.
 func classify(err error, write bool) *failure {
 	var (
-		known   *failure
-		plain   *routing.Error
-		refused *fsm.RefusedError
-		invalid *launch.InvalidError
-		bad     *malformedError
-		foreign *foreignError
+		known    *failure
+		plain    *routing.Error
+		refused  *fsm.RefusedError
+		invalid  *launch.InvalidError
+		bad      *malformedError
+		notOwner *notOwnerError
 	)
 	switch {
 	case errors.As(err, &known):
@@ -124,8 +124,8 @@ func classify(err error, write bool) *failure {
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Text(bad.text)}
 	case errors.As(err, &invalid):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + invalid.Error()}
-	case errors.As(err, &foreign):
-		return &failure{status: http.StatusForbidden, outcome: notExecuted, message: foreign.Error()}
+	case errors.As(err, &notOwner):
+		return &failure{status: http.StatusForbidden, outcome: notExecuted, message: notOwner.Error()}
 	case errors.As(err, &refused):
 		return classifyRefusal(refused)
 	case errors.Is(err, dispatcher.ErrNotFound):
@@ -176,7 +176,7 @@ func classifyWrite(err error) *failure {
 	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed):
 		return &failure{
 			status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-			message: "The request was not executed" + cmp.Or(unfounded(err), ": the cluster has no leader at the moment; try again shortly."),
+			message: "The request was not executed" + cmp.Or(noClusterReason(err), ": the cluster has no leader at the moment; try again shortly."),
 		}
 	}
 	return &failure{
@@ -189,23 +189,23 @@ func classifyRead(err error) *failure {
 	if errors.Is(err, raftstore.ErrRemoved) {
 		return &failure{status: http.StatusServiceUnavailable, message: err.Error()}
 	}
-	for _, passing := range []error{
+	for _, transient := range []error{
 		raftstore.ErrNoLeader, raftstore.ErrNotLeader, raftstore.ErrClosed, raftstore.ErrOutcomeUnknown,
 		context.Canceled, context.DeadlineExceeded,
 	} {
-		if errors.Is(err, passing) {
+		if errors.Is(err, transient) {
 			return &failure{
 				status: http.StatusServiceUnavailable, retryAfter: "1",
 				message: "The cluster has no leader at the moment, so this node cannot tell whether its data is current" +
-					cmp.Or(unfounded(err), "; try again shortly, or use ?consistency=stale to read what this node has."),
+					cmp.Or(noClusterReason(err), "; try again shortly, or use ?consistency=stale to read what this node has."),
 			}
 		}
 	}
 	return &failure{status: http.StatusInternalServerError, message: "Internal server error: " + err.Error()}
 }
 
-// unfounded returns why this node does not belong to a cluster yet, or "" if it does.
-func unfounded(err error) string {
+// noClusterReason returns why this node does not belong to a cluster yet, or "" if it does.
+func noClusterReason(err error) string {
 	if _, why, found := strings.Cut(err.Error(), raftstore.ErrNotAdmitted.Error()); found {
 		return ": this node does not belong to a cluster yet" + why + "."
 	}

@@ -7,13 +7,12 @@ import (
 	"sync"
 )
 
-// quota divides a limited number of slots, such as event streams or bytes, fairly among clients. A
+// fairLimiter divides a limited number of slots, such as event streams or bytes, fairly among clients. A
 // client gets another slot only while at least as many are free as it holds. So one client can take
 // about half of them, the next one half of the rest, and none can lock out the others. If
-// authentication is required, all clients without credentials together get at most half. It is
-// unrelated to the quotas of queues and users.
-type quota struct {
-	most int
+// authentication is required, all clients without credentials together get at most half.
+type fairLimiter struct {
+	limit int
 
 	mu        sync.Mutex
 	taken     int
@@ -21,7 +20,9 @@ type quota struct {
 	by        map[requester]int
 }
 
-func newQuota(most int) *quota { return &quota{most: most, by: make(map[requester]int)} }
+func newFairLimiter(limit int) *fairLimiter {
+	return &fairLimiter{limit: limit, by: make(map[requester]int)}
+}
 
 // requester is a user, an application or, without credentials, a network address.
 type requester struct {
@@ -52,52 +53,52 @@ func clientAt(remote string) string {
 	}
 }
 
-// take acquires n slots for the client and reports whether it succeeded. The caller must release them.
-func (q *quota) take(r requester, n int) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	free := q.most - q.taken
+// tryAcquire acquires n slots for the client and reports whether it succeeded. The caller must release them.
+func (l *fairLimiter) tryAcquire(r requester, n int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	free := l.limit - l.taken
 	if r.anonymous {
-		free = min(free, (q.most+1)/2-q.anonymous)
+		free = min(free, (l.limit+1)/2-l.anonymous)
 	}
-	if free < n || q.by[r] > free {
+	if free < n || l.by[r] > free {
 		return false
 	}
-	q.add(r, n)
+	l.add(r, n)
 	return true
 }
 
-func (q *quota) give(r requester, n int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.add(r, -n)
+func (l *fairLimiter) release(r requester, n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.add(r, -n)
 }
 
-func (q *quota) add(r requester, n int) {
-	q.taken += n
+func (l *fairLimiter) add(r requester, n int) {
+	l.taken += n
 	if r.anonymous {
-		q.anonymous += n
+		l.anonymous += n
 	}
-	if q.by[r] += n; q.by[r] == 0 {
-		delete(q.by, r)
+	if l.by[r] += n; l.by[r] == 0 {
+		delete(l.by, r)
 	}
 }
 
 // count returns how many slots are taken.
-func (q *quota) count() int {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.taken
+func (l *fairLimiter) count() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.taken
 }
 
-// enter takes a slot for a streaming response.
-func (x *exchange) enter(q *quota, what string) (leave func(), f *failure) {
+// acquireStream takes a slot for a streaming response.
+func (x *exchange) acquireStream(l *fairLimiter, what string) (release func(), f *failure) {
 	r := x.requester()
-	if !q.take(r, 1) {
+	if !l.tryAcquire(r, 1) {
 		return nil, &failure{
 			status: http.StatusTooManyRequests, outcome: notExecuted, retryAfter: "5",
 			message: "Too many " + what + " are open at this node, in total or for this client: close some, or try again shortly.",
 		}
 	}
-	return func() { q.give(r, 1) }, nil
+	return func() { l.release(r, 1) }, nil
 }

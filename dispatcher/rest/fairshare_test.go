@@ -8,28 +8,28 @@ import (
 )
 
 // takeAll takes places until the client is refused, and returns how many it got.
-func takeAll(q *quota, c requester) (n int) {
-	for q.take(c, 1) {
+func takeAll(q *fairLimiter, c requester) (n int) {
+	for q.tryAcquire(c, 1) {
 		n++
 	}
 	return n
 }
 
 func TestNoClientLocksOutTheOthers(t *testing.T) {
-	q := newQuota(256)
+	q := newFairLimiter(256)
 	greedy := takeAll(q, requester{kind: "address", name: "10.0.0.1"})
 	if greedy < 120 || greedy > 130 {
 		t.Errorf("one client got %d of 256 places, want about half", greedy)
 	}
 	for i := range 5 {
 		c := requester{kind: "address", name: fmt.Sprint("10.0.1.", i)}
-		if !q.take(c, 1) {
+		if !q.tryAcquire(c, 1) {
 			t.Errorf("%s is locked out", c.name)
 		}
-		q.give(c, 1)
+		q.release(c, 1)
 	}
 	for range greedy {
-		q.give(requester{kind: "address", name: "10.0.0.1"}, 1)
+		q.release(requester{kind: "address", name: "10.0.0.1"}, 1)
 	}
 	if q.count() != 0 || len(q.by) != 0 {
 		t.Errorf("got %d slots taken by %v, want none", q.count(), q.by)
@@ -38,7 +38,7 @@ func TestNoClientLocksOutTheOthers(t *testing.T) {
 
 // However many addresses somebody has.
 func TestClientsWithCredentialsComeBeforeThoseWithout(t *testing.T) {
-	q := newQuota(256)
+	q := newFairLimiter(256)
 	anonymous := 0
 	for i := range 1000 {
 		anonymous += takeAll(q, requester{kind: "address", name: fmt.Sprint(i), anonymous: true})

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// logPace is how often a followed file is polled.
-	logPace = time.Second
+	// logPollInterval is how often a followed file is polled.
+	logPollInterval = time.Second
 	// maxTail is how many bytes from the end of a file are searched for the last lines.
 	maxTail = 16 << 20
 	// logPage is the size of each read in that search.
@@ -92,12 +92,12 @@ func (x *exchange) logs(find func(*logStream, *fsm.View) (routing.Task, *failure
 		x.fail(f)
 		return
 	}
-	leave, f := x.enter(x.s.logStreams, "readers of output")
+	release, f := x.acquireStream(x.s.logStreams, "readers of output")
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	defer leave()
+	defer release()
 	l := &logStream{x: x, q: q, offset: q.offset, find: find}
 	if f := l.run(x.r.Context(), consistency); f != nil {
 		if l.begun {
@@ -139,13 +139,13 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 			return nil // or the client is gone
 		}
 		select {
-		case <-time.After(logPace):
+		case <-time.After(logPollInterval):
 		case <-ctx.Done():
 			return nil
 		case <-l.x.s.stopping:
 			return tryAgain("the node is stopping")
 		}
-		if f := l.x.checkAgain(); f != nil {
+		if f := l.x.reauthenticate(); f != nil {
 			return f
 		}
 		c = dispatcher.Stale

@@ -225,7 +225,7 @@ func isBoolean(v string) bool {
 
 var propertyRules = [...]struct {
 	key, kind, allowed string
-	holds              func(string) bool
+	valid              func(string) bool
 }{
 	{sparkconf.Supervise.Name, "boolean", "true or false", isBoolean},
 	{sparkconf.DriverCores.Name, "numeric", "a number such as 1 or 0.5", isNumeric},
@@ -241,7 +241,7 @@ func (m *createMessage) validateProperties() error {
 	}
 	for i := range propertyRules {
 		r := &propertyRules[i]
-		if v, set := p[r.key]; set && !r.holds(v) {
+		if v, set := p[r.key]; set && !r.valid(v) {
 			return malformed("%sProperty '%s' expected %s value: actual was '%s'. Allowed is %s.",
 				validationFailed, r.key, r.kind, v, r.allowed)
 		}

@@ -22,7 +22,7 @@ func (x *exchange) static(kind string, content []byte) {
 		x.fail(f)
 		return
 	}
-	defer x.leave()
+	defer x.releaseSlot()
 	x.setWriteDeadline()
 	x.status = http.StatusOK
 	x.w.Header().Set("Content-Type", kind)

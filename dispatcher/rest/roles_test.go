@@ -181,7 +181,7 @@ func TestCertificatesHaveTheRolesOfTheConfiguration(t *testing.T) {
 		{listed, "ann", fsm.RoleOperate}, {listed, "bob", fsm.RoleRead},
 		{map[string]fsm.Role{"ann": fsm.RoleSubmit}, "bob", ""},
 	} {
-		if got := (AuthConfig{CertificateRoles: c.roles}).ofCertificate(c.name); got.role != c.want {
+		if got := (AuthConfig{CertificateRoles: c.roles}).callerByCertificate(c.name); got.role != c.want {
 			t.Errorf("%v, %q: role %q, want %q", c.roles, c.name, got.role, c.want)
 		}
 	}

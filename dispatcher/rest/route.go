@@ -26,7 +26,7 @@ type route struct {
 	spark    bool   // part of Spark's protocol: anything may follow the path
 	stream   bool   // the response streams indefinitely
 	large    bool   // the body may have four times the usual size
-	quiet    bool   // omitted from the audit log
+	noAudit  bool   // omitted from the audit log
 	event    string // recorded in the journal on success; empty if the command records its own
 
 	parameters []string // the query parameters that writes accept; they refuse all others
@@ -42,7 +42,7 @@ func (s *Server) table() []*route {
 		{name: "kill", path: "/v1/submissions/kill/{id}", role: fsm.RoleSubmit, methods: onPost((*exchange).kill), spark: true},
 		{name: "status", path: "/v1/submissions/status/{id}", role: fsm.RoleRead, methods: onGet((*exchange).submissionStatus), spark: true},
 		{name: "drivers", path: "/v1/drivers", role: fsm.RoleRead, methods: onGet((*exchange).listDrivers)},
-		{name: "dry-run", path: "/v1/drivers/dry-run", role: fsm.RoleSubmit, methods: onPost((*exchange).dryRun), quiet: true},
+		{name: "dry-run", path: "/v1/drivers/dry-run", role: fsm.RoleSubmit, methods: onPost((*exchange).dryRun), noAudit: true},
 		{name: "driver", path: "/v1/drivers/{id}", role: fsm.RoleRead, methods: onGet((*exchange).getDriver)},
 		{name: "resubmit", path: "/v1/drivers/{id}/resubmit", role: fsm.RoleSubmit, methods: onPost((*exchange).resubmit), parameters: []string{"once"}},
 		{name: "logs", path: "/v1/drivers/{id}/logs", role: fsm.RoleRead, private: true, stream: true, methods: map[string]func(*exchange){http.MethodGet: (*exchange).driverLogs}},
@@ -128,7 +128,7 @@ func (r *route) match(path string) (id, executor string, ok bool) {
 		return "", "", false
 	}
 	if !r.spark {
-		return r.matchOurs(rest, tail, takesID)
+		return r.matchAPIPath(rest, tail, takesID)
 	}
 	if !takesID || rest == "" {
 		return "", "", true
@@ -137,9 +137,9 @@ func (r *route) match(path string) (id, executor string, ok bool) {
 	return unescape(segment), "", true
 }
 
-// matchOurs requires an exact match, including what follows the id. One trailing
+// matchAPIPath requires an exact match, including what follows the id. One trailing
 // slash is allowed.
-func (r *route) matchOurs(rest, tail string, takesID bool) (id, executor string, ok bool) {
+func (r *route) matchAPIPath(rest, tail string, takesID bool) (id, executor string, ok bool) {
 	rest = strings.Trim(rest, "/")
 	if !takesID {
 		return "", "", rest == ""
@@ -221,8 +221,8 @@ func collection(segments []string) []string {
 	return segments[:1]
 }
 
-// owns reports whether a path is in the collection of a route that Spark doesn't have.
-func (s *Server) owns(segments []string) bool {
+// isAPICollection reports whether a path is in the collection of a route that Spark doesn't have.
+func (s *Server) isAPICollection(segments []string) bool {
 	return slices.ContainsFunc(s.routes, func(r *route) bool {
 		return !r.spark && r.path != "" && slices.Equal(collection(strings.Split(r.path[1:], "/")), collection(segments))
 	})
@@ -245,7 +245,7 @@ func (s *Server) pathFailure(path string) *failure {
 		f.message = "Missing the /submissions prefix." + hint
 	case parts[0] == "v1" && parts[1] == "submissions":
 		f.message = "Missing an action: please specify one of /create, /kill, or /status." + hint
-	case s.owns(parts):
+	case s.isAPICollection(parts):
 		f.status = http.StatusNotFound
 		f.message = "There is nothing at this path. GET /v1/openapi.json lists all paths."
 	default:

@@ -19,7 +19,7 @@ import (
 func scheduleChangeRoutes() []*route {
 	return []*route{
 		{name: "schedule-definition", path: "/v1/schedules/{id}/definition", role: fsm.RoleRead, methods: onGet((*exchange).scheduleDefinition)},
-		{name: "diff-schedule", path: "/v1/schedules/{id}/diff", role: fsm.RoleSubmit, methods: onPost((*exchange).diffSchedule), quiet: true},
+		{name: "diff-schedule", path: "/v1/schedules/{id}/diff", role: fsm.RoleSubmit, methods: onPost((*exchange).diffSchedule), noAudit: true},
 		{name: "update-schedule", path: "/v1/schedules/{id}/update", role: fsm.RoleSubmit, methods: onPost(changesSchedule((*exchange).updateSchedule))},
 		{name: "give-schedule", path: "/v1/schedules/{id}/give", role: fsm.RoleOperate, methods: onPost(changesSchedule((*exchange).giveSchedule))},
 	}
@@ -63,7 +63,7 @@ func (x *exchange) diffSchedule() {
 		x.fail(f)
 		return
 	}
-	if !x.mayChange(x.arg, true) { // others could use it to guess secrets
+	if !x.authorizeScheduleChange(x.arg, true) { // others could use it to guess secrets
 		return
 	}
 	diff, err := editor.DiffSchedule(x.r.Context(), x.arg, when, m.submission)
@@ -112,7 +112,7 @@ func (x *exchange) tryUpdate(schedules Schedules, r dispatcher.Request, u *api.S
 	if !found {
 		return out, noSchedule(x.arg)
 	}
-	if f := x.foreignSchedule(s); f != nil {
+	if f := x.checkScheduleOwner(s); f != nil {
 		return out, f
 	}
 	when, f := updatedTimes(timesOfSchedule(s), u)

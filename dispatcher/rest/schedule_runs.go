@@ -42,7 +42,7 @@ func (x *exchange) scheduleTimes() {
 
 // scheduleToRun returns the schedule in the path of a change. If there is none, it sends the error.
 func (x *exchange) scheduleToRun() (*fsm.View, *fsm.Schedule, bool) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // mayChange has brought it up to date
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // authorizeScheduleChange has brought it up to date
 	if err != nil {
 		x.failWith(err)
 		return nil, nil, false

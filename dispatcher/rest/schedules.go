@@ -88,7 +88,7 @@ func (x *exchange) setSchedule() {
 		return
 	}
 	request, ok := x.beginChange()
-	if !ok || !x.mayChange(x.arg, true) {
+	if !ok || !x.authorizeScheduleChange(x.arg, true) {
 		return
 	}
 	warnings, err := schedules.SetSchedule(x.r.Context(), x.arg, when, m.submission, revision, request)
@@ -152,9 +152,9 @@ func (x *exchange) revision() (uint64, *failure) {
 	return n, nil
 }
 
-// mayChange reports whether the client may change a schedule, as owns does for drivers. If not, it sends the
-// error.
-func (x *exchange) mayChange(name string, orCreate bool) bool {
+// authorizeScheduleChange reports whether the client may change a schedule, as checkDriverOwner does
+// for drivers. If not, it sends the error.
+func (x *exchange) authorizeScheduleChange(name string, orCreate bool) bool {
 	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		x.failWith(err)
@@ -164,16 +164,16 @@ func (x *exchange) mayChange(name string, orCreate bool) bool {
 	switch {
 	case !found && !orCreate:
 		x.fail(noSchedule(name))
-	case found && x.foreignSchedule(s) != nil:
-		x.fail(x.foreignSchedule(s))
+	case found && x.checkScheduleOwner(s) != nil:
+		x.fail(x.checkScheduleOwner(s))
 	default:
 		return true
 	}
 	return false
 }
 
-// foreignSchedule returns a failure if a schedule is not the client's to change.
-func (x *exchange) foreignSchedule(s *fsm.Schedule) *failure {
+// checkScheduleOwner returns a failure if a schedule is not the client's to change.
+func (x *exchange) checkScheduleOwner(s *fsm.Schedule) *failure {
 	if x.role.Includes(fsm.RoleOperate) || s.Driver.User == x.user {
 		return nil
 	}
@@ -193,7 +193,7 @@ func changesSchedule[M any](change func(*exchange, Schedules, dispatcher.Request
 			x.fail(f)
 			return
 		}
-		if request, ok := x.beginChange(); ok && x.mayChange(x.arg, false) {
+		if request, ok := x.beginChange(); ok && x.authorizeScheduleChange(x.arg, false) {
 			change(x, schedules, request, body)
 		}
 	}

@@ -64,7 +64,7 @@ func (x *exchange) viewWith(suffices func(*fsm.View) bool) (*fsm.View, *failure)
 		if f := x.admit(); f != nil {
 			return nil, f
 		}
-		defer x.leave()
+		defer x.releaseSlot()
 		v, err = x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	}
 	if err != nil {
@@ -101,9 +101,9 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	return f
 }
 
-// speaksFor reports whether the request comes from the application's driver. Applications registered by an
+// isDriverOf reports whether the request comes from the application's driver. Applications registered by an
 // older release have no secret, so any reader may be the driver.
-func (x *exchange) speaksFor(a *fsm.App) bool {
+func (x *exchange) isDriverOf(a *fsm.App) bool {
 	return len(a.SecretHash) == 0 || secret.Matches(a.SecretHash, bearer(x.r))
 }
 

@@ -36,15 +36,15 @@ type Server struct {
 	http     *http.Server
 	spark    *http.Server // see ServeSpark
 	conns    *connTable
-	inFlight *quota
-	streams  *quota
-	bodies   *quota // bytes in request bodies beyond the pooled buffers
+	inFlight *fairLimiter
+	streams  *fairLimiter
+	bodies   *fairLimiter // bytes in request bodies beyond the pooled buffers
 	stopping chan struct{}
 	stopOnce sync.Once
 
-	logStreams *quota
-	livePages  *quota
-	appStreams *quota
+	logStreams *fairLimiter
+	livePages  *fairLimiter
+	appStreams *fairLimiter
 	encoded    sse.Shared[[]byte] // the events of GET /v1/events
 	apps       *apps.Service      // serves applications in client mode
 	appRoutes  []*route           // mounted by apps
@@ -73,9 +73,9 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		cfg: cfg, service: newService(d), log: log, auth: auth, tls: tlsConfig,
 		node:     []string{cfg.NodeID},
 		conns:    newConnTable(cfg.Limits.MaxConnections),
-		inFlight: newQuota(cfg.Limits.MaxInFlight), streams: newQuota(cfg.Limits.MaxEventStreams),
-		logStreams: newQuota(cfg.Limits.MaxLogStreams), appStreams: newQuota(cfg.Limits.MaxAppStreams),
-		livePages: newQuota(cfg.Limits.MaxLivePages), bodies: newQuota(int(cfg.Limits.MaxBodyMemory)),
+		inFlight: newFairLimiter(cfg.Limits.MaxInFlight), streams: newFairLimiter(cfg.Limits.MaxEventStreams),
+		logStreams: newFairLimiter(cfg.Limits.MaxLogStreams), appStreams: newFairLimiter(cfg.Limits.MaxAppStreams),
+		livePages: newFairLimiter(cfg.Limits.MaxLivePages), bodies: newFairLimiter(int(cfg.Limits.MaxBodyMemory)),
 		stopping: make(chan struct{}),
 	}
 	s.apps = apps.New(cfg.Applications, appNode{d, s})
@@ -203,7 +203,7 @@ func (s *Server) GuardReads(next http.Handler) http.Handler {
 	return s.guard(pagesRoute, func(x *exchange) *failure {
 		f := x.admit()
 		if f == nil {
-			defer x.leave()
+			defer x.releaseSlot()
 			next.ServeHTTP(x.w, x.r)
 		}
 		return f
@@ -214,9 +214,9 @@ func (s *Server) GuardReads(next http.Handler) http.Handler {
 // a client can have.
 func (s *Server) GuardLivePages(next http.Handler) http.Handler {
 	return s.guard(pagesRoute, func(x *exchange) *failure {
-		leave, f := x.enter(s.livePages, "live pages")
+		release, f := x.acquireStream(s.livePages, "live pages")
 		if f == nil {
-			defer leave()
+			defer release()
 			next.ServeHTTP(x.w, x.r)
 		}
 		return f

@@ -128,7 +128,7 @@ func (x *exchange) kill() {
 	}
 	request.Operator = x.user != "" && x.role.Includes(fsm.RoleOperate)
 	var receipt dispatcher.KillReceipt
-	err := x.owns(x.arg)
+	err := x.checkDriverOwner(x.arg)
 	if err == nil {
 		receipt, err = x.s.service.Kill(x.r.Context(), x.arg, request)
 	}
@@ -174,7 +174,7 @@ func (x *exchange) resubmit() {
 		return
 	}
 	var receipt dispatcher.Receipt
-	err := x.owns(x.arg)
+	err := x.checkDriverOwner(x.arg)
 	if err == nil {
 		receipt, err = resubmit(x.r.Context(), x.arg, request)
 	}
@@ -195,24 +195,24 @@ func (x *exchange) resubmit() {
 	x.replyJSONStatus(http.StatusCreated, api.Resubmission{ID: receipt.DriverID, Warnings: receipt.Warnings})
 }
 
-// owns returns an error if a driver belongs to someone else, unless the client has the operate role. Drivers
+// checkDriverOwner returns an error if a driver belongs to someone else, unless the client has the operate role. Drivers
 // submitted without credentials belong to all clients that need none. If the driver does not exist yet, it
 // returns ErrNotFound, because the next submission may get this id.
-func (x *exchange) owns(id string) error {
+func (x *exchange) checkDriverOwner(id string) error {
 	if x.role.Includes(fsm.RoleOperate) {
 		return nil
 	}
 	d, err := x.s.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if err == nil && d.User != x.user {
-		err = &foreignError{anonymous: x.user == ""}
+		err = &notOwnerError{anonymous: x.user == ""}
 	}
 	return err
 }
 
-// foreignError means that a driver was submitted by somebody else.
-type foreignError struct{ anonymous bool }
+// notOwnerError means that a driver was submitted by somebody else.
+type notOwnerError struct{ anonymous bool }
 
-func (e *foreignError) Error() string {
+func (e *notOwnerError) Error() string {
 	if e.anonymous {
 		return "This driver was submitted with a token or a client certificate. Send one too: " +
 			"'Authorization: Bearer <token>', or 'ha-dispatcher kill --token-file FILE'."

@@ -22,8 +22,8 @@ type Tokens interface {
 	RevokeToken(ctx context.Context, name string, r dispatcher.Request) error
 }
 
-// ofToken returns the caller whose cluster token has this secret.
-func (x *exchange) ofToken(name, secret string) (caller, *failure) {
+// callerByToken returns the caller whose cluster token has this secret.
+func (x *exchange) callerByToken(name, secret string) (caller, *failure) {
 	tokens, unsupported := x.s.service.tokens.get()
 	if unsupported != nil || !strings.HasPrefix(secret, api.TokenPrefix) {
 		return caller{}, nil
@@ -34,9 +34,9 @@ func (x *exchange) ofToken(name, secret string) (caller, *failure) {
 			return caller{}, f
 		}
 		_, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
-		x.leave()
+		x.releaseSlot()
 		if err != nil {
-			return caller{}, undecided("whether the token is valid", err)
+			return caller{}, cannotDetermine("whether the token is valid", err)
 		}
 		t = tokens.Token(secret)
 	}

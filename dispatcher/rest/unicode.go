@@ -9,7 +9,7 @@ import (
 // plainText returns the text of a body in UTF-8 without a byte order mark. Editors on
 // Windows save files with one, some of them in UTF-16.
 func plainText(body []byte) []byte {
-	if text, marked := bytes.CutPrefix(body, []byte("\ufeff")); marked {
+	if text, hasBOM := bytes.CutPrefix(body, []byte("\ufeff")); hasBOM {
 		return text
 	}
 	var order binary.ByteOrder

@@ -14,7 +14,7 @@ type action struct {
 }
 
 // actionFor returns the action available for a driver, or nil if there is none or actions are disabled.
-func (v *visit) actionFor(d *fsm.Driver) *action {
+func (v *pageRequest) actionFor(d *fsm.Driver) *action {
 	switch {
 	case !v.cfg.Actions || d.State == fsm.DriverKilling:
 		return nil
@@ -30,7 +30,7 @@ func (v *visit) actionFor(d *fsm.Driver) *action {
 
 // bulkActionFor is actionFor for a driver that is selected in a list. A list never resubmits a driver twice, even
 // if the page is out of date.
-func (v *visit) bulkActionFor(d *fsm.Driver) *action {
+func (v *pageRequest) bulkActionFor(d *fsm.Driver) *action {
 	a := v.actionFor(d)
 	if a == nil || !d.State.Terminal() {
 		return a
@@ -44,7 +44,7 @@ func (v *visit) bulkActionFor(d *fsm.Driver) *action {
 
 // unlisted describes drivers that belong to a list but have no row in it, so that "Select all" can select them too.
 // It returns JSON with the id, name, verb and path of each, or "" if none can be selected.
-func (v *visit) unlisted(drivers []*fsm.Driver) string {
+func (v *pageRequest) unlisted(drivers []*fsm.Driver) string {
 	var all [][4]string
 	for _, d := range drivers {
 		if a := v.bulkActionFor(d); a != nil {

@@ -71,7 +71,7 @@ type note struct{ App, Link, Text string }
 
 type link struct{ Text, URL, State string }
 
-func (v *visit) agents() (any, error) {
+func (v *pageRequest) agents() (any, error) {
 	v.title, v.often = "Agents", true
 	if v.cfg.Agents == nil {
 		return nil, &problem{Status: http.StatusNotFound, Text: "This node does not list agents", Link: "./", LinkTo: "Back to Drivers"}
@@ -123,7 +123,7 @@ func (v *visit) agents() (any, error) {
 }
 
 // agentsAlert explains what the page shows when the master's answer is missing or incomplete.
-func (v *visit) agentsAlert(list *api.AgentList) *alert {
+func (v *pageRequest) agentsAlert(list *api.AgentList) *alert {
 	if list.Problem == "" {
 		return nil
 	}
@@ -138,7 +138,7 @@ func (v *visit) agentsAlert(list *api.AgentList) *alert {
 }
 
 // choice returns a link that toggles a filter.
-func (v *visit) choice(parameter, value, name string, count int) agentChoice {
+func (v *pageRequest) choice(parameter, value, name string, count int) agentChoice {
 	q := v.r.URL.Query()
 	c := agentChoice{Name: name, Count: count, Chosen: q.Get(parameter) == value}
 	q.Del("cursor")
@@ -153,7 +153,7 @@ func (v *visit) choice(parameter, value, name string, count int) agentChoice {
 func amount(name string, n float64) string {
 	if name != "mem" && name != "disk" {
 		if n >= 1000 {
-			return grouped(int(n))
+			return withCommas(int(n))
 		}
 		return strconv.FormatFloat(n, 'f', -1, 64)
 	}
@@ -188,7 +188,7 @@ func useOf(r *api.AgentResource) use {
 	return u
 }
 
-func (v *visit) agentRow(a *api.Agent, alone bool) agentRow {
+func (v *pageRequest) agentRow(a *api.Agent, alone bool) agentRow {
 	r := agentRow{Agent: *a, Title: cmp.Or(a.Host, "host unknown"), Open: alone}
 	r.Link = v.root() + "agents?" + url.Values{"q": {cmp.Or(a.ID, a.Host)}}.Encode()
 	if v.cfg.ProxyBaseURL != "" && a.ID != "" {
@@ -231,7 +231,7 @@ func (v *visit) agentRow(a *api.Agent, alone bool) agentRow {
 	return r
 }
 
-func (v *visit) task(t *api.AgentTask) link {
+func (v *pageRequest) task(t *api.AgentTask) link {
 	if t.App == "" {
 		return link{Text: cmp.Or(t.Name, t.ID), URL: v.root() + "driver?id=" + url.QueryEscape(t.ID), State: t.State}
 	}
@@ -239,7 +239,7 @@ func (v *visit) task(t *api.AgentTask) link {
 		URL: v.root() + "app?" + url.Values{"id": {t.App}, "executor": {t.ID}}.Encode() + "#output"}
 }
 
-func (v *visit) notes(r *agentRow) {
+func (v *pageRequest) notes(r *agentRow) {
 	for _, x := range r.Reserved {
 		r.Notes = append(r.Notes, note{Text: fmt.Sprintf("%s %s reserved for role %s", amount(x.Name, x.Total), x.Name, x.Role)})
 	}

@@ -31,7 +31,7 @@ type appsBody struct {
 	Lines lines
 }
 
-func (v *visit) apps() (any, error) {
+func (v *pageRequest) apps() (any, error) {
 	v.title = "Applications"
 	body := appsBody{Query: v.r.URL.Query().Get("q"), Lines: lines{
 		Heads: [6]string{"State", "Application ID", "Name", "Details", "Resources", "Registered"},
@@ -106,7 +106,7 @@ type appBody struct {
 	Output     output // of the selected executor
 }
 
-func (v *visit) app() (any, error) {
+func (v *pageRequest) app() (any, error) {
 	id := v.r.URL.Query().Get("id")
 	gone := &problem{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Clip(id), Link: "apps", LinkTo: "All applications",
 		Hint: "It was never registered, this node has not applied it yet, or it ended so long ago that it is no longer kept."}
@@ -155,7 +155,7 @@ func (v *visit) app() (any, error) {
 	return body, nil
 }
 
-func (v *visit) outputOf(a *api.AppStatus, e *api.AppExecutor) output {
+func (v *pageRequest) outputOf(a *api.AppStatus, e *api.AppExecutor) output {
 	out := v.output("v1/apps/" + url.PathEscape(a.ID) + "/executors/" + url.PathEscape(e.ID))
 	out.Of = "executor " + e.ID + " on " + cmp.Or(e.Host, e.AgentID)
 	if v.cfg.ProxyBaseURL != "" {
@@ -169,7 +169,7 @@ func (v *visit) outputOf(a *api.AppStatus, e *api.AppExecutor) output {
 }
 
 // executors lists live executors first, then the most recently finished.
-func (v *visit) executors(body *appBody, all []api.AppExecutor) {
+func (v *pageRequest) executors(body *appBody, all []api.AppExecutor) {
 	body.Lines = lines{Heads: [6]string{"State", "Executor", "Host", "Details", "Resources", "Since"}}
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b api.AppExecutor) int {

@@ -28,7 +28,7 @@ type group struct {
 }
 
 // groups separates failures that share a cause from isolated ones. cut means that the list is truncated.
-func (v *visit) groups(causes []query.Group[*fsm.Driver], cut bool) (groups []group, single []*fsm.Driver) {
+func (v *pageRequest) groups(causes []query.Group[*fsm.Driver], cut bool) (groups []group, single []*fsm.Driver) {
 	for _, g := range causes {
 		if len(g.Drivers) == 1 || g.Cause == "" {
 			single = append(single, g.Drivers...)
@@ -56,9 +56,9 @@ func (v *visit) groups(causes []query.Group[*fsm.Driver], cut bool) (groups []gr
 // counted formats a number of drivers, with a plus sign if there are more.
 func counted(n int, more bool) string {
 	if more {
-		return grouped(n) + "+"
+		return withCommas(n) + "+"
 	}
-	return grouped(n)
+	return withCommas(n)
 }
 
 // causesOn groups the failures on a page. If they have too many causes, the page ends earlier.

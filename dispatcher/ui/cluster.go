@@ -16,14 +16,14 @@ type clusterBody struct {
 	Framework []pair
 	FwState   fsm.FrameworkState
 	Policy    []pair
-	Events    []happened
+	Events    []journalRow
 	Quiet     bool // nothing has happened within the last hour, and Events are older
 	Voters    int
 	Needed    int // for a majority
 }
 
-// happened is a journal entry.
-type happened struct {
+// journalRow is a journal entry.
+type journalRow struct {
 	At   stamp
 	Text string
 }
@@ -42,7 +42,7 @@ type member struct {
 	Version     string
 }
 
-func (v *visit) cluster() (any, error) {
+func (v *pageRequest) cluster() (any, error) {
 	v.title = "Cluster"
 	c := v.members
 	body := &clusterBody{FwState: v.view.Framework().State}
@@ -80,7 +80,7 @@ func (v *visit) cluster() (any, error) {
 		if !m.This && !n.LastContact.IsZero() {
 			m.LastContact = v.at(n.LastContact.UnixMilli())
 		}
-		if followable(n.WebUI) {
+		if isWebURL(n.WebUI) {
 			m.WebUI = n.WebUI
 		}
 		body.Nodes = append(body.Nodes, m)
@@ -89,23 +89,23 @@ func (v *visit) cluster() (any, error) {
 	body.Raft = []pair{
 		{Name: "Leader", Value: orDash(c.Leader)},
 		{Name: "Term", Value: strconv.FormatUint(c.Term, 10)},
-		{Name: "Commit index", Value: grouped(c.CommitIndex)},
-		{Name: "Applied index of this node", Value: grouped(v.view.Index())},
+		{Name: "Commit index", Value: withCommas(c.CommitIndex)},
+		{Name: "Applied index of this node", Value: withCommas(v.view.Index())},
 	}
 	if c.Problem != "" {
 		body.Raft = append(body.Raft, pair{Name: "This node", Value: c.Problem})
 	}
 	body.Framework = v.framework(now)
 	body.Policy = v.policy()
-	body.Events, body.Quiet = v.lately(now)
+	body.Events, body.Quiet = v.recentEvents(now)
 	return body, nil
 }
 
 // quietEvents is how many events are shown after an hour in which nothing happened.
 const quietEvents = 10
 
-// lately returns the events of the last hour, latest first, or else the latest few.
-func (v *visit) lately(now time.Time) (events []happened, quiet bool) {
+// recentEvents returns the events of the last hour, latest first, or else the latest few.
+func (v *pageRequest) recentEvents(now time.Time) (events []journalRow, quiet bool) {
 	all := query.Journal(v.view, false)
 	within := slices.IndexFunc(all, func(e api.ClusterEvent) bool { return now.Sub(e.At) >= time.Hour })
 	switch {
@@ -115,12 +115,12 @@ func (v *visit) lately(now time.Time) (events []happened, quiet bool) {
 		all = all[:within]
 	}
 	for i := range all {
-		events = append(events, happened{v.at(all[i].At.UnixMilli()), all[i].String()})
+		events = append(events, journalRow{v.at(all[i].At.UnixMilli()), all[i].String()})
 	}
 	return events, quiet
 }
 
-func (v *visit) framework(now time.Time) []pair {
+func (v *pageRequest) framework(now time.Time) []pair {
 	fw := v.view.Framework()
 	out := []pair{
 		{Name: "Mesos Framework ID", Value: orDash(fw.ID)},
@@ -145,11 +145,11 @@ func (v *visit) framework(now time.Time) []pair {
 	return out
 }
 
-func (v *visit) policy() []pair {
+func (v *pageRequest) policy() []pair {
 	p := v.view.Policy()
 	c := v.view.Counts()
-	queued, launched := grouped(c.Waiting), grouped(c.Active)
-	if most := " of at most " + grouped(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
+	queued, launched := withCommas(c.Waiting), withCommas(c.Active)
+	if most := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
 		launched += most
 	} else {
 		queued += most
@@ -161,8 +161,8 @@ func (v *visit) policy() []pair {
 	return []pair{
 		{Name: "Queued drivers", Value: queued},
 		{Name: "Launched drivers", Value: launched},
-		{Name: "Waiting for retry", Value: grouped(c.Retrying)},
-		{Name: "Finished drivers kept", Value: grouped(c.Finished) + " of at most " + grouped(int(p.RetainedDrivers))},
+		{Name: "Waiting for retry", Value: withCommas(c.Retrying)},
+		{Name: "Finished drivers kept", Value: withCommas(c.Finished) + " of at most " + withCommas(int(p.RetainedDrivers))},
 		{Name: "Longest pause before a retry", Value: strconv.Itoa(int(p.RetryWaitMaxS)) + " s"},
 		{Name: "Retry limit", Value: limit},
 	}

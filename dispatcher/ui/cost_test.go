@@ -52,7 +52,7 @@ func TestPagesShareWhatTheLeaderSaysAboutALongQueue(t *testing.T) {
 		if b.impossibles != want || b.others != want {
 			t.Errorf("the leader was asked %d and %d times, want %d", b.impossibles, b.others, want)
 		}
-		now = now.Add(remarksFor)
+		now = now.Add(reasonTTL)
 	}
 }
 

@@ -66,7 +66,7 @@ type attempt struct {
 // bar is a part of the timeline, in thousandths of its length.
 type bar struct{ From, Length int64 }
 
-func (v *visit) driver() (any, error) {
+func (v *pageRequest) driver() (any, error) {
 	id := v.r.PathValue("id")
 	if id == "" {
 		id = v.r.URL.Query().Get("id")
@@ -109,7 +109,7 @@ func (v *visit) driver() (any, error) {
 }
 
 // related returns the driver that d repeats and the one that repeats d, with links if they are still kept.
-func (v *visit) related(d *fsm.Driver) (related []pair) {
+func (v *pageRequest) related(d *fsm.Driver) (related []pair) {
 	for _, p := range []pair{{Name: "Resubmission of", Value: d.ResubmissionOf}, {Name: "Resubmitted as", Value: d.ResubmittedAs}} {
 		if p.Value == "" {
 			continue
@@ -122,7 +122,7 @@ func (v *visit) related(d *fsm.Driver) (related []pair) {
 	return related
 }
 
-func (v *visit) waiting(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+func (v *pageRequest) waiting(body *driverBody, d *fsm.Driver, desc *launch.Description) {
 	p := v.d.Waiting(v.r.Context(), d)
 	if p == nil {
 		return
@@ -141,7 +141,7 @@ func (v *visit) waiting(body *driverBody, d *fsm.Driver, desc *launch.Descriptio
 	body.Needs += "."
 }
 
-func (v *visit) attempts(body *driverBody, d *fsm.Driver) {
+func (v *pageRequest) attempts(body *driverBody, d *fsm.Driver) {
 	kept := d.Attempts
 	if len(kept) > attemptRows && v.r.URL.Query().Get("attempts") != "all" {
 		kept = kept[len(kept)-attemptRows:]
@@ -156,9 +156,9 @@ func (v *visit) attempts(body *driverBody, d *fsm.Driver) {
 		if from == 0 {
 			return bar{}
 		}
-		const thinnest = 4
+		const minWidth = 4
 		scale := max(end-begin, 1)
-		b := bar{(from - begin) * 1000 / scale, max((to-from)*1000/scale, thinnest)}
+		b := bar{(from - begin) * 1000 / scale, max((to-from)*1000/scale, minWidth)}
 		b.From = max(min(b.From, 1000-b.Length), 0)
 		return b
 	}
@@ -182,7 +182,7 @@ func (v *visit) attempts(body *driverBody, d *fsm.Driver) {
 	}
 }
 
-func (v *visit) attempt(a *fsm.Attempt) attempt {
+func (v *pageRequest) attempt(a *fsm.Attempt) attempt {
 	row := attempt{
 		Number: a.Number + 1, Host: cmp.Or(a.AgentHost, a.AgentID), Agent: v.agentLink(a.AgentID), Launched: v.at(a.LaunchedMs), Outcome: outcome(a),
 		History: v.history(a), Sandbox: v.sandbox(a, v.view.Framework().ID),
@@ -214,7 +214,7 @@ func outcome(a *fsm.Attempt) string {
 	return strings.TrimPrefix(query.Status(a.Last).State, "TASK_")
 }
 
-func (v *visit) launched(body *driverBody, d *fsm.Driver) {
+func (v *pageRequest) launched(body *driverBody, d *fsm.Driver) {
 	a := d.Current()
 	if a == nil {
 		return
@@ -232,7 +232,7 @@ func (v *visit) launched(body *driverBody, d *fsm.Driver) {
 	body.LastStatus = v.statusFields(a.Last)
 }
 
-func (v *visit) retry(body *driverBody, d *fsm.Driver) {
+func (v *pageRequest) retry(body *driverBody, d *fsm.Driver) {
 	if d.State != fsm.DriverRetrying && d.Retries == 0 {
 		return
 	}
@@ -244,7 +244,7 @@ func (v *visit) retry(body *driverBody, d *fsm.Driver) {
 	}
 }
 
-func (v *visit) properties(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+func (v *pageRequest) properties(body *driverBody, d *fsm.Driver, desc *launch.Description) {
 	memory := decimalInt(d.MemMiB)
 	if desc.MemoryMiB > 0 && desc.OverheadMiB > 0 {
 		memory += fmt.Sprintf(" (heap %d + overhead %d MiB)", desc.MemoryMiB, desc.OverheadMiB)
@@ -282,7 +282,7 @@ func (v *visit) properties(body *driverBody, d *fsm.Driver, desc *launch.Descrip
 	add("Client Spark version", desc.ClientSparkVersion)
 }
 
-func (v *visit) retryLimit(d *fsm.Driver) string {
+func (v *pageRequest) retryLimit(d *fsm.Driver) string {
 	limit := d.MaxRetries
 	if limit == 0 {
 		limit = v.view.Policy().MaxRetries
@@ -293,7 +293,7 @@ func (v *visit) retryLimit(d *fsm.Driver) string {
 	return strconv.Itoa(int(limit))
 }
 
-func (v *visit) command(body *driverBody, d *fsm.Driver, desc *launch.Description) {
+func (v *pageRequest) command(body *driverBody, d *fsm.Driver, desc *launch.Description) {
 	if body.Undecoded != "" {
 		return
 	}

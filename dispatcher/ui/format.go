@@ -33,9 +33,9 @@ func (p *Pages) at(ms int64) stamp {
 func age(d time.Duration) string {
 	switch {
 	case d >= time.Second:
-		return inUnits(d, 1) + " ago"
+		return formatDuration(d, 1) + " ago"
 	case d <= -time.Second:
-		return "in " + inUnits(-d, 1)
+		return "in " + formatDuration(-d, 1)
 	}
 	return "now"
 }
@@ -49,8 +49,8 @@ func decimal(f float64) string {
 	return text
 }
 
-// grouped formats an integer with thousands separators.
-func grouped[N int | uint64](n N) string {
+// withCommas formats an integer with thousands separators.
+func withCommas[N int | uint64](n N) string {
 	text := strconv.FormatUint(uint64(max(n, 0)), 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + "," + text[i:]
@@ -64,11 +64,11 @@ func span(fromMs, toMs int64) string {
 	if d < 10*time.Second {
 		return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + " s"
 	}
-	return inUnits(d, 2)
+	return formatDuration(d, 2)
 }
 
-// inUnits formats a time of a second or more with at most this many units.
-func inUnits(d time.Duration, most int) string {
+// formatDuration formats a time of a second or more with at most this many units.
+func formatDuration(d time.Duration, most int) string {
 	var parts []string
 	for _, u := range []struct {
 		size time.Duration

@@ -26,7 +26,7 @@ func TestNumbers(t *testing.T) {
 		}
 	}
 	for n, want := range map[int]string{-1: "0", 0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567"} {
-		if got := grouped(n); got != want {
+		if got := withCommas(n); got != want {
 			t.Errorf("%d: got %q, want %q", n, got, want)
 		}
 	}

@@ -19,7 +19,7 @@ type frame struct {
 	Agents  bool // this node lists agents
 	Alerts  []alert
 	Health  health
-	Read    reading
+	Read    freshness
 	Foot    foot
 	Style   string
 	Icon    string
@@ -44,8 +44,8 @@ type alert struct {
 	Link    string // to a page with details
 }
 
-// reading describes how current the page is.
-type reading struct {
+// freshness describes how current the page is.
+type freshness struct {
 	Node, Leader string
 	Leads        bool
 	Stale        bool
@@ -56,7 +56,7 @@ type reading struct {
 
 type foot struct{ Version, Zone string }
 
-func (v *visit) frame(name string, body any) frame {
+func (v *pageRequest) frame(name string, body any) frame {
 	now := v.cfg.Clock().In(v.cfg.Location)
 	f := frame{
 		Name: name, Title: v.title, Root: v.root(), Search: v.search, HasApps: v.cfg.Applications != nil, Agents: v.cfg.Agents != nil, Body: body,
@@ -67,7 +67,7 @@ func (v *visit) frame(name string, body any) frame {
 		return f
 	}
 	f.Alerts, f.Health, f.Runs = v.alerts(), v.health(), v.view.HasSchedules()
-	f.Read = reading{
+	f.Read = freshness{
 		Node: v.cfg.NodeID, Leader: v.members.Leader, Leads: v.members.Leader != "" && v.members.Leader == v.cfg.NodeID,
 		Stale: v.consistency == dispatcher.Stale, Index: v.view.Index(), Term: v.members.Term, At: v.at(now.UnixMilli()),
 	}
@@ -79,7 +79,7 @@ func (v *visit) frame(name string, body any) frame {
 	return f
 }
 
-func (v *visit) alerts() []alert {
+func (v *pageRequest) alerts() []alert {
 	var out []alert
 	if v.members.Leader == "" {
 		out = append(out, alert{Serious: true, Text: "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
@@ -94,7 +94,7 @@ func (v *visit) alerts() []alert {
 	return append(out, v.mesosAlerts()...)
 }
 
-func (v *visit) mesosAlerts() []alert {
+func (v *pageRequest) mesosAlerts() []alert {
 	fw := v.view.Framework()
 	because := ""
 	if st := v.d.Status(); st.Leading && !st.Subscribed && st.Err != nil {

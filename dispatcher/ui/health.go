@@ -9,8 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
-// recently is the age of the last contact up to which a node is known to respond. Nodes greet each other every second.
-const recently = 2 * time.Second
+// maxContactAge is the age of the last contact up to which a node is known to respond. Nodes contact each other every second.
+const maxContactAge = 2 * time.Second
 
 // health is the one-line cluster summary shown at the top of every page.
 type health struct {
@@ -21,7 +21,7 @@ type health struct {
 	Warnings string // how many there are about nodes and certificates
 }
 
-func (v *visit) health() health {
+func (v *pageRequest) health() health {
 	nodes, up := len(v.members.Nodes), 0
 	for _, n := range v.members.Nodes {
 		if n.Healthy {
@@ -48,13 +48,13 @@ func (v *visit) health() health {
 
 // unreachable reports whether a node is unhealthy because it does not respond, and not because of a problem
 // that it reports, such as a full disk.
-func (v *visit) unreachable(n *api.ClusterNode) bool {
-	responds := n.ID == v.cfg.NodeID || v.cfg.Clock().Sub(n.LastContact) < recently
+func (v *pageRequest) unreachable(n *api.ClusterNode) bool {
+	responds := n.ID == v.cfg.NodeID || v.cfg.Clock().Sub(n.LastContact) < maxContactAge
 	return !n.Healthy && (n.Problem == "" || !responds)
 }
 
 // unreachableAlerts counts the nodes that this one cannot reach.
-func (v *visit) unreachableAlerts() []alert {
+func (v *pageRequest) unreachableAlerts() []alert {
 	down := 0
 	for i := range v.members.Nodes {
 		if v.unreachable(&v.members.Nodes[i]) {
@@ -68,7 +68,7 @@ func (v *visit) unreachableAlerts() []alert {
 }
 
 // warnings returns the problems of the nodes that respond, and those of certificates.
-func (v *visit) warnings() (out []alert) {
+func (v *pageRequest) warnings() (out []alert) {
 	if p := v.members.Problem; p != "" {
 		out = append(out, alert{Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.", Remedy: p + ".", Link: "cluster"})
 	}
@@ -93,7 +93,7 @@ func (v *visit) warnings() (out []alert) {
 
 // certificateAlerts describes the most urgent of the certificates that are due for renewal. Those of all nodes
 // usually expire together, and the cluster page lists them.
-func (v *visit) certificateAlerts() []alert {
+func (v *pageRequest) certificateAlerts() []alert {
 	due := slices.DeleteFunc(slices.Clone(v.members.Certificates), func(c api.Certificate) bool { return c.Warning == "" })
 	if len(due) == 0 {
 		return nil

@@ -41,7 +41,7 @@ type welcome struct {
 	Secure         bool
 }
 
-func (v *visit) index() (any, error) {
+func (v *pageRequest) index() (any, error) {
 	first := func(walk func(func(*fsm.Driver) bool)) []*fsm.Driver {
 		var top []*fsm.Driver
 		walk(func(d *fsm.Driver) bool {
@@ -57,7 +57,7 @@ func (v *visit) index() (any, error) {
 	repeated := resubmitted(trouble.Failing)
 	failing := v.section("failing", "Failing Drivers", count(len(trouble.Failing)-repeated), single[:min(len(single), failingRows)], listOf(failed))
 	if repeated > 0 {
-		failing.About += " The total leaves out " + grouped(repeated) + " already resubmitted."
+		failing.About += " The total leaves out " + withCommas(repeated) + " already resubmitted."
 	}
 	failing.Groups = groups[:min(len(groups), failingGroups)]
 	failing.Complete = len(groups) <= failingGroups && len(single) <= failingRows && !trouble.Cut
@@ -65,9 +65,9 @@ func (v *visit) index() (any, error) {
 		failing,
 		v.section("stuck", "Stuck Drivers", count(len(trouble.Stuck)), trouble.Stuck[:min(len(trouble.Stuck), indexRows)],
 			"drivers?stuck=true"),
-		v.section("launched", "Launched Drivers", grouped(counts.Active), first(v.view.Active), listOf(fsm.DriverState.Active)),
-		v.section("queued", "Queued Drivers", grouped(counts.Waiting), first(v.view.Waiting), "drivers?state=QUEUED"),
-		v.section("finished", "Finished Drivers", grouped(counts.Finished), first(v.view.Finished), listOf(fsm.DriverState.Terminal)),
+		v.section("launched", "Launched Drivers", withCommas(counts.Active), first(v.view.Active), listOf(fsm.DriverState.Active)),
+		v.section("queued", "Queued Drivers", withCommas(counts.Waiting), first(v.view.Waiting), "drivers?state=QUEUED"),
+		v.section("finished", "Finished Drivers", withCommas(counts.Finished), first(v.view.Finished), listOf(fsm.DriverState.Terminal)),
 	}}
 	v.tagged[len(v.tagged)-1] = "" // hide the labels to make room for the reasons
 	body.Schedules = v.scheduleTable(query.Schedules{Troubled: true, Limit: indexRows}.Find(v.view))
@@ -83,10 +83,10 @@ var about = map[string]string{
 	"stuck":   "Drivers that no known agent could ever run or that are larger than a limit, that have waited for 5 minutes without being paused, or whose launch or kill Mesos has not confirmed for a minute.",
 }
 
-func (v *visit) section(id, heading, count string, drivers []*fsm.Driver, more string) section {
+func (v *pageRequest) section(id, heading, count string, drivers []*fsm.Driver, more string) section {
 	rows := v.driverLines(drivers)
 	rows.Of = id
-	complete := count == grouped(len(drivers))
+	complete := count == withCommas(len(drivers))
 	if !complete {
 		rows.Partial = moreMatch
 	}
@@ -104,7 +104,7 @@ func listOf(belongs func(fsm.DriverState) bool) string {
 	return "drivers?" + q.Encode()
 }
 
-func (v *visit) welcome() *welcome {
+func (v *pageRequest) welcome() *welcome {
 	w := &welcome{Server: cmp.Or(v.cfg.RESTURL, "http://HOST:7077")}
 	var plain bool
 	if w.Master, plain = strings.CutPrefix(cmp.Or(v.cfg.SparkURL, w.Server), "http://"); !plain {

@@ -16,7 +16,7 @@ type output struct {
 }
 
 // output returns the output links for the task at this API path.
-func (v *visit) output(task string) output {
+func (v *pageRequest) output(task string) output {
 	return output{Path: task + "/logs", Login: "login?next=" + url.QueryEscape(v.with("", ""))}
 }
 
@@ -41,7 +41,7 @@ func (p *Pages) sandbox(a *fsm.Attempt, current string) string {
 }
 
 // agentLink returns the link to an agent, or "" if this node does not list them.
-func (v *visit) agentLink(id string) string {
+func (v *pageRequest) agentLink(id string) string {
 	if id == "" || v.cfg.Agents == nil {
 		return ""
 	}
@@ -49,6 +49,6 @@ func (v *visit) agentLink(id string) string {
 }
 
 // driversWith returns the link to the drivers that a filter selects.
-func (v *visit) driversWith(filter, value string) string {
+func (v *pageRequest) driversWith(filter, value string) string {
 	return v.root() + "drivers?" + url.Values{filter: {value}}.Encode()
 }

@@ -69,7 +69,7 @@ type choice struct {
 	Link   string // to the list with this state toggled
 }
 
-func (v *visit) drivers() (any, error) {
+func (v *pageRequest) drivers() (any, error) {
 	v.title = "All drivers"
 	q, err := parseListQuery(v.r.URL.Query())
 	if err != nil {
@@ -125,7 +125,7 @@ func (v *visit) drivers() (any, error) {
 }
 
 // choices returns, for each state, a link that toggles it in the filter.
-func (v *visit) choices(chosen []fsm.DriverState) (choices []choice) {
+func (v *pageRequest) choices(chosen []fsm.DriverState) (choices []choice) {
 	for _, s := range fsm.DriverStates {
 		to := v.r.URL.Query()
 		to.Del("state")
@@ -141,7 +141,7 @@ func (v *visit) choices(chosen []fsm.DriverState) (choices []choice) {
 
 // find returns one page. If the text is the id of a driver or one of its tasks,
 // it returns only that driver, wherever it is.
-func (v *visit) find(q query.Drivers) query.Page {
+func (v *pageRequest) find(q query.Drivers) query.Page {
 	if d, found := v.view.Driver(fsm.DriverOfTask(q.Text)); found {
 		others := q
 		if others.Text = ""; others.Matches(v.view, d) {
@@ -153,7 +153,7 @@ func (v *visit) find(q query.Drivers) query.Page {
 
 // from returns the link to the list with the same filters, starting at another
 // position.
-func (v *visit) from(side string, place uint64) string {
+func (v *pageRequest) from(side string, place uint64) string {
 	return listAt(v.r.URL.Query(), side, place)
 }
 

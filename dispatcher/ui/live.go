@@ -47,7 +47,7 @@ func (p *Pages) live(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // keeps proxies from buffering events
 	out := http.NewResponseController(w)
-	news := newNews(p.d.Feed(), r)
+	watcher := newChangeWatcher(p.d.Feed(), r)
 	send := func(text string) bool {
 		_ = out.SetWriteDeadline(time.Now().Add(maxWrite)) // fails in tests without a connection
 		_, err := fmt.Fprint(w, text)
@@ -61,19 +61,19 @@ func (p *Pages) live(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	health, sent := p.healthText(r), time.Now()
-	least := refreshAtLeast
+	maxInterval := refreshAtLeast
 	if r.URL.Query().Has("often") {
-		least = refreshOften
+		maxInterval = refreshOften
 	}
 	ticks := time.NewTicker(healthEvery)
 	defer ticks.Stop()
 	for {
-		changed, wake := news.look()
-		if now := p.healthText(r); now != health || time.Since(sent) > least {
+		changed, wake := watcher.poll()
+		if now := p.healthText(r); now != health || time.Since(sent) > maxInterval {
 			health, changed = now, true
 		}
 		if changed {
-			if sent = time.Now(); !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", news.next)) {
+			if sent = time.Now(); !send(fmt.Sprintf("id: %d\nevent: changed\ndata:\n\n", watcher.next)) {
 				return
 			}
 		}
@@ -108,16 +108,16 @@ func (p *Pages) healthText(r *http.Request) string {
 	return text.String()
 }
 
-// news watches the feed for changes that affect a page.
-type news struct {
+// changeWatcher watches the feed for changes that affect a page.
+type changeWatcher struct {
 	feed  *fsm.Feed
 	next  uint64
 	about string // only this driver or application
 }
 
-// newNews starts watching from the feed position that the requesting page has seen.
-func newNews(feed *fsm.Feed, r *http.Request) *news {
-	n := &news{feed: feed, next: feed.Next(), about: r.URL.Query().Get("about")}
+// newChangeWatcher starts watching from the feed position that the requesting page has seen.
+func newChangeWatcher(feed *fsm.Feed, r *http.Request) *changeWatcher {
+	n := &changeWatcher{feed: feed, next: feed.Next(), about: r.URL.Query().Get("about")}
 	since := r.Header.Get("Last-Event-ID")
 	if since == "" {
 		since = r.URL.Query().Get("since")
@@ -129,9 +129,9 @@ func newNews(feed *fsm.Feed, r *http.Request) *news {
 	return n
 }
 
-// look reports whether a relevant change has happened. wake is closed at the next change. It is nil if look
+// poll reports whether a relevant change has happened. wake is closed at the next change. It is nil if poll
 // found any changes, relevant or not.
-func (n *news) look() (changed bool, wake <-chan struct{}) {
+func (n *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
 	limit := 0
 	if n.about == "" {
 		limit = 1 // any change will do
@@ -153,16 +153,16 @@ func (n *news) look() (changed bool, wake <-chan struct{}) {
 // elsewhere links to the same page on another node.
 type elsewhere struct{ Node, URL string }
 
-func (v *visit) elsewhere() (out []elsewhere) {
+func (v *pageRequest) elsewhere() (out []elsewhere) {
 	for _, n := range v.members.Nodes {
-		if n.ID != v.cfg.NodeID && followable(n.WebUI) {
+		if n.ID != v.cfg.NodeID && isWebURL(n.WebUI) {
 			out = append(out, elsewhere{n.ID, strings.TrimRight(n.WebUI, "/") + "/" + strings.TrimPrefix(v.with("live", ""), "./")})
 		}
 	}
 	return out
 }
 
-func (v *visit) live() live {
+func (v *pageRequest) live() live {
 	l := live{Switch: v.with("live", "off"), Others: v.elsewhere()}
 	if v.r.URL.Query().Get("live") == "off" {
 		l.Switch = v.with("live", "")

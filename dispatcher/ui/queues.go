@@ -45,7 +45,7 @@ type meter struct {
 	Length     int    // of a bar of 1000 units
 }
 
-func (v *visit) queues() (any, error) {
+func (v *pageRequest) queues() (any, error) {
 	v.title = "Queues and users"
 	body := queuesBody{Query: strings.TrimSpace(v.r.URL.Query().Get("q")), Queues: accounts{Kind: "Queue"}, Users: accounts{Kind: "User"}}
 	if len(body.Query) > maxSearch {
@@ -71,14 +71,14 @@ func (v *visit) queues() (any, error) {
 	slices.SortFunc(usage, query.Busiest)
 	for i := range usage {
 		if u := &usage[i]; u.User != "" && u.User != fsm.AnyUser {
-			add(&body.Users, u, whoseLimits(u.Quota))
+			add(&body.Users, u, limitOwner(u.Quota))
 		}
 	}
 	body.Default = query.Limits(v.view.Quota("", fsm.AnyUser))
 	return body, nil
 }
 
-func whoseLimits(q *api.Quota) string {
+func limitOwner(q *api.Quota) string {
 	switch {
 	case q == nil || q.Running == 0 && q.Cores == 0 && q.TotalCores == 0 && q.TotalMemoryMiB == 0:
 		return "no limits"
@@ -88,7 +88,7 @@ func whoseLimits(q *api.Quota) string {
 	return "own limits"
 }
 
-func (v *visit) accountRow(u *api.Usage, about string) accountRow {
+func (v *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	var q api.Quota
 	if u.Quota != nil {
 		q = *u.Quota

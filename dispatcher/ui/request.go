@@ -17,8 +17,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
-// visit is one request for a page.
-type visit struct {
+// pageRequest is one request for a page.
+type pageRequest struct {
 	*Pages
 	r           *http.Request
 	consistency dispatcher.Consistency
@@ -44,9 +44,9 @@ func (e *problem) Error() string { return e.Text }
 
 // page returns a handler that renders the named template with the result of
 // build.
-func (p *Pages) page(name string, build func(*visit) (any, error)) http.Handler {
+func (p *Pages) page(name string, build func(*pageRequest) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := &visit{Pages: p, r: r, title: p.cfg.Title}
+		v := &pageRequest{Pages: p, r: r, title: p.cfg.Title}
 		status, use := http.StatusOK, name
 		err := v.read()
 		var body any
@@ -100,7 +100,7 @@ func send(w http.ResponseWriter, r *http.Request, status int, content []byte) {
 
 // read gets the view for the whole page. If anything goes wrong, it uses the
 // stale view of this node.
-func (v *visit) read() (err error) {
+func (v *pageRequest) read() (err error) {
 	ctx := v.r.Context()
 	if v.view, err = v.d.View(ctx, dispatcher.Stale); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (v *visit) read() (err error) {
 	return nil
 }
 
-func (v *visit) explain(err error) *problem {
+func (v *pageRequest) explain(err error) *problem {
 	var p *problem
 	switch {
 	case errors.As(err, &p):
@@ -148,14 +148,14 @@ func (v *visit) explain(err error) *problem {
 	return &problem{Status: http.StatusInternalServerError, Text: err.Error(), Hint: "See the log of the node."}
 }
 
-func (v *visit) nowhere() (any, error) {
+func (v *pageRequest) notFound() (any, error) {
 	return nil, &problem{Status: http.StatusNotFound, Text: "There is no page " + wording.Clip(v.r.URL.Path),
 		Link: "./", LinkTo: "Back to Drivers"}
 }
 
 // root returns the relative link to the first page. All links are relative, so
 // that the pages work behind a proxy under another path.
-func (v *visit) root() string {
+func (v *pageRequest) root() string {
 	if depth := strings.Count(v.r.URL.Path, "/") - 1; depth > 0 && depth < 10 {
 		return strings.Repeat("../", depth)
 	}
@@ -164,7 +164,7 @@ func (v *visit) root() string {
 
 // with returns the link to this page, relative to root, with one parameter
 // changed; an empty value removes it.
-func (v *visit) with(name, value string) string {
+func (v *pageRequest) with(name, value string) string {
 	q := v.r.URL.Query()
 	q.Del(name)
 	if value != "" {

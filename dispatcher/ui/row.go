@@ -51,7 +51,7 @@ type row struct {
 // tag is a queue, user or label. It links to the drivers that share it.
 type tag struct{ Text, Link string }
 
-func (v *visit) driverLines(drivers []*fsm.Driver) lines {
+func (v *pageRequest) driverLines(drivers []*fsm.Driver) lines {
 	out := lines{Heads: [6]string{"State", "Driver ID", "Name", "Details", "Driver Resources", "Since"}, Tags: &v.tagged}
 	if v.cfg.Actions {
 		out.Acts = v.root()
@@ -69,7 +69,7 @@ func (v *visit) driverLines(drivers []*fsm.Driver) lines {
 }
 
 // tags returns the queue, the user and the labels of a driver.
-func (v *visit) tags(d *fsm.Driver) (all [3][]tag) {
+func (v *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
 	add := func(i int, head, filter, text, value string) {
 		if text != "" {
 			v.tagged[i] = head
@@ -107,34 +107,34 @@ func resources(d *fsm.Driver) string {
 	return wording.Room(d.Cores, float64(d.MemMiB), 0, false)
 }
 
-// remarks caches the leader's reasons why queued drivers are waiting.
-type remarks struct {
+// reasonCache caches the leader's reasons why queued drivers are waiting.
+type reasonCache struct {
 	mu    sync.Mutex
 	texts map[string]string
 	at    time.Time
 }
 
-// remarksFor is how long the reasons are cached, so that not every request asks the leader.
-const remarksFor = 5 * time.Second
+// reasonTTL is how long the reasons are cached, so that not every request asks the leader.
+const reasonTTL = 5 * time.Second
 
 // reasons returns why each queued driver among drivers is waiting, by id.
-func (v *visit) reasons(drivers []*fsm.Driver) map[string]string {
+func (v *pageRequest) reasons(drivers []*fsm.Driver) map[string]string {
 	out := make(map[string]string)
-	unknown := v.why.recall(v.cfg.Clock(), drivers, out)
+	unknown := v.why.lookup(v.cfg.Clock(), drivers, out)
 	if len(unknown) > 0 && v.members.Leader != "" {
-		said := v.d.Reasons(v.r.Context(), unknown)
+		fetched := v.d.Reasons(v.r.Context(), unknown)
 		if v.r.Context().Err() != nil {
-			v.why.forget(unknown)
+			v.why.evict(unknown)
 			return out
 		}
-		maps.Copy(out, said)
-		v.why.learn(said)
+		maps.Copy(out, fetched)
+		v.why.store(fetched)
 	}
 	return out
 }
 
 // now returns the current time, and the drivers that the leader says could never be launched.
-func (v *visit) now() query.Now {
+func (v *pageRequest) now() query.Now {
 	now := query.Now{Ms: v.cfg.Clock().UnixMilli()}
 	if v.members.Leader != "" && v.view.Counts().Waiting > 0 {
 		now.Impossible = v.impossibleDrivers(v.r.Context())
@@ -145,38 +145,38 @@ func (v *visit) now() query.Now {
 // longQueue is the number of queued drivers above which pages share the leader's list of impossible drivers.
 const longQueue = 1000
 
-// impossibleList caches that list for remarksFor.
+// impossibleList caches that list for reasonTTL.
 type impossibleList struct {
-	turn    chan struct{} // a lock that a caller can stop waiting for
+	lock    chan struct{} // a lock that a caller can stop waiting for
 	reasons map[string]string
 	at      time.Time
 }
 
 // impossibleDrivers returns a map that must not be modified.
-func (v *visit) impossibleDrivers(ctx context.Context) map[string]string {
+func (v *pageRequest) impossibleDrivers(ctx context.Context) map[string]string {
 	if v.view.Counts().Waiting <= longQueue || v.consistency == dispatcher.Linearizable {
 		return v.d.Reasons(ctx, nil)
 	}
 	l := &v.impossible
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.lock <- struct{}{}:
+		defer func() { <-l.lock }()
 	case <-ctx.Done():
 		return nil
 	}
-	if v.cfg.Clock().Sub(l.at).Abs() >= remarksFor {
-		if said := v.d.Reasons(ctx, nil); ctx.Err() == nil {
-			l.reasons, l.at = said, v.cfg.Clock()
+	if v.cfg.Clock().Sub(l.at).Abs() >= reasonTTL {
+		if fetched := v.d.Reasons(ctx, nil); ctx.Err() == nil {
+			l.reasons, l.at = fetched, v.cfg.Clock()
 		}
 	}
 	return l.reasons
 }
 
-// recall adds the cached reasons to out, and returns the ids that the caller must ask about.
-func (r *remarks) recall(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
+// lookup adds the cached reasons to out, and returns the ids that the caller must ask about.
+func (r *reasonCache) lookup(now time.Time, drivers []*fsm.Driver, out map[string]string) (unknown []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.texts == nil || now.Sub(r.at) >= remarksFor {
+	if r.texts == nil || now.Sub(r.at) >= reasonTTL {
 		r.texts, r.at = make(map[string]string), now
 	}
 	for _, d := range drivers {
@@ -192,14 +192,14 @@ func (r *remarks) recall(now time.Time, drivers []*fsm.Driver, out map[string]st
 	return unknown
 }
 
-func (r *remarks) learn(said map[string]string) {
+func (r *reasonCache) store(fetched map[string]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.Copy(r.texts, said)
+	maps.Copy(r.texts, fetched)
 }
 
-// forget lets the next request ask about these drivers.
-func (r *remarks) forget(ids []string) {
+// evict lets the next request ask about these drivers.
+func (r *reasonCache) evict(ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {

@@ -46,7 +46,7 @@ type schedulesBody struct {
 	Toggle, Previous, Next string // links
 }
 
-func (v *visit) schedules() (any, error) {
+func (v *pageRequest) schedules() (any, error) {
 	v.title = "Schedules"
 	q, err := query.ParseSchedules(v.r.URL.Query())
 	if err != nil {
@@ -65,7 +65,7 @@ func (v *visit) schedules() (any, error) {
 	return body, nil
 }
 
-func (v *visit) scheduleTable(page query.SchedulePage) scheduleTable {
+func (v *pageRequest) scheduleTable(page query.SchedulePage) scheduleTable {
 	table := scheduleTable{Matching: page.Matching}
 	for _, s := range page.Schedules {
 		table.Rows = append(table.Rows, v.scheduleRow(s))
@@ -73,7 +73,7 @@ func (v *visit) scheduleTable(page query.SchedulePage) scheduleTable {
 	return table
 }
 
-func (v *visit) scheduleRow(s *fsm.Schedule) scheduleRow {
+func (v *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
 	d := query.Schedule(v.view, s)
 	r := scheduleRow{Schedule: d, State: stateOf(&d), Link: v.root() + "schedule?id=" + url.QueryEscape(d.Name), Next: v.at(s.NextMs)}
 	if s.Backfill.InProgress() {
@@ -104,11 +104,11 @@ func resultOf(d *fsm.Driver) result {
 
 func utcTime(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
-// someTimes lists the latest of the times, one per line.
-func someTimes(times []time.Time) string {
+// latestTimes lists the latest of the times, one per line.
+func latestTimes(times []time.Time) string {
 	var shown []string
 	if n := len(times) - timesShown; n > 0 {
-		shown, times = append(shown, grouped(n)+" earlier, and:"), times[n:]
+		shown, times = append(shown, withCommas(n)+" earlier, and:"), times[n:]
 	}
 	for _, t := range times {
 		shown = append(shown, utcTime(t))
@@ -136,7 +136,7 @@ type scheduleBody struct {
 	Actions                       []action
 }
 
-func (v *visit) schedule() (any, error) {
+func (v *pageRequest) schedule() (any, error) {
 	name := v.r.URL.Query().Get("id")
 	s, found := v.view.Schedule(name)
 	if !found {
@@ -155,22 +155,22 @@ func (v *visit) schedule() (any, error) {
 	return body, nil
 }
 
-func (v *visit) scheduleFields(s *fsm.Schedule, d *api.Schedule) []pair {
+func (v *pageRequest) scheduleFields(s *fsm.Schedule, d *api.Schedule) []pair {
 	fields := []pair{
 		{Name: "When", Value: d.Cron + " in " + d.Timezone}, {Name: "User", Value: d.User},
-		{Name: "Last success", At: v.at(s.SuccessMs)}, {Name: "Failed runs", Value: grouped(d.Failures)},
+		{Name: "Last success", At: v.at(s.SuccessMs)}, {Name: "Failed runs", Value: withCommas(d.Failures)},
 		{Name: "Runs not started", Value: fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", d.Missed, d.Skipped)},
 		{Name: "Latest run not started", At: v.at(s.MissedMs)},
 	}
 	if b := d.Backfill; b != nil {
-		fields = append(fields, pair{Name: "Latest backfill", Value: wording.Backfill(b, d.Paused)}, pair{Name: "Failed in backfills", Value: someTimes(b.FailedTimes)})
+		fields = append(fields, pair{Name: "Latest backfill", Value: wording.Backfill(b, d.Paused)}, pair{Name: "Failed in backfills", Value: latestTimes(b.FailedTimes)})
 	}
 	if len(d.Uncertain) > 0 {
-		fields = append(fields, pair{Name: "Uncertain times", Value: someTimes(d.Uncertain)})
+		fields = append(fields, pair{Name: "Uncertain times", Value: latestTimes(d.Uncertain)})
 	}
 	return append(fields, []pair{
 		{Name: "Overlap policy", Value: d.Overlap}, {Name: "Catch-up", Value: length(s.CatchUpMs)}, {Name: "Jitter", Value: length(s.JitterMs)},
-		{Name: "Finished runs kept", Value: grouped(d.Keep)}, {Name: "Changed", At: v.at(s.ChangedMs)}, {Name: "Changed by", Value: d.ChangedBy},
+		{Name: "Finished runs kept", Value: withCommas(d.Keep)}, {Name: "Changed", At: v.at(s.ChangedMs)}, {Name: "Changed by", Value: d.ChangedBy},
 	}...)
 }
 
@@ -183,7 +183,7 @@ func length(ms int64) string {
 }
 
 // submission adds what each run submits.
-func (v *visit) submission(body *scheduleBody, s *fsm.Schedule) {
+func (v *pageRequest) submission(body *scheduleBody, s *fsm.Schedule) {
 	c := s.Driver
 	d := query.Shown(&fsm.Driver{ID: s.Name, Name: c.Name, MainClass: c.MainClass, Queue: c.Queue, MaxRetries: c.MaxRetries, Spec: c.Spec})
 	var shown driverBody

@@ -22,9 +22,9 @@ var templates = func() map[string]*template.Template {
 		"grouped": func(n any) string {
 			switch n := n.(type) {
 			case uint64:
-				return grouped(n)
+				return withCommas(n)
 			case int:
-				return grouped(n)
+				return withCommas(n)
 			}
 			return ""
 		},

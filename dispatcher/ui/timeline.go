@@ -12,8 +12,8 @@ import (
 const (
 	// parts is how many parts a timeline has. Each has a label, and a timeline of its own.
 	parts = 12
-	// lives is how many drivers have a bar of their own. The curves include all.
-	lives = 60
+	// maxBars is how many drivers have a bar of their own. The curves include all.
+	maxBars = 60
 	// rarely is an id that no driver has, so a page that watches it refreshes only every refreshAtLeast.
 	rarely = "-"
 	// skew is how much the clocks of two nodes may differ.
@@ -29,7 +29,7 @@ type timelineBody struct {
 	Step           string // of the curves
 	Future         bar    // the steps that have not begun
 	Parts          []part
-	Lives          []life
+	Bars           []driverBar
 	Total          int // drivers in this period
 
 	Deleted   uint64 // at most this many drivers are missing,
@@ -44,14 +44,14 @@ type part struct {
 	Link        string // to its own timeline
 }
 
-// life is the bar of one driver.
-type life struct {
+// driverBar is the bar of one driver.
+type driverBar struct {
 	ID, Name, State, Text string
 	Lost                  string // time lost within the period
 	Pieces                []piece
 }
 
-func (v *visit) timeline() (any, error) {
+func (v *pageRequest) timeline() (any, error) {
 	v.title, v.about = "Timeline", rarely
 	first, last := v.extent()
 	p, err := v.period(last)
@@ -73,9 +73,9 @@ func (v *visit) timeline() (any, error) {
 		body.Later = period{p.from.Add(p.length), p.length}.link()
 	}
 	var longest ranking
-	v.eachIn(p, func(d *fsm.Driver) {
+	v.eachDriverIn(p, func(d *fsm.Driver) {
 		c := candidate{driver: d}
-		spans(d, now, func(what deed, from, to int64) {
+		spans(d, now, func(what activity, from, to int64) {
 			took := min(to, end) - max(from, begin)
 			if took < 0 {
 				return
@@ -94,16 +94,16 @@ func (v *visit) timeline() (any, error) {
 	deleted, since := v.deletedSince(begin)
 	body.Deleted, body.Since = deleted, v.at(since)
 	for _, c := range longest.cut() {
-		l := lifeOf(c.driver, begin, end, now)
+		l := barOf(c.driver, begin, end, now)
 		l.Lost = span(0, c.lost)
-		body.Lives = append(body.Lives, l)
+		body.Bars = append(body.Bars, l)
 	}
 	body.Load.finish()
 	begun := min(max(now-begin, 0)*steps/(end-begin)+1, steps)
 	body.Future = bar{begun, steps - begun}
 	for i := range parts {
 		sub := p.part(i)
-		out := part{Label: sub.label(), Text: body.Load.inWords(i)}
+		out := part{Label: sub.label(), Text: body.Load.describePart(i)}
 		if slices.Contains(lengths, sub.length) {
 			out.Link = sub.link()
 		}
@@ -112,8 +112,8 @@ func (v *visit) timeline() (any, error) {
 	return body, nil
 }
 
-// eachIn visits the drivers that existed in a period.
-func (v *visit) eachIn(p period, visit func(*fsm.Driver)) {
+// eachDriverIn visits the drivers that existed in a period.
+func (v *pageRequest) eachDriverIn(p period, visit func(*fsm.Driver)) {
 	begin, end := p.bounds()
 	look := func(d *fsm.Driver) bool {
 		if d.SubmittedMs < end {
@@ -134,7 +134,7 @@ func (v *visit) eachIn(p period, visit func(*fsm.Driver)) {
 
 // deletedSince counts the deleted drivers that may have finished after begin, and returns the time from which
 // the history is complete. Drivers are not deleted in order: schedules and retention times keep some for longer.
-func (v *visit) deletedSince(begin int64) (n uint64, complete int64) {
+func (v *pageRequest) deletedSince(begin int64) (n uint64, complete int64) {
 	next, before := v.view.LastFinishSeq(), v.cfg.Clock().UnixMilli()
 	gap := func(seq uint64) {
 		if seq < next && before >= begin {
@@ -164,33 +164,33 @@ type ranking struct {
 }
 
 func (r *ranking) add(c candidate) {
-	if r.worst.driver != nil && byLoss(c, r.worst) > 0 {
+	if r.worst.driver != nil && byTimeLost(c, r.worst) > 0 {
 		return
 	}
-	if r.best = append(r.best, c); len(r.best) == 4*lives {
-		r.worst = r.cut()[lives-1]
+	if r.best = append(r.best, c); len(r.best) == 4*maxBars {
+		r.worst = r.cut()[maxBars-1]
 	}
 }
 
 func (r *ranking) cut() []candidate {
-	slices.SortFunc(r.best, byLoss)
-	r.best = r.best[:min(len(r.best), lives)]
+	slices.SortFunc(r.best, byTimeLost)
+	r.best = r.best[:min(len(r.best), maxBars)]
 	return r.best
 }
 
-func byLoss(a, b candidate) int {
+func byTimeLost(a, b candidate) int {
 	return cmp.Or(cmp.Compare(b.lost, a.lost), cmp.Compare(b.took, a.took), cmp.Compare(a.driver.Seq, b.driver.Seq))
 }
 
-// lifeOf draws the bar of a driver.
-func lifeOf(d *fsm.Driver, begin, end, now int64) life {
+// barOf draws the bar of a driver.
+func barOf(d *fsm.Driver, begin, end, now int64) driverBar {
 	d = query.Shown(d)
-	l := life{ID: d.ID, Name: cmp.Or(d.Name, d.ID), State: string(d.State)}
-	row, took := newTrace(begin, end), [broke + 1]int64{}
+	l := driverBar{ID: d.ID, Name: cmp.Or(d.Name, d.ID), State: string(d.State)}
+	row, took := newTrace(begin, end), [ranAndFailed + 1]int64{}
 	failures := 0
-	spans(d, now, func(what deed, from, to int64) {
+	spans(d, now, func(what activity, from, to int64) {
 		row.add(what, from, to)
-		if took[what] += to - from; what == broke {
+		if took[what] += to - from; what == ranAndFailed {
 			failures++
 		}
 	})
@@ -198,11 +198,11 @@ func lifeOf(d *fsm.Driver, begin, end, now int64) life {
 	if took[waited] >= time.Second.Milliseconds() {
 		l.Text = "waited " + span(0, took[waited])
 	}
-	if all := took[ran] + took[broke]; all > 0 {
+	if all := took[ran] + took[ranAndFailed]; all > 0 {
 		l.Text = joined(l.Text, "ran "+span(0, all))
 	}
 	if failures > 1 {
-		l.Text = joined(l.Text, "failed "+grouped(failures)+" times")
+		l.Text = joined(l.Text, "failed "+withCommas(failures)+" times")
 	}
 	return l
 }

@@ -10,22 +10,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
-// deed is what a driver was doing during an interval. If several overlap in a chart, the highest is
+// activity is what a driver was doing during an interval. If several overlap in a chart, the highest is
 // shown.
-type deed int
+type activity int
 
 const (
-	nothing deed = iota
+	nothing activity = iota
 	waited
 	ran
-	broke // ran and then failed
+	ranAndFailed
 )
 
-func (d deed) String() string { return [...]string{"", "waited", "ran", "failed"}[d] }
+func (d activity) String() string { return [...]string{"", "waited", "ran", "failed"}[d] }
 
-// spans calls tell for each interval from a driver's submission until now. Forgotten attempts are
+// spans calls yield for each interval from a driver's submission until now. Forgotten attempts are
 // skipped.
-func spans(d *fsm.Driver, now int64, tell func(what deed, from, to int64)) {
+func spans(d *fsm.Driver, now int64, yield func(what activity, from, to int64)) {
 	idle := d.SubmittedMs // start of the current wait
 	for i, a := range d.Attempts {
 		if a.Dropped {
@@ -50,22 +50,22 @@ func spans(d *fsm.Driver, now int64, tell func(what deed, from, to int64)) {
 				start = a.LaunchedMs
 			}
 		}
-		tell(waited, idle, start)
+		yield(waited, idle, start)
 		switch {
 		case a.EndedMs != 0 && hasFailed(a):
-			tell(broke, start, end)
+			yield(ranAndFailed, start, end)
 		case start < end:
-			tell(ran, start, end)
+			yield(ran, start, end)
 		}
 		idle = recorded
 	}
 	switch {
 	case d.State == fsm.DriverError && len(d.Attempts) == 0:
-		tell(broke, d.FinishedMs, d.FinishedMs)
+		yield(ranAndFailed, d.FinishedMs, d.FinishedMs)
 	case d.FinishedMs > idle:
-		tell(waited, idle, d.FinishedMs)
+		yield(waited, idle, d.FinishedMs)
 	case !d.State.Active() && !d.State.Terminal() && now > idle:
-		tell(waited, idle, now)
+		yield(waited, idle, now)
 	}
 }
 
@@ -92,7 +92,7 @@ type load struct {
 	All, Ran, Failed string
 
 	begin, step float64 // ms
-	sum, change [broke][steps + 1]float64
+	sum, change [ranAndFailed][steps + 1]float64
 	failed      [steps]int
 }
 
@@ -101,9 +101,9 @@ func newLoad(begin, end int64) load {
 }
 
 // add counts a driver in each step, weighted by the fraction of the step that it covers.
-func (l *load) add(what deed, from, to int64) {
+func (l *load) add(what activity, from, to int64) {
 	place := func(ms int64) float64 { return min(max((float64(ms)-l.begin)/l.step, 0), steps) }
-	if what == broke {
+	if what == ranAndFailed {
 		if at := (float64(to) - l.begin) / l.step; at >= 0 && at < steps {
 			l.failed[int(at)]++
 		}
@@ -123,9 +123,9 @@ func (l *load) add(what deed, from, to int64) {
 
 func (l *load) finish() {
 	most, mostFailed := 0.0, 0
-	var level [broke]float64
+	var level [ranAndFailed]float64
 	for i := range steps {
-		for what := range broke { // waited and ran
+		for what := range ranAndFailed { // waited and ran
 			level[what] += l.change[what][i]
 			l.sum[what][i] += level[what]
 		}
@@ -157,16 +157,16 @@ func curve(height func(step int) float64) string {
 	return path.String()
 }
 
-// inWords describes one part.
-func (l *load) inWords(part int) string {
-	most, failures := [broke]float64{}, 0
+// describePart describes one part.
+func (l *load) describePart(part int) string {
+	most, failures := [ranAndFailed]float64{}, 0
 	for i := part * steps / parts; i < (part+1)*steps/parts; i++ {
-		for what := range broke {
+		for what := range ranAndFailed {
 			most[what] = max(most[what], l.sum[what][i])
 		}
 		failures += l.failed[i]
 	}
-	return fmt.Sprintf("on average up to %s waited and %s ran, %s", grouped(count(most[waited])), grouped(count(most[ran])), wording.Count(float64(failures), "failure"))
+	return fmt.Sprintf("on average up to %s waited and %s ran, %s", withCommas(count(most[waited])), withCommas(count(most[ran])), wording.Count(float64(failures), "failure"))
 }
 
 // piece is a part of a bar, in cells.
@@ -181,7 +181,7 @@ const cells = 2 * steps
 // trace is what a driver did in each cell.
 type trace struct {
 	begin, cell float64 // ms
-	did         [cells]deed
+	did         [cells]activity
 }
 
 func newTrace(begin, end int64) *trace {
@@ -189,7 +189,7 @@ func newTrace(begin, end int64) *trace {
 }
 
 // add marks the cells that an interval covers: at least one, unless the interval is outside the trace.
-func (t *trace) add(what deed, from, to int64) {
+func (t *trace) add(what activity, from, to int64) {
 	first := int(math.Floor((float64(from) - t.begin) / t.cell))
 	last := max(int(math.Ceil((float64(to)-t.begin)/t.cell))-1, first)
 	for i := max(first, 0); i <= min(last, cells-1); i++ {

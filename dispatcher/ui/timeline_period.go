@@ -66,7 +66,7 @@ func roundDown(t time.Time, unit time.Duration) time.Time {
 }
 
 // extent returns when the first of the known drivers was submitted, and until when there were any.
-func (v *visit) extent() (first, last int64) {
+func (v *pageRequest) extent() (first, last int64) {
 	now := v.cfg.Clock().UnixMilli()
 	first, last = now, now
 	v.view.After(0, func(d *fsm.Driver) bool {
@@ -83,7 +83,7 @@ func (v *visit) extent() (first, last int64) {
 }
 
 // period returns the requested period, or else one that fits the drivers up to last.
-func (v *visit) period(last int64) (period, error) {
+func (v *pageRequest) period(last int64) (period, error) {
 	q := v.r.URL.Query()
 	if !q.Has("from") {
 		return v.fitted(last), nil
@@ -99,11 +99,11 @@ func (v *visit) period(last int64) (period, error) {
 }
 
 // fitted returns the shortest period that covers the drivers of the day that ends with the hour of last.
-func (v *visit) fitted(last int64) period {
+func (v *pageRequest) fitted(last int64) period {
 	end := time.UnixMilli(last).In(v.cfg.Location)
 	day := period{roundDown(end, time.Hour).Add(time.Hour - longestPeriod), longestPeriod}
 	first := last
-	v.eachIn(day, func(d *fsm.Driver) { first = min(first, d.SubmittedMs) })
+	v.eachDriverIn(day, func(d *fsm.Driver) { first = min(first, d.SubmittedMs) })
 	for _, length := range roundLengths[:len(roundLengths)-1] {
 		if from := roundDown(time.UnixMilli(first).In(v.cfg.Location), length/parts); from.Add(length).After(end) {
 			return period{from, length}

@@ -116,7 +116,7 @@ func TestTheTimelineFitsItsDrivers(t *testing.T) {
 
 func TestTheTimelineListsTheGreatestLossFirst(t *testing.T) {
 	b := newBackend(t)
-	b.night(lives+3, time.Minute) // the last one waits longest
+	b.night(maxBars+3, time.Minute) // the last one waits longest
 	page := getOK(t, b.pages(testConfig()), "/timeline")
 	wantAll(t, page, "Only 60 of the 63 drivers are listed.")
 	wantAll(t, between(t, page, `<ol class="lives">`, "</li>"), "nightly-062", "lost 1 h")
@@ -149,7 +149,7 @@ func TestWhatADriverDidOverTime(t *testing.T) {
 			Attempts: []*fsm.Attempt{ended(0, 2, 3, 10, fsm.TaskFailed), ended(7, 50, 51, 60, fsm.TaskFinished)}},
 	} {
 		got := ""
-		spans(d, 99, func(what deed, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
+		spans(d, 99, func(what activity, from, to int64) { got += fmt.Sprintf("%s %d-%d ", what, from, to) })
 		if got != strings.TrimSuffix(want, "launching") {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -158,7 +158,7 @@ func TestWhatADriverDidOverTime(t *testing.T) {
 
 func TestThoseThatLostTheMostTimeGetBars(t *testing.T) {
 	var r ranking
-	const all = 50 * lives
+	const all = 50 * maxBars
 	for i := range int64(all) {
 		r.add(candidate{&fsm.Driver{Seq: uint64(i)}, i * 7919 % all, 0}) // a permutation
 	}
@@ -175,7 +175,7 @@ func TestCurvesCountSharesOfSteps(t *testing.T) {
 	l.add(waited, -50, 15)
 	l.add(ran, 12, 38)
 	l.add(ran, 22, 27)
-	l.add(broke, 15, 25)
+	l.add(ranAndFailed, 15, 25)
 	l.add(waited, steps*10-5, steps*20)
 	l.finish()
 	for i, want := range map[int][3]float64{0: {1, 0}, 1: {0.5, 0.8 + 0.5}, 2: {0, 1 + 0.5 + 0.5, 1}, 3: {0, 0.8}, 4: {}, steps - 1: {0.5, 0}} {
@@ -191,8 +191,8 @@ func TestBarsAreShort(t *testing.T) {
 	for i := range int64(cells * 100) {
 		tr.add(ran, i*10, i*10+9)
 	}
-	tr.add(broke, 5500, 5501)
-	tr.add(broke, -10, -5)
+	tr.add(ranAndFailed, 5500, 5501)
+	tr.add(ranAndFailed, -10, -5)
 	tr.add(waited, cells*1000, cells*2000)
 	if got := fmt.Sprint(tr.pieces()); got != fmt.Sprintf("[{ran 0 5} {failed 5 1} {ran 6 %d}]", cells-6) {
 		t.Errorf("got %q, want a run of 5 cells, a failure of 1, and a run for the rest", got)

@@ -82,14 +82,14 @@ func (c Config) Validate() error {
 		{sparkconf.HistoryServerURL.Name, c.HistoryServerURL},
 		{sparkconf.ProxyBaseURL.Name, c.ProxyBaseURL},
 	} {
-		if link.value != "" && !followable(link.value) {
+		if link.value != "" && !isWebURL(link.value) {
 			return fmt.Errorf("%s: %q is not allowed: use an http:// or https:// URL", link.key, link.value)
 		}
 	}
 	return nil
 }
 
-func followable(text string) bool {
+func isWebURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil {
 		return false
@@ -123,7 +123,7 @@ type Pages struct {
 	cfg Config
 	d   Dispatcher
 	mux *http.ServeMux
-	why remarks
+	why reasonCache
 
 	impossible impossibleList
 	streams    streams
@@ -137,23 +137,23 @@ func New(cfg Config, d Dispatcher) (*Pages, error) {
 		return nil, err
 	}
 	p := &Pages{cfg: cfg.withDefaults(), d: d, mux: http.NewServeMux(), streams: streams{stop: make(chan struct{})}}
-	p.impossible.turn = make(chan struct{}, 1)
-	p.mux.Handle("/{$}", p.page("index", (*visit).index))
-	p.mux.Handle("/drivers", p.page("drivers", (*visit).drivers))
-	p.mux.Handle("/driver", p.page("driver", (*visit).driver))
-	p.mux.Handle("/driver/{$}", p.page("driver", (*visit).driver))
-	p.mux.Handle("/driver/{id}", p.page("driver", (*visit).driver))
-	p.mux.Handle("/timeline", p.page("timeline", (*visit).timeline))
-	p.mux.Handle("/schedules", p.page("schedules", (*visit).schedules))
-	p.mux.Handle("/schedule", p.page("schedule", (*visit).schedule))
-	p.mux.Handle("/apps", p.page("apps", (*visit).apps))
-	p.mux.Handle("/app", p.page("app", (*visit).app))
-	p.mux.Handle("/queues", p.page("queues", (*visit).queues))
-	p.mux.Handle("/agents", p.page("agents", (*visit).agents))
-	p.mux.Handle("/cluster", p.page("cluster", (*visit).cluster))
+	p.impossible.lock = make(chan struct{}, 1)
+	p.mux.Handle("/{$}", p.page("index", (*pageRequest).index))
+	p.mux.Handle("/drivers", p.page("drivers", (*pageRequest).drivers))
+	p.mux.Handle("/driver", p.page("driver", (*pageRequest).driver))
+	p.mux.Handle("/driver/{$}", p.page("driver", (*pageRequest).driver))
+	p.mux.Handle("/driver/{id}", p.page("driver", (*pageRequest).driver))
+	p.mux.Handle("/timeline", p.page("timeline", (*pageRequest).timeline))
+	p.mux.Handle("/schedules", p.page("schedules", (*pageRequest).schedules))
+	p.mux.Handle("/schedule", p.page("schedule", (*pageRequest).schedule))
+	p.mux.Handle("/apps", p.page("apps", (*pageRequest).apps))
+	p.mux.Handle("/app", p.page("app", (*pageRequest).app))
+	p.mux.Handle("/queues", p.page("queues", (*pageRequest).queues))
+	p.mux.Handle("/agents", p.page("agents", (*pageRequest).agents))
+	p.mux.Handle("/cluster", p.page("cluster", (*pageRequest).cluster))
 	p.mux.HandleFunc("/live", p.live)
 	p.mux.HandleFunc("/static/{file}", serveStatic)
-	p.mux.Handle("/", p.page("problem", (*visit).nowhere))
+	p.mux.Handle("/", p.page("problem", (*pageRequest).notFound))
 	return p, nil
 }
 

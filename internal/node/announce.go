@@ -15,8 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 )
 
-// describeAgain is how often a node checks whether its announced description is still current.
-const describeAgain = 2 * time.Second
+// announceInterval is how often a node checks whether its announced description is still current.
+const announceInterval = 2 * time.Second
 
 var pluginHash = sync.OnceValue(func() []byte {
 	sum := sha256.Sum256(sparkplugin.Jar)
@@ -68,7 +68,7 @@ func (n *Node) announce(ctx context.Context) error {
 // description changes when a certificate is renewed, and when the command set rises as the cluster forms or is
 // upgraded.
 func (n *Node) awaitChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
-	ticker := time.NewTicker(describeAgain)
+	ticker := time.NewTicker(announceInterval)
 	defer ticker.Stop()
 	for proto.Equal(announced, n.describe()) {
 		select {

@@ -93,8 +93,8 @@ func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err erro
 	return dc, nil
 }
 
-// reachMesos returns nil if this node could subscribe.
-func (c *Config) reachMesos(ctx context.Context) error {
+// probeMesos returns nil if this node could subscribe.
+func (c *Config) probeMesos(ctx context.Context) error {
 	if c.Master == "" { // a test provides its own clients
 		return nil
 	}

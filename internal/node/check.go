@@ -14,7 +14,7 @@ import (
 func (c Config) Check() error {
 	dc, err := c.check()
 	if completed := c.election != nil; completed && dc.NewMesos == nil {
-		err = errors.Join(err, tryMesos(c.mesosFactory("")))
+		err = errors.Join(err, checkMesosSettings(c.mesosFactory("")))
 	}
 	return err
 }
@@ -35,8 +35,8 @@ func (c *Config) check() (dispatcher.Config, error) {
 // checkPages refuses to serve the web UI to other machines over plain HTTP, unless that is explicitly allowed.
 func (c *Config) checkPages() error {
 	host, _, err := net.SplitHostPort(c.WebUIAddr)
-	meant := c.REST.Auth.AllowUnauthenticated || c.REST.Auth.AllowPlainHTTP
-	if err != nil || rest.IsLoopback(host) || c.WebTLS.CertFile != "" || meant {
+	explicitlyAllowed := c.REST.Auth.AllowUnauthenticated || c.REST.Auth.AllowPlainHTTP
+	if err != nil || rest.IsLoopback(host) || c.WebTLS.CertFile != "" || explicitlyAllowed {
 		return nil
 	}
 	return fmt.Errorf("pages: %s can be reached from other machines over plain HTTP: use HTTPS (--webui-cert, --webui-key), "+
@@ -59,8 +59,8 @@ func (c *Config) checkPprof() error {
 		"use 127.0.0.1, or allow it explicitly (--allow-unauthenticated)", c.PprofAddr)
 }
 
-// tryMesos detects invalid Mesos settings at startup, rather than when this node becomes the leader.
-func tryMesos(create dispatcher.MesosFactory) error {
+// checkMesosSettings detects invalid Mesos settings at startup, rather than when this node becomes the leader.
+func checkMesosSettings(create dispatcher.MesosFactory) error {
 	if _, err := create("", nil); err != nil {
 		return fmt.Errorf("mesos: %w", err)
 	}

@@ -207,7 +207,7 @@ func (c *Config) raftConfig() raftstore.Config {
 	rc.SnapshotThreshold, rc.SnapshotInterval = c.SnapshotEntries, c.SnapshotInterval
 	rc.Logger, rc.Registerer, rc.Transport, rc.Hooks = c.raftLogger, c.Registry, c.Transport, c.Hooks
 	rc.Version, rc.MachineName, rc.MaxCommandBytes = fsm.CommandVersion, MachineName, maxCommand
-	rc.Able, rc.JoinHelp, rc.Peers = c.reachMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
+	rc.Able, rc.JoinHelp, rc.Peers = c.probeMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
 	for _, p := range c.Peers {
 		rc.Peers = append(rc.Peers, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 	}

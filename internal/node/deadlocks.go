@@ -22,9 +22,9 @@ const (
 	// deadlockAfter is the default of Config.DeadlockAfter, and deadlockChecks is the number of checks in that time.
 	deadlockAfter  = 30 * time.Second
 	deadlockChecks = 10
-	// deadlocksQuestion asks the leader for a deadlockReport. An earlier release answers with an error, or without any.
-	deadlocksQuestion = `{"deadlocks":true}`
-	deadlocksAskLimit = time.Second
+	// deadlocksQuery asks the leader for a deadlockReport. An earlier release answers with an error, or without any.
+	deadlocksQuery        = `{"deadlocks":true}`
+	deadlocksQueryTimeout = time.Second
 )
 
 type deadlockReport struct {
@@ -69,7 +69,7 @@ func (n *Node) watchDeadlocks(ctx context.Context) {
 		var report deadlockReport
 		switch st := n.leader.Status(); {
 		case !st.Leading:
-			report = n.askForDeadlocks(ctx)
+			report = n.queryDeadlocks(ctx)
 		case st.Subscribed && n.host != nil:
 			if !st.Since.Equal(search.subscribed) { // applications need time to get offers again
 				search = deadlockSearch{subscribed: st.Since}
@@ -94,8 +94,8 @@ func (n *Node) logDeadlocks(found []api.Deadlock) {
 	}
 }
 
-// askForDeadlocks returns the leader's report, or an empty one if it doesn't answer.
-func (n *Node) askForDeadlocks(ctx context.Context) (report deadlockReport) {
+// queryDeadlocks returns the leader's report, or an empty one if it doesn't answer.
+func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 	hosting := false
 	n.state.View().Apps(func(a *fsm.App) bool {
 		hosting = a.Hosted() && !a.Stopped
@@ -104,9 +104,9 @@ func (n *Node) askForDeadlocks(ctx context.Context) (report deadlockReport) {
 	if !hosting {
 		return report
 	}
-	ctx, cancel := context.WithTimeout(ctx, deadlocksAskLimit)
+	ctx, cancel := context.WithTimeout(ctx, deadlocksQueryTimeout)
 	defer cancel()
-	if data, err := n.store.Ask(ctx, []byte(deadlocksQuestion)); err != nil || json.Unmarshal(data, &report) != nil {
+	if data, err := n.store.Ask(ctx, []byte(deadlocksQuery)); err != nil || json.Unmarshal(data, &report) != nil {
 		return deadlockReport{}
 	}
 	return report

@@ -28,12 +28,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// handOverLimit limits the search for a node that can reach Mesos.
-const handOverLimit = 20 * time.Second
+// transferTimeout limits the search for a node that can reach Mesos.
+const transferTimeout = 20 * time.Second
 
-// reachLimit is the timeout for this node's own attempt to reach Mesos before that search. Without it, dropped
+// probeTimeout is the timeout for this node's own attempt to reach Mesos before that search. Without it, dropped
 // packets would use up all the time. The other nodes' attempts have the same timeout.
-const reachLimit = 5 * time.Second
+const probeTimeout = 5 * time.Second
 
 // Node is a running node.
 type Node struct {
@@ -51,20 +51,20 @@ type Node struct {
 	// assembled is closed once service, leader and host are set. The node may win an election before then.
 	assembled chan struct{}
 
-	rest    *rest.Server
-	restLn  net.Listener
-	sparkLn net.Listener // nil without Config.SparkAddr
-	web     *http.Server
-	webLn   net.Listener
-	pprof   *http.Server
-	pprofLn net.Listener // nil without Config.PprofAddr
-	certs   []certificateSource
-	cancel  context.CancelFunc
-	workers *errgroup.Group
-	handing atomic.Bool // handOver is running
-	outage  time.Time   // start of the last cluster-wide Mesos outage that handOver logged
-	closing sync.Once
-	closed  chan struct{}
+	rest         *rest.Server
+	restLn       net.Listener
+	sparkLn      net.Listener // nil without Config.SparkAddr
+	web          *http.Server
+	webLn        net.Listener
+	pprof        *http.Server
+	pprofLn      net.Listener // nil without Config.PprofAddr
+	certs        []certificateSource
+	cancel       context.CancelFunc
+	workers      *errgroup.Group
+	transferring atomic.Bool // transferLeadership is running
+	outage       time.Time   // start of the last cluster-wide Mesos outage that transferLeadership logged
+	closing      sync.Once
+	closed       chan struct{}
 }
 
 // ErrPortInUse means that another program is listening on one of this node's addresses.
@@ -107,7 +107,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	if dc.NewMesos == nil {
 		dc.NewMesos = cfg.mesosFactory(n.WebURL())
-		if err := tryMesos(dc.NewMesos); err != nil {
+		if err := checkMesosSettings(dc.NewMesos); err != nil {
 			return nil, err
 		}
 	}
@@ -128,7 +128,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	undo = append(undo, n.store.Crash)
-	dc.Unreachable = n.handOver
+	dc.Unreachable = n.transferLeadership
 	if cfg.Backends {
 		dc.ExplainApp = func(id string) (api.Placement, error) { return n.host.Explain(id) }
 		reserve, err := sparkconf.ReserveForExecutors.Get(cfg.Spark)
@@ -177,20 +177,20 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// handOver transfers leadership to a node that can reach Mesos if this one cannot. If this node can reach Mesos,
+// transferLeadership transfers leadership to a node that can reach Mesos if this one cannot. If this node can reach Mesos,
 // or no node can, another leader would not help.
-func (n *Node) handOver(ctx context.Context, why error) {
-	if !n.handing.CompareAndSwap(false, true) {
+func (n *Node) transferLeadership(ctx context.Context, why error) {
+	if !n.transferring.CompareAndSwap(false, true) {
 		return
 	}
 	n.workers.Go(func() error {
-		defer n.handing.Store(false)
-		attempt, endAttempt := context.WithTimeout(ctx, reachLimit)
+		defer n.transferring.Store(false)
+		attempt, endAttempt := context.WithTimeout(ctx, probeTimeout)
 		defer endAttempt()
-		if n.cfg.reachMesos(attempt) == nil {
+		if n.cfg.probeMesos(attempt) == nil {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, handOverLimit)
+		ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 		defer cancel()
 		switch err := n.store.HandOver(ctx); {
 		case err == nil:

@@ -16,7 +16,7 @@ func (c *Config) uiConfig() ui.Config {
 // pages returns the handler of the web UI.
 func (n *Node) pages(queues map[string]float64) (*ui.Pages, error) {
 	cfg := n.cfg.uiConfig()
-	cfg.RESTURL, cfg.SparkURL, cfg.Actions, cfg.Agents = n.RESTURL(), n.SparkURL(), n.cfg.pagesMayAct(), n.agents.Agents
+	cfg.RESTURL, cfg.SparkURL, cfg.Actions, cfg.Agents = n.RESTURL(), n.SparkURL(), n.cfg.webActionsAllowed(), n.agents.Agents
 	cfg.Queues = queues
 	if n.host != nil {
 		cfg.Applications = n.host

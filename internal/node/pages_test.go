@@ -19,7 +19,7 @@ func TestPagesActOnlyWhereTheRESTServerMight(t *testing.T) {
 		{"0.0.0.0:8081", rest.AuthConfig{AllowUnauthenticated: true}, true},
 	} {
 		cfg := Config{WebUIAddr: c.addr, REST: rest.Config{Addr: "127.0.0.1:7077", Auth: c.auth}}
-		if got := cfg.pagesMayAct(); got != c.want {
+		if got := cfg.webActionsAllowed(); got != c.want {
 			t.Errorf("%s with %+v: got %t, want %v", c.addr, c.auth, got, c.want)
 		}
 	}

@@ -34,7 +34,7 @@ func (n *Node) sandboxes() (*sandbox.Reader, error) {
 func (n *Node) answer(ctx context.Context, question []byte) ([]byte, error) {
 	select {
 	case <-n.assembled:
-		if string(question) == deadlocksQuestion {
+		if string(question) == deadlocksQuery {
 			return n.deadlocks.answer()
 		}
 		return n.leader.Answer(ctx, question)

@@ -107,7 +107,7 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 	mux.Handle("GET /v1/drivers/{id}/logs", n.rest) // the UI shows logs, and browsers need the same origin
 	mux.Handle("GET /v1/apps/{id}/executors/{executor}/logs", n.rest)
 	mux.Handle("GET /login", n.rest.Login())
-	if n.cfg.pagesMayAct() {
+	if n.cfg.webActionsAllowed() {
 		mux.Handle("POST /v1/submissions/kill/{id}", n.rest)
 		mux.Handle("POST /v1/drivers/{id}/resubmit", n.rest)
 		mux.Handle("POST /v1/schedules/{id}/{verb}", n.rest)
@@ -129,9 +129,9 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 	})
 }
 
-// pagesMayAct reports whether it is safe to serve the REST server's write routes on the web UI's port. It is not
+// webActionsAllowed reports whether it is safe to serve the REST server's write routes on the web UI's port. It is not
 // if, for example, other machines can reach that port without authentication.
-func (c *Config) pagesMayAct() bool {
+func (c *Config) webActionsAllowed() bool {
 	port := c.REST
 	port.Addr, port.TLS = c.WebUIAddr, c.WebTLS
 	return port.Validate() == nil

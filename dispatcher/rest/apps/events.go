@@ -34,7 +34,7 @@ func (s *Service) Events(x Exchange) error {
 		err = st.Run(x.Context())
 	}
 	if v.driver && (err != nil || x.Context().Err() != nil) {
-		s.heartbeats.away(v.id)
+		s.heartbeats.recordDisconnect(v.id)
 	}
 	return nil
 }
@@ -63,14 +63,14 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	if given {
 		c = dispatcher.Stale // the stream will deliver any later changes
 	}
-	now, status, err := v.look(c)
+	now, status, err := v.readStatus(c)
 	if given && refusedWith(err, fsm.CodeNotFound) { // this node may lag behind
-		now, status, err = v.look(dispatcher.Linearizable)
+		now, status, err = v.readStatus(dispatcher.Linearizable)
 	}
 	if err != nil {
 		return err
 	}
-	v.status, v.timeout = status, orPresumed(timeoutOf(status.FailoverTimeoutMs))
+	v.status, v.timeout = status, timeoutOrDefault(timeoutOf(status.FailoverTimeoutMs))
 	a, _ := now.App(v.id)
 	v.driver = v.x.FromDriver(a)
 	if given {
@@ -84,8 +84,8 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	return nil
 }
 
-// look returns the application's status and the view that it was read from.
-func (v *appView) look(c dispatcher.Consistency) (now *fsm.View, status api.AppStatus, err error) {
+// readStatus returns the application's status and the view that it was read from.
+func (v *appView) readStatus(c dispatcher.Consistency) (now *fsm.View, status api.AppStatus, err error) {
 	if now, err = v.s.node.View(v.x.Context(), c); err == nil {
 		status, err = v.s.host.App(now, v.id)
 	}
@@ -119,12 +119,12 @@ func (v *appView) now(st *sse.Stream, change uint64, status api.AppStatus) {
 // Show appends what the driver should know of a change.
 func (v *appView) Show(st *sse.Stream, c *fsm.Change) {
 	if c.Kind == fsm.ChangeNode { // the driver may need the address
-		if _, status, err := v.look(dispatcher.Stale); err == nil {
+		if _, status, err := v.readStatus(dispatcher.Stale); err == nil {
 			v.now(st, c.Number, status)
 		}
 		return
 	}
-	if !ofApp(c, v.id) {
+	if !concernsApp(c, v.id) {
 		return
 	}
 	e := v.s.encoded.Get(c, v.s.encode)
@@ -137,7 +137,7 @@ func (v *appView) Show(st *sse.Stream, c *fsm.Change) {
 	if e.app != nil {
 		st.Done = e.app.Over()
 		if v.status = *e.app; v.status.DriverAway() {
-			v.hear()
+			v.recordHeartbeat()
 		}
 	}
 	st.AppendEncoded(c.Number, e.text)
@@ -164,7 +164,7 @@ func (s *Service) encode(c *fsm.Change) encodedEvent {
 // Reset sends a new snapshot. It includes finished executors, so that the reader learns about any terminations
 // that it missed.
 func (v *appView) Reset(st *sse.Stream) {
-	now, status, err := v.look(dispatcher.Stale)
+	now, status, err := v.readStatus(dispatcher.Stale)
 	if err != nil { // the application was deleted; the reader finds out when it reconnects
 		st.Done = true
 		return
@@ -186,7 +186,7 @@ func (v *appView) Idle(st *sse.Stream) {
 	if v.checked {
 		return
 	}
-	now, status, err := v.look(dispatcher.Stale)
+	now, status, err := v.readStatus(dispatcher.Stale)
 	if err != nil || !status.Over() {
 		v.checked = true
 		return
@@ -215,17 +215,17 @@ func (v *appView) Tick(st *sse.Stream) {
 	if !v.driver {
 		return
 	}
-	v.hear()
-	heard := v.s.heartbeats.heard(v.id)
-	if heard.Before(v.opened) {
-		heard = v.opened
+	v.recordHeartbeat()
+	lastCommitted := v.s.heartbeats.lastCommitted(v.id)
+	if lastCommitted.Before(v.opened) {
+		lastCommitted = v.opened
 	}
-	st.Done = st.Done || now.Sub(heard) > v.timeout/2
+	st.Done = st.Done || now.Sub(lastCommitted) > v.timeout/2
 }
 
-// hear counts the open stream as a heartbeat.
-func (v *appView) hear() {
+// recordHeartbeat counts the open stream as a heartbeat.
+func (v *appView) recordHeartbeat() {
 	if v.driver {
-		v.s.heartbeats.note(&v.status)
+		v.s.heartbeats.record(&v.status)
 	}
 }

@@ -19,35 +19,35 @@ type heartbeats struct {
 	end  context.CancelFunc
 
 	mu      sync.Mutex
-	of      map[string]heartbeat
+	byApp   map[string]heartbeat
 	running sync.WaitGroup
 }
 
 type heartbeat struct {
-	heard time.Time // when the last one was committed; zero if none yet
-	busy  bool      // a commit is in progress
+	lastCommitted time.Time // when the last one was committed; zero if none yet
+	busy          bool      // a commit is in progress
 }
 
 const (
 	// maxHeartbeats limits the applications tracked. A heartbeat of an untracked application is committed
 	// immediately.
 	maxHeartbeats = 20_000
-	// presumedTimeout stands in for a failover timeout that is not known.
-	presumedTimeout = time.Minute
+	// defaultFailoverTimeout stands in for a failover timeout that is not known.
+	defaultFailoverTimeout = time.Minute
 )
 
 func newHeartbeats(h Host) *heartbeats {
-	s := &heartbeats{host: h, of: make(map[string]heartbeat)}
+	s := &heartbeats{host: h, byApp: make(map[string]heartbeat)}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	return s
 }
 
-// note records a heartbeat and commits it if one is due, or if the driver was away.
-func (s *heartbeats) note(st *api.AppStatus) {
+// record notes a heartbeat and commits it if one is due, or if the driver was away.
+func (s *heartbeats) record(st *api.AppStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.of[st.ID]
-	due := st.DriverAway() || time.Since(g.heard) >= orPresumed(timeoutOf(st.FailoverTimeoutMs))/4
+	g := s.byApp[st.ID]
+	due := st.DriverAway() || time.Since(g.lastCommitted) >= timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs))/4
 	if g.busy || !due || s.ctx.Err() != nil {
 		return
 	}
@@ -58,9 +58,9 @@ func (s *heartbeats) note(st *api.AppStatus) {
 	s.running.Go(func() { _ = s.commit(s.ctx, id) })
 }
 
-// away commits that a driver has disconnected. If that fails, its failover timeout still
+// recordDisconnect commits that a driver has disconnected. If that fails, its failover timeout still
 // applies.
-func (s *heartbeats) away(id string) {
+func (s *heartbeats) recordDisconnect(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() == nil {
@@ -73,36 +73,36 @@ func (s *heartbeats) commit(ctx context.Context, id string) error {
 	err := s.host.Heard(ctx, id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.of[id]
+	g := s.byApp[id]
 	g.busy = false
 	var refused *fsm.RefusedError
 	if err == nil || errors.As(err, &refused) { // even a refusal means that the log was reached
-		g.heard = time.Now()
+		g.lastCommitted = time.Now()
 	}
 	s.set(id, g)
 	return err
 }
 
 func (s *heartbeats) set(id string, g heartbeat) {
-	if _, known := s.of[id]; !known && len(s.of) >= maxHeartbeats {
-		for other, o := range s.of {
+	if _, known := s.byApp[id]; !known && len(s.byApp) >= maxHeartbeats {
+		for other, o := range s.byApp {
 			if !o.busy {
-				delete(s.of, other)
+				delete(s.byApp, other)
 			}
 		}
 	}
-	s.of[id] = g
+	s.byApp[id] = g
 }
 
-// heard returns when this node last committed a heartbeat for the application, or the zero time.
-func (s *heartbeats) heard(id string) time.Time {
+// lastCommitted returns when this node last committed a heartbeat for the application, or the zero time.
+func (s *heartbeats) lastCommitted(id string) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.of[id].heard
+	return s.byApp[id].lastCommitted
 }
 
 func (s *heartbeats) stop() {
-	s.mu.Lock() // so that note cannot start a commit concurrently with wait
+	s.mu.Lock() // so that record cannot start a commit concurrently with wait
 	defer s.mu.Unlock()
 	s.end()
 }
@@ -111,9 +111,9 @@ func (s *heartbeats) wait() { s.running.Wait() }
 
 func timeoutOf(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-func orPresumed(timeout time.Duration) time.Duration {
+func timeoutOrDefault(timeout time.Duration) time.Duration {
 	if timeout <= 0 {
-		return presumedTimeout
+		return defaultFailoverTimeout
 	}
 	return timeout
 }

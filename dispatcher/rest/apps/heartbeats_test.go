@@ -9,21 +9,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// heard is a Host to which all drivers are known.
-type heard struct{ Host }
+// acceptingHost is a Host to which all drivers are known.
+type acceptingHost struct{ Host }
 
-func (heard) Heard(context.Context, string) error { return nil }
+func (acceptingHost) Heard(context.Context, string) error { return nil }
 
 func TestHeartbeatsOfApplicationsThatAreGoneAreForgotten(t *testing.T) {
-	g := newHeartbeats(heard{})
+	g := newHeartbeats(acceptingHost{})
 	defer g.wait()
 	defer g.stop()
 	for i := range maxHeartbeats {
-		g.of[fmt.Sprint(i)] = heartbeat{heard: time.Now()}
+		g.byApp[fmt.Sprint(i)] = heartbeat{lastCommitted: time.Now()}
 	}
-	g.note(&api.AppStatus{ID: "a"})
+	g.record(&api.AppStatus{ID: "a"})
 	g.wait()
-	if len(g.of) != 1 || g.heard("a").IsZero() {
-		t.Errorf("got %d entries, want only that of a", len(g.of))
+	if len(g.byApp) != 1 || g.lastCommitted("a").IsZero() {
+		t.Errorf("got %d entries, want only that of a", len(g.byApp))
 	}
 }

@@ -32,10 +32,10 @@ func findExecutor(appID, id string) routing.FindTask {
 			return routing.Task{}, &fsm.RefusedError{Code: fsm.CodeNotFound, Message: "no such application"}
 		}
 		e, found := v.Executor(a.ID, id)
-		if lives := a.OnAgent(id) != nil; !found && (lives || onAgent) {
+		if running := a.OnAgent(id) != nil; !found && (running || onAgent) {
 			onAgent = true
 			output := sandbox.File{FrameworkID: a.Framework.ID, AgentID: id, TaskID: id, Name: file}
-			return routing.Task{Name: "executor " + id, Output: output, Started: true, Ended: !lives}, nil
+			return routing.Task{Name: "executor " + id, Output: output, Started: true, Ended: !running}, nil
 		}
 		if !found {
 			return routing.Task{}, &routing.Error{Status: http.StatusNotFound, Message: fmt.Sprintf(

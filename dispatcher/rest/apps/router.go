@@ -23,8 +23,8 @@ type router struct {
 }
 
 const (
-	// feedPace is the minimum time between two reads of the feed: batches are cheaper.
-	feedPace = 5 * time.Millisecond
+	// feedInterval is the minimum time between two reads of the feed: batches are cheaper.
+	feedInterval = 5 * time.Millisecond
 	// maxQueue is how many changes are queued for a stream with a slow reader.
 	maxQueue = 4096
 )
@@ -57,7 +57,7 @@ func (r *router) run(next uint64) {
 		r.route(changes, lost, next)
 		var rest <-chan time.Time
 		if len(changes) > 0 {
-			wake, rest = nil, time.After(feedPace)
+			wake, rest = nil, time.After(feedInterval)
 		}
 		select {
 		case <-rest:
@@ -77,7 +77,7 @@ func (r *router) route(changes []fsm.Change, lost bool, next uint64) {
 			break
 		}
 		for _, s := range subs {
-			s.lose()
+			s.markLost()
 		}
 	}
 	for i := range changes {
@@ -126,14 +126,14 @@ type subscription struct {
 
 func (s *subscription) add(c *fsm.Change) {
 	if len(s.queue) == maxQueue {
-		s.lose()
+		s.markLost()
 		return
 	}
 	s.queue = append(s.queue, *c)
 	s.signal()
 }
 
-func (s *subscription) lose() {
+func (s *subscription) markLost() {
 	s.queue, s.lost = nil, true
 	s.signal()
 }

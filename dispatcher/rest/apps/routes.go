@@ -23,14 +23,14 @@ func (s *Service) routes() []routing.Route[Exchange] {
 		{Name: "app-executors", Path: "/v1/apps/{id}/executors", Role: fsm.RoleRead, Methods: get(s.Executors)},
 		{Name: "executor-logs", Path: "/v1/apps/{id}/executors/{executor}/logs", Role: fsm.RoleRead, Private: true, Stream: true, Methods: methods{http.MethodGet: extended(executorLogs)}},
 		{Name: "executor-failure", Path: "/v1/apps/{id}/executors/{executor}/failure", Role: fsm.RoleRead, Methods: get(extended(s.executorFailure))},
-		{Name: "app-events", Path: "/v1/apps/{id}/events", Role: fsm.RoleOperate, Stream: true, Methods: methods{http.MethodGet: s.Events}, Quiet: true},
+		{Name: "app-events", Path: "/v1/apps/{id}/events", Role: fsm.RoleOperate, Stream: true, Methods: methods{http.MethodGet: s.Events}, NoAudit: true},
 		{Name: "app-totals", Path: "/v1/apps/{id}/totals", Role: fsm.RoleOperate, Methods: methods{http.MethodPut: s.SetTotals}},
 		{Name: "app-kill", Path: "/v1/apps/{id}/kill", Role: fsm.RoleOperate, Methods: post(s.Kill)},
 		{Name: "app-exclude", Path: "/v1/apps/{id}/exclude", Role: fsm.RoleOperate, Methods: post(s.Exclude), Event: fsm.JournalHostExcluded},
 		{Name: "app-admit", Path: "/v1/apps/{id}/admit", Role: fsm.RoleOperate, Methods: post(s.Admit), Event: fsm.JournalHostAdmitted},
-		{Name: "app-tasks", Path: "/v1/apps/{id}/tasks", Role: fsm.RoleOperate, Stream: true, Methods: post(extended(s.tasks)), Quiet: true},
-		{Name: "app-tasks-answer", Path: "/v1/apps/{id}/tasks/answer", Role: fsm.RoleOperate, Methods: post(s.answerTasks), Quiet: true, Large: true},
-		{Name: "app-heartbeat", Path: "/v1/apps/{id}/heartbeat", Role: fsm.RoleOperate, Methods: post(s.Heartbeat), Quiet: true},
+		{Name: "app-tasks", Path: "/v1/apps/{id}/tasks", Role: fsm.RoleOperate, Stream: true, Methods: post(extended(s.tasks)), NoAudit: true},
+		{Name: "app-tasks-answer", Path: "/v1/apps/{id}/tasks/answer", Role: fsm.RoleOperate, Methods: post(s.answerTasks), NoAudit: true, Large: true},
+		{Name: "app-heartbeat", Path: "/v1/apps/{id}/heartbeat", Role: fsm.RoleOperate, Methods: post(s.Heartbeat), NoAudit: true},
 	}
 }
 

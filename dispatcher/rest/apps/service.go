@@ -121,7 +121,7 @@ func (s *Service) Register(x Exchange) error {
 		st.AppStatus = s.awaitMesos(x.Context(), st.AppStatus, wait)
 	}
 	if known && st.Secret != "" { // its driver came back
-		s.heartbeats.note(&st.AppStatus)
+		s.heartbeats.record(&st.AppStatus)
 	}
 	x.ReplyRegistered(st, known)
 	return nil
@@ -155,16 +155,16 @@ func (s *Service) awaitMesos(ctx context.Context, st api.AppStatus, limit time.D
 		if st.State != api.AppStarting {
 			return st
 		}
-		for news := false; !news; {
+		for changed := false; !changed; {
 			changes, lost, wake := feed.Since(next, sse.Batch)
 			if lost {
-				next, news = feed.Next(), true
+				next, changed = feed.Next(), true
 			}
 			for i := range changes {
 				next = changes[i].Number + 1
-				news = news || ofApp(&changes[i], st.ID)
+				changed = changed || concernsApp(&changes[i], st.ID)
 			}
-			if news || len(changes) > 0 {
+			if changed || len(changes) > 0 {
 				continue
 			}
 			select {
@@ -178,8 +178,8 @@ func (s *Service) awaitMesos(ctx context.Context, st api.AppStatus, limit time.D
 	}
 }
 
-// ofApp reports whether a change concerns the given application.
-func ofApp(c *fsm.Change, id string) bool {
+// concernsApp reports whether a change concerns the given application.
+func concernsApp(c *fsm.Change, id string) bool {
 	return (c.Kind == fsm.ChangeApp || c.Kind == fsm.ChangeExecutor) && c.ID == id
 }
 
@@ -282,7 +282,7 @@ func (s *Service) change(x Exchange, v any, do func(api.Request) error) error {
 	if v, err := s.node.View(x.Context(), dispatcher.Stale); err == nil {
 		if a, found := v.App(x.ID()); found && x.FromDriver(a) {
 			if st, err := s.host.App(v, x.ID()); err == nil {
-				s.heartbeats.note(&st)
+				s.heartbeats.record(&st)
 			}
 		}
 	}
@@ -301,7 +301,7 @@ func (s *Service) Heartbeat(x Exchange) error {
 	switch {
 	case err == nil && st.StoppedAt != nil:
 		err = &fsm.RefusedError{Code: fsm.CodeTerminated, Message: "application " + st.ID + " is stopped"}
-	case err == nil && !st.DriverAway() && time.Since(s.heartbeats.heard(x.ID())) < orPresumed(timeoutOf(st.FailoverTimeoutMs))/8:
+	case err == nil && !st.DriverAway() && time.Since(s.heartbeats.lastCommitted(x.ID())) < timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs))/8:
 		// A very recent heartbeat covers this one too.
 	default: // this node may not know the application yet
 		err = s.heartbeats.commit(x.Context(), x.ID())

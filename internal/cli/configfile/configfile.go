@@ -39,9 +39,9 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 	f := &File{path: path, lines: make(map[string]int), paths: make(map[string]int)}
 	values := make(map[string][]string)
 	var keys []string // in the order of the file
-	var wrong []error
+	var problems []error
 	refuse := func(line int, format string, args ...any) {
-		wrong = append(wrong, fmt.Errorf("%s:%d: "+format, append([]any{path, line}, args...)...))
+		problems = append(problems, fmt.Errorf("%s:%d: "+format, append([]any{path, line}, args...)...))
 	}
 	for _, line := range lines {
 		key, value, err := parseSetting(line.Text)
@@ -67,8 +67,8 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 			}
 		}
 	}
-	if len(wrong) > 0 {
-		return nil, errors.Join(wrong...)
+	if len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	for _, key := range keys {
 		if err := setFlag(flags, key, values[key]); err != nil {
@@ -111,8 +111,8 @@ func parseSetting(text string) (key, value string, err error) {
 		return "", "", errors.New("must be KEY = VALUE") // omit the line, which may contain a secret
 	}
 	if value != "" && strings.Contains(`"'`, value[:1]) {
-		plain, whole := unquoted(value)
-		if !whole {
+		plain, ok := unquoted(value)
+		if !ok {
 			return "", "", fmt.Errorf("the value of %s must end with its closing quote", key)
 		}
 		return key, plain, nil
@@ -121,19 +121,19 @@ func parseSetting(text string) (key, value string, err error) {
 		return "", "", fmt.Errorf(`the value of %s contains " #": put a comment on a line of its own, or the value in quotes`, key)
 	}
 	if property, text, found := strings.Cut(value, "="); found && key == "conf" { // as a shell reads --conf KEY="VALUE"
-		if plain, whole := unquoted(text); whole {
+		if plain, ok := unquoted(text); ok {
 			value = property + "=" + plain
 		}
 	}
 	return key, value, nil
 }
 
-// unquoted removes the quotes around a text; whole is false if there are none. Inside double quotes, a
+// unquoted removes the quotes around a text; ok is false if there are none. Inside double quotes, a
 // backslash escapes the next character.
-func unquoted(text string) (plain string, whole bool) {
+func unquoted(text string) (plain string, ok bool) {
 	if inner, single := strings.CutPrefix(text, "'"); single {
-		plain, whole = strings.CutSuffix(inner, "'")
-		return plain, whole && !strings.Contains(plain, "'")
+		plain, ok = strings.CutSuffix(inner, "'")
+		return plain, ok && !strings.Contains(plain, "'")
 	}
 	if !strings.HasPrefix(text, `"`) {
 		return text, false

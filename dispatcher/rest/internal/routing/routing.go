@@ -23,7 +23,7 @@ type Route[X any] struct {
 	Private  bool     // requires credentials even if other reads don't: it may show secrets
 	Stream   bool     // the response streams indefinitely
 	Large    bool     // the body may have four times the usual size
-	Quiet    bool     // is left out of the audit log
+	NoAudit  bool     // is left out of the audit log
 	Event    string   // recorded in the journal if the request succeeds
 	Methods  map[string]func(X) error
 
