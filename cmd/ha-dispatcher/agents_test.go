@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestAgents(t *testing.T) {
+func TestAgentsListsResourcesAndPassesFiltersOn(t *testing.T) {
 	at := time.Unix(1, 0)
 	cpus := func(total, others, free float64) []api.AgentResource {
 		return []api.AgentResource{{Name: "cpus", Total: total, Others: others, Free: free}, {Name: "mem", Total: 1024}}

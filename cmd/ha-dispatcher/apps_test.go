@@ -97,7 +97,7 @@ func command(t *testing.T, args ...string) (code int, output string) {
 	return code, output + stderr.String()
 }
 
-func TestApps(t *testing.T) {
+func TestAppsCommandsShowAndChangeApplications(t *testing.T) {
 	c := newFakeCluster(t)
 	gone := httptest.NewServer(nil)
 	gone.Close()
@@ -159,7 +159,7 @@ func TestApps(t *testing.T) {
 	}
 }
 
-func TestAppsForPrograms(t *testing.T) {
+func TestAppsCommandsPrintJSON(t *testing.T) {
 	c := newFakeCluster(t)
 	for args, v := range map[string]any{
 		"": new([]api.AppStatus), "status nightly": new(api.AppStatus), "executors nightly": new([]api.AppExecutor),

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/port"
 )
 
-func TestWrongWordsEndWithTheCodeForThem(t *testing.T) {
+func TestWrongArgumentsExitWithTheUsageCode(t *testing.T) {
 	for line, want := range map[string]string{
 		"bogus":                               `unknown command "bogus"`,
 		"lits":                                "did you mean 'list' or 'logs'?",
@@ -100,7 +100,7 @@ func submitted(t *testing.T, args ...string) api.CreateRequest {
 	return got
 }
 
-func TestSubmitSendsWhatWasSaid(t *testing.T) {
+func TestSubmitSendsItsFlagsAsProperties(t *testing.T) {
 	p := submitted(t, "--command", "date", "--cores", "-1", "--env", "EMPTY=", "--env", "A=b=c", "--conf", "spark.x=").SparkProperties
 	for key, want := range map[string]string{
 		"spark.driver.cores":                "-1", // the server will refuse it
@@ -119,7 +119,7 @@ func TestSubmitSendsWhatWasSaid(t *testing.T) {
 }
 
 // The agents have another working directory.
-func TestSubmitALocalFile(t *testing.T) {
+func TestSubmitMakesALocalPathAbsolute(t *testing.T) {
 	app := file(t, "pi.py", "")
 	t.Chdir(filepath.Dir(app))
 	for given, want := range map[string]string{"pi.py": app, "/on/agents/pi.py": "/on/agents/pi.py", "http://repo/pi.py": "http://repo/pi.py",
@@ -154,7 +154,7 @@ func TestTheApplicationGetsItsOptions(t *testing.T) {
 	}
 }
 
-func TestOptionsOfSparkSubmit(t *testing.T) {
+func TestSubmitAcceptsTheOptionsOfSparkSubmit(t *testing.T) {
 	dep := file(t, "dep.jar", "")
 	t.Chdir(filepath.Dir(dep))
 	p := submitted(t, "--jars", "dep.jar,http://h/b.jar", "--packages", "g:a:1", "--driver-memory", "2g", "--driver-cores", "2", "--py-files", "http://h/m.zip", "http://h/a.jar").SparkProperties
@@ -176,7 +176,7 @@ func TestRelativeFilesKeepTheNameAfterTheHash(t *testing.T) {
 }
 
 // Each error of a connection says what to do about it.
-func TestWrongServers(t *testing.T) {
+func TestConnectionErrorsSayWhatToDo(t *testing.T) {
 	var status int
 	var text string
 	answer := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -210,7 +210,7 @@ func TestWrongServers(t *testing.T) {
 }
 
 // Whoever has not started anything is told so at once.
-func TestNoServerAtAll(t *testing.T) {
+func TestWithoutAServerTheErrorSaysHowToStartOne(t *testing.T) {
 	f := clientFlags{}
 	f.registerServers(new(cobra.Command))
 	f.servers = []string{port.Addr(t)}
@@ -220,7 +220,7 @@ func TestNoServerAtAll(t *testing.T) {
 }
 
 // Names appear in lists, on pages, in events and in Mesos.
-func TestACommandWithASecretIsNoName(t *testing.T) {
+func TestANameDerivedFromACommandOmitsSecrets(t *testing.T) {
 	for command, want := range map[string]string{
 		"date; sleep 5":                              "date; sleep 5",
 		"mysql --password=hush":                      "command",
@@ -234,7 +234,7 @@ func TestACommandWithASecretIsNoName(t *testing.T) {
 	}
 }
 
-func TestTextOfOthersCannotForgeRows(t *testing.T) {
+func TestUntrustedTextCannotForgeRows(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                            "",
 		`näm "日本" \ x`:                `näm "日本" \ x`,
@@ -256,7 +256,7 @@ func TestTextOfOthersCannotForgeRows(t *testing.T) {
 }
 
 // An error may contain what a driver has written.
-func TestErrorsOfOthersCannotControlTheTerminal(t *testing.T) {
+func TestUntrustedErrorsCannotControlTheTerminal(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		fmt.Fprint(w, `{"action":"ErrorResponse","message":"it said \u001b[2J"}`)
@@ -284,7 +284,7 @@ func TestStatusSaysWhoSubmittedADriverAndWhyEachAttemptEnded(t *testing.T) {
 	}
 }
 
-func TestWhatWorksWithoutALeader(t *testing.T) {
+func TestReadsWithoutALeaderNeedTheStaleFlag(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("consistency") != "stale" {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -308,7 +308,7 @@ func TestWhatWorksWithoutALeader(t *testing.T) {
 	}
 }
 
-func TestTotalsWithoutALimitAreAny(t *testing.T) {
+func TestUnlimitedExecutorTotalsArePrintedAsAny(t *testing.T) {
 	for total, want := range map[int64]string{0: "0", 7: "7", unlimited: "any", unlimited + 7: "any"} {
 		if got := number(total); got != want {
 			t.Errorf("%d: got %s, want %s", total, got, want)

@@ -14,7 +14,7 @@ import (
 )
 
 // Only root can tell whether it works, but it must not fail for others.
-func TestRootRepairsForTheUserOfTheNode(t *testing.T) {
+func TestRepairAsRootKeepsTheOwnerOfTheFiles(t *testing.T) {
 	dir, owner := t.TempDir(), os.Geteuid()
 	if owner == 0 {
 		owner = 65534

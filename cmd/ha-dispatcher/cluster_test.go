@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestHealthOfACluster(t *testing.T) {
+func TestHealthExitCodeFollowsTheFrameworkState(t *testing.T) {
 	for state, want := range map[string]int{
 		`"SUBSCRIBED"`: exitOK, `"DISCONNECTED"`: exitFailed, `"DISCONNECTED", "refusesDrivers": true`: exitUnavailable,
 	} {
@@ -41,7 +41,7 @@ func TestHealthReportsADeadlockWithoutFailing(t *testing.T) {
 }
 
 // Runbooks wait until all is well, which a full queue may prevent for days.
-func TestAFullQueueIsNoFault(t *testing.T) {
+func TestHealthReportsAFullQueueWithoutFailing(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"leader":"n1","nodes":[{"id":"n1","voter":true,"healthy":true}],"framework":{"state":"SUBSCRIBED"},"queueFull":"7 drivers wait"}`)
 	}))
@@ -52,7 +52,7 @@ func TestAFullQueueIsNoFault(t *testing.T) {
 }
 
 // Runbooks wait until all is well, while certificates are renewed, too.
-func TestOnlyACertificateThatHasEndedIsAFault(t *testing.T) {
+func TestHealthFailsOnlyOnceACertificateHasExpired(t *testing.T) {
 	for expires, want := range map[string]struct {
 		code int
 		line string
@@ -76,7 +76,7 @@ func TestOnlyACertificateThatHasEndedIsAFault(t *testing.T) {
 	}
 }
 
-func TestEventsOfACluster(t *testing.T) {
+func TestClusterEventsPrintsTheJournal(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/cluster/events" {
 			t.Errorf("got a request for %s, want /v1/cluster/events", r.URL)
@@ -98,7 +98,7 @@ func TestEventsOfACluster(t *testing.T) {
 }
 
 // A node can know the leader, but be unable to connect to it.
-func TestHealthPromisesOnlyWhatIsTrue(t *testing.T) {
+func TestHealthDoesNotOverstateAvailability(t *testing.T) {
 	n1, n2, n3 := `{"id":"n1","voter":true,"healthy":true}`, `{"id":"n2","voter":true,"healthy":true}`, `{"id":"n3","voter":true,"healthy":true}`
 	lost := strings.NewReplacer("true}", `false,"problem":"it has lost data","lastContact":"2026-12-01T12:00:00Z"}`)
 	for name, c := range map[string]struct {

@@ -11,7 +11,7 @@ import (
 )
 
 // The shell gets its suggestions from the cluster that the flags name.
-func TestCompletion(t *testing.T) {
+func TestShellsCompleteArgumentsAndFlags(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/drivers" && r.URL.Query().Get("q") == "driver-1" {
 			fmt.Fprint(w, `{"drivers":[{"id":"driver-12","state":"RUNNING","name":"etl"},{"id":"x","name":"driver-1"}]}`)

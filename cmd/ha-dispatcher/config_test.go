@@ -44,7 +44,7 @@ node-id = 'n1'
 }
 
 // Nothing starts with a file that contains a mistake, and one look shows them all.
-func TestMistakesInAConfigurationFile(t *testing.T) {
+func TestMistakesInAConfigurationFileAreUsageErrors(t *testing.T) {
 	cleanEnv(t)
 	for text, want := range map[string]string{
 		"webui-prot = 1":             `:1: unknown key "webui-prot"; did you mean "webui-port"?`,
@@ -144,7 +144,7 @@ func TestConfigCheckFindsCertificatesThatOthersRefuse(t *testing.T) {
 }
 
 // Everybody on the host can read a file that was copied carelessly.
-func TestConfigCheckWarnsOfKeysForEverybody(t *testing.T) {
+func TestConfigCheckWarnsOfWorldReadableSecrets(t *testing.T) {
 	cleanEnv(t)
 	for key, content := range map[string]string{
 		"auth-tokens":         "ann:0123456789abcdef",
@@ -162,7 +162,7 @@ func TestConfigCheckWarnsOfKeysForEverybody(t *testing.T) {
 }
 
 // The example of the installation is accepted as printed, except for the directories.
-func TestTheConfigurationFileOfTheInstallation(t *testing.T) {
+func TestTheInstallationGuidesConfigurationIsValid(t *testing.T) {
 	cleanEnv(t)
 	page, err := os.ReadFile("../../docs/installation.md")
 	if err != nil {

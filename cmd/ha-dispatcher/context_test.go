@@ -10,7 +10,7 @@ import (
 )
 
 // Somebody with two clusters names them, and says once which one to use.
-func TestContexts(t *testing.T) {
+func TestAContextSelectsTheCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("HA_DISPATCHER_SERVERS", "")
 	prod := fewDrivers(t, api.Summary{ID: "driver-prod"})

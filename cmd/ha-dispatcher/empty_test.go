@@ -50,7 +50,7 @@ func TestEveryCommandRefusesEmptyValues(t *testing.T) {
 	}
 }
 
-func TestASlipSelectsNothing(t *testing.T) {
+func TestAnUnsetShellVariableSelectsNoDrivers(t *testing.T) {
 	url := fewDrivers(t, api.Summary{ID: "driver-1", Name: "etl", State: "QUEUED"})
 	for _, slip := range [][]string{
 		{"--user", ""}, {"--user="}, {"--queue", ""}, {"--cause", ""}, {"--search", " \t"}, {"--state", ""}, {"--state", "QUEUED,"},
@@ -76,7 +76,7 @@ func TestASlipSelectsNothing(t *testing.T) {
 	}
 }
 
-func TestEmptyValuesThatHaveAMeaning(t *testing.T) {
+func TestMeaningfulEmptyValuesAreAccepted(t *testing.T) {
 	for _, args := range [][]string{
 		{"submit", "--name", "-f", "--command", "true"}, {"queue", "pause", "default", "--note", "--"},
 		{"cluster", "snapshot", "save", "--offline", "", "f"}, {"token", "create", "x", "--user", ""},

@@ -14,7 +14,7 @@ import (
 )
 
 // During an upgrade, some nodes refuse the newer filters. What they list is the same.
-func TestANodeOfAnEarlierReleaseListsTheSame(t *testing.T) {
+func TestFiltersAlsoWorkAgainstAnOlderNode(t *testing.T) {
 	labels := map[string]string{"d-1": "team:etl,env:prod", "d-2": "team:etl", "d-3": ""}
 	drivers := []api.Summary{
 		{ID: "d-1", User: "ann", State: "FAILED", Reason: "gave up on host 1"}, {ID: "d-2", User: "joann", State: "FAILED", Reason: "gave up on host 2"},
@@ -73,7 +73,7 @@ func TestANodeOfAnEarlierReleaseListsTheSame(t *testing.T) {
 }
 
 // Commands that change drivers take several, and ask before they change those that flags select.
-func TestSeveralDrivers(t *testing.T) {
+func TestChangingDriversSelectedByFlagsNeedsConfirmation(t *testing.T) {
 	ended := time.Now()
 	url := fewDrivers(t, api.Summary{ID: "driver-3", Name: "etl", State: "RUNNING"}, api.Summary{ID: "driver-2", Name: "etl", State: "FAILED", FinishedAt: &ended},
 		api.Summary{ID: "driver-1", Name: "etl", State: "FAILED", FinishedAt: &ended})

@@ -64,7 +64,7 @@ func fewDrivers(t *testing.T, drivers ...api.Summary) string {
 }
 
 // A name or the beginning of an id stands for a driver, but never for one of several.
-func TestDriversByNameAndPrefix(t *testing.T) {
+func TestDriversAreFoundByNameOrIDPrefix(t *testing.T) {
 	ended := time.Now()
 	url := fewDrivers(t, api.Summary{ID: "driver-11", Name: "etl", State: "RUNNING"}, api.Summary{ID: "driver-12", Name: "report", State: "RUNNING"},
 		api.Summary{ID: "driver-1", Name: "old", State: "FINISHED", FinishedAt: &ended}, api.Summary{ID: "other", Name: "driver-x", State: "RUNNING"})
@@ -92,7 +92,7 @@ func TestDriversByNameAndPrefix(t *testing.T) {
 }
 
 // Wherever a driver is expected, the latest of a name can be meant, but never one without a name.
-func TestTheLatestDriverOfAName(t *testing.T) {
+func TestLatestSelectsTheNewestDriverWithAName(t *testing.T) {
 	url := fewDrivers(t, api.Summary{ID: "driver-3", Name: "etl-eu", State: "RUNNING"}, api.Summary{ID: "driver-2", Name: "etl", State: "RUNNING"},
 		api.Summary{ID: "driver-1", Name: "etl", State: "RUNNING"})
 	for verb, want := range map[string]string{
@@ -121,7 +121,7 @@ func TestTheLatestDriverOfAName(t *testing.T) {
 	}
 }
 
-func TestColorsOnATerminalOnly(t *testing.T) {
+func TestStatesAreColoredOnlyOnATerminal(t *testing.T) {
 	t.Setenv("NO_COLOR", "")
 	t.Setenv("TERM", "xterm")
 	terminal, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // a character device, like a terminal
@@ -149,7 +149,7 @@ func TestTheNameOfAScheduleWithItsHyphenMeansOnlyItsRuns(t *testing.T) {
 	}
 }
 
-func TestACauseMayBeTheRestOfALineOfGroups(t *testing.T) {
+func TestACauseCanBeCopiedFromTheGroupedList(t *testing.T) {
 	url := fewDrivers(t, api.Summary{ID: "a", Cause: "exited with status 3", ResubmittedAs: "d"},
 		api.Summary{ID: "b", Cause: "full"}, api.Summary{ID: "c", Cause: "full …"})
 	for cause, want := range map[string]string{

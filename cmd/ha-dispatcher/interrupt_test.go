@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestWhoStopsWatchingIsToldWhatGoesOn(t *testing.T) {
+func TestAnInterruptedCommandSaysWhatKeepsRunning(t *testing.T) {
 	for command, want := range map[string]string{
 		"logs -f d-1":                  "",
 		"logs -f nightly":              "",
@@ -43,7 +43,7 @@ func TestWhoStopsWatchingIsToldWhatGoesOn(t *testing.T) {
 }
 
 // Exit code 3 would mean that nothing was done, and a script would submit or kill again.
-func TestLosingTheServersHalfwayIsNotTheSameAsNone(t *testing.T) {
+func TestLosingTheServersHalfwayReportsAPartialResult(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
 		case strings.HasSuffix(path, "/create"):
@@ -72,7 +72,7 @@ func TestLosingTheServersHalfwayIsNotTheSameAsNone(t *testing.T) {
 	}
 }
 
-func TestAnAnswerNeedsNoNewline(t *testing.T) {
+func TestAConfirmationNeedsNoNewline(t *testing.T) {
 	defer func(old *os.File) { os.Stdin = old }(os.Stdin)
 	for answer, want := range map[string]bool{"y": true, "Yes\n": true, "": false, "\n": false, "n": false} {
 		in, err := os.Open(file(t, "answer", answer))
@@ -85,7 +85,7 @@ func TestAnAnswerNeedsNoNewline(t *testing.T) {
 	}
 }
 
-func TestAQuestionCanBeInterrupted(t *testing.T) {
+func TestAConfirmationPromptCanBeInterrupted(t *testing.T) {
 	in, out, err := os.Pipe() // nobody answers
 	if err != nil {
 		t.Fatal(err)

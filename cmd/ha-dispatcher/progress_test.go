@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
-func TestProgressOfADriver(t *testing.T) {
+func TestProgressReportsChangesOfStateAndReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		p := &progress{out: &out}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestQueues(t *testing.T) {
+func TestQueueListPrintsATableOrJSON(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"queues":[{"name":"urgent","priority":2.5,"waiting":2,"retrying":0,"launched":1,"waitingSince":"2026-12-17T12:00:00Z"},{"name":"default"}]}`)
 	}))

@@ -32,7 +32,7 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 	released.Keeps(t, "commands.txt", lines)
 }
 
-func TestFormsOfEarlierReleasesWork(t *testing.T) {
+func TestTheBooleanFormOfPprofStillWorks(t *testing.T) {
 	for args, want := range map[string]string{
 		"serve --pprof":                  "serve --pprof=true",
 		"serve --pprof --master m:5050":  "serve --pprof=true --master m:5050",

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestWhatRunAndBackfillSendAndSay(t *testing.T) {
+func TestRunAndBackfillSendTheirFlagsAndReportTheResult(t *testing.T) {
 	sent := make(chan string, 10)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {

@@ -10,7 +10,7 @@ import (
 )
 
 // An operator who writes a command wrongly hears what to write, and nothing is sent.
-func TestSchedulesAndLimitsWrittenWrongly(t *testing.T) {
+func TestInvalidScheduleAndLimitCommandsChangeNothing(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("got %s %s, want only GET requests", r.Method, r.URL)

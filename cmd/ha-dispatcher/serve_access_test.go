@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-func TestNamesOfNodesAndClients(t *testing.T) {
+func TestServeParsesAllowedHostsAndClientRoles(t *testing.T) {
 	cleanEnv(t)
 	cfg, _ := mustServe(t, "--allow-host", "balancer.example,other", "--rest-client-role", "ann=operate,CN=x=read", "--rest-client-role", "*=submit")
 	if diff := cmp.Diff([]string{"balancer.example", "other"}, cfg.REST.Auth.HostNames); diff != "" {

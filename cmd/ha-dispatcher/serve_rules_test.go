@@ -55,7 +55,7 @@ func file(t *testing.T, name, text string) string {
 
 // The cases of Spark's MesosClusterDispatcherSuite, and the errors of its
 // command line. Spark always exits with 1.
-func TestCommandLineErrors(t *testing.T) {
+func TestServeRejectsInvalidCommandLines(t *testing.T) {
 	cleanEnv(t)
 	const usage = "Usage: MesosClusterDispatcher [options]"
 	for name, c := range map[string]struct {
@@ -122,7 +122,7 @@ func TestUsageListsEveryOption(t *testing.T) {
 	}
 }
 
-func TestCommandLineOptions(t *testing.T) {
+func TestServeAppliesItsOptionsAndDefaults(t *testing.T) {
 	cleanEnv(t)
 	t.Run("defaults", func(t *testing.T) {
 		cfg, out := mustServe(t)
@@ -168,7 +168,7 @@ func TestCommandLineOptions(t *testing.T) {
 
 // A node that listens on all addresses must not tell others to connect to
 // 0.0.0.0.
-func TestPublicHostOfANodeOnEveryAddress(t *testing.T) {
+func TestANodeOnAWildcardAddressAdvertisesItsHostName(t *testing.T) {
 	cleanEnv(t)
 	name, err := os.Hostname()
 	must(t, err)
@@ -189,7 +189,7 @@ func TestPublicHostOfANodeOnEveryAddress(t *testing.T) {
 	}
 }
 
-func TestVerboseOutput(t *testing.T) {
+func TestVerbosePrintsTheSettings(t *testing.T) {
 	cleanEnv(t)
 	path := file(t, "p.conf", "spark.b=2\nspark.mesos.secret=hunter2\nother=3\n")
 	_, out := mustServe(t, "--verbose", "--properties-file", path, "--conf", "spark.a=1", "--conf", "spark.mesos.uris=http://u:hunter2@h/x", "--conf", "other=2")
@@ -208,7 +208,7 @@ func TestVerboseOutput(t *testing.T) {
 }
 
 // As in Spark: --conf, then JVM system properties, then the properties file.
-func TestPropertiesPrecedence(t *testing.T) {
+func TestConfOverridesJVMOptionsAndThePropertiesFile(t *testing.T) {
 	cleanEnv(t)
 	path := file(t, "p.conf", "spark.a file\nspark.b file\nspark.c: file \nother=file\n")
 	t.Setenv("SPARK_DAEMON_JAVA_OPTS", `-Xmx1g -Dspark.a=jvm "-Dspark.b=of the jvm" -Dother=jvm`)
@@ -233,7 +233,7 @@ func TestPropertiesPrecedence(t *testing.T) {
 	})
 }
 
-func TestDefaultPropertiesFile(t *testing.T) {
+func TestTheDefaultPropertiesFileIsFoundAsInSpark(t *testing.T) {
 	cleanEnv(t)
 	home := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(home, "conf"), 0o700))

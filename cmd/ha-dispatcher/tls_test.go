@@ -13,7 +13,7 @@ import (
 
 // A mistake changes nothing. In particular, it never replaces a CA that certificates
 // depend on.
-func TestCertificatesAreRefused(t *testing.T) {
+func TestTLSCreateRefusesBadInputAndWritesNothing(t *testing.T) {
 	for _, c := range []struct{ lost, node, want string }{
 		{"", "n1", "must be NODE=HOST"},
 		{"", "n1=", "not a host name"},

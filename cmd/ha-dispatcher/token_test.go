@@ -8,7 +8,7 @@ import (
 )
 
 // Every command takes the file of the nodes' tokens, and refuses one that no node accepts.
-func TestTokenFiles(t *testing.T) {
+func TestCommandsReadTokenFilesAndRefuseInvalidOnes(t *testing.T) {
 	var got string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header.Get("Authorization")

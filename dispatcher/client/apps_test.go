@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestRequestsAboutApplications(t *testing.T) {
+func TestApplicationCallsUseTheirRoutesAndIdempotencyKeys(t *testing.T) {
 	s := serve(t, reply{200, `{"id":"a b","committed":true}`})
 	c := connect(t, Config{Servers: []string{s.URL}})
 	ctx := context.Background()

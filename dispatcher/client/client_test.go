@@ -156,7 +156,7 @@ func TestServersAreTriedInTurnAndTheGoodOneIsRemembered(t *testing.T) {
 }
 
 // A node that is cut off does not know how its cluster is.
-func TestTheClusterIsThatOfItsLeader(t *testing.T) {
+func TestClusterPrefersANodeThatKnowsTheLeader(t *testing.T) {
 	cut, well := serve(t, reply{200, `{"leader":""}`}), serve(t, reply{200, `{"leader":"n2"}`})
 	for _, servers := range [][]string{{cut.URL, well.URL}, {cut.URL}} {
 		out, err := connect(t, Config{Servers: servers}).Cluster(t.Context())
@@ -230,7 +230,7 @@ func piped(t *testing.T, answer func(net.Conn)) *Client {
 	return c
 }
 
-func TestContextsAndAttemptsEnd(t *testing.T) {
+func TestRequestsEndOnTimeoutOrCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := piped(t, func(server net.Conn) { _, _ = io.Copy(io.Discard, server) })
 		if _, err := c.Submit(context.Background(), api.CreateRequest{}, ""); !errors.Is(err, ErrOutcomeUnknown) {
@@ -281,7 +281,7 @@ func TestJoinWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 	})
 }
 
-func TestStatusTellsUnknownDriversApart(t *testing.T) {
+func TestAnUnknownDriverIsErrNotFound(t *testing.T) {
 	s := serve(t, reply{200, `{"action":"SubmissionStatusResponse","driverState":"NOT_FOUND","submissionId":"x","success":false}`})
 	if _, err := connect(t, Config{Servers: []string{s.URL}}).Status(context.Background(), "x"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Status: got %v, want ErrNotFound", err)
@@ -292,7 +292,7 @@ func TestStatusTellsUnknownDriversApart(t *testing.T) {
 	}
 }
 
-func TestServerAddresses(t *testing.T) {
+func TestServerAddressesAreNormalizedToURLs(t *testing.T) {
 	for in, want := range map[string]string{
 		"h:1": "http://h:1", "http://h:1/": "http://h:1", "https://h:1": "https://h:1", "mesos://h:1": "http://h:1",
 		"spark://h:1": "http://h:1", "[::1]:1": "http://[::1]:1", "ftp://h:1": "", "h:1/path": "http://h:1/path", "http://": "", "u:p@h:1": "",
@@ -313,7 +313,7 @@ func TestServerAddresses(t *testing.T) {
 }
 
 // The token would otherwise cross the network in clear before the server can refuse the request.
-func TestATokenLeavesTheMachineOverHTTPSUnlessToldOtherwise(t *testing.T) {
+func TestRemoteServersDefaultToHTTPSWithAToken(t *testing.T) {
 	c, err := New(Config{Servers: []string{"h:1", "10.0.0.1:1", "127.0.0.1:1", "[::1]:1", "localhost:1", "http://h:1"}, Token: "t"})
 	if err != nil {
 		t.Fatal(err)

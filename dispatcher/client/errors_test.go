@@ -55,7 +55,7 @@ func TestANodeThatLacksARouteIsTooOld(t *testing.T) {
 	}
 }
 
-func TestResponsesOfAProxyAreNotThoseOfANode(t *testing.T) {
+func TestProxyErrorsAreNotMistakenForNodeErrors(t *testing.T) {
 	for status, want := range map[int]string{404: "path prefix", 308: "/elsewhere", 502: "no response from a node"} {
 		_, err := tryingOnce(t, responding(t, status, "<html>")+"/prefix").Get(t.Context(), "a")
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -38,7 +38,7 @@ func frame(n int) string {
 	return fmt.Sprintf("id: %d\nevent: driver\ndata: {\"type\":\"driver\",\"change\":%d}\n\n", n, n)
 }
 
-func TestEventsGoOnWhereTheyBrokeOff(t *testing.T) {
+func TestEventsResumeAfterADisconnect(t *testing.T) {
 	var seen []string
 	s := streams(t, &seen, ": changes from 7\n\n", frame(7)+frame(8)+"id: 9\nevent: dri", frame(9)+":\n\n"+frame(10))
 	c := connect(t, Config{Servers: []string{port.Addr(t), s.URL}})

@@ -22,7 +22,7 @@ var (
 )
 
 // One node is full, one has no leader, one lacks the token, one has a fault and one is down, but the last one is well.
-func TestAnythingIsServedByTheNodeThatCan(t *testing.T) {
+func TestEveryKindOfCallFailsOverToAWorkingNode(t *testing.T) {
 	good := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/events"):
@@ -75,7 +75,7 @@ func TestAWrongTokenIsReportedOnceNoNodeAcceptsIt(t *testing.T) {
 }
 
 // All nodes are replaced while somebody follows the events.
-func TestAStreamKnowsNodesThatHaveJoined(t *testing.T) {
+func TestAStreamDiscoversNewNodes(t *testing.T) {
 	var seen []string
 	later := streams(t, &seen, frame(8))
 	first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -101,7 +101,7 @@ func TestAStreamKnowsNodesThatHaveJoined(t *testing.T) {
 
 // A node that was cut off does not know the latest events yet, and one that got a snapshot knows only those
 // since. Both would start anew.
-func TestEventsGoOnAtANodeThatHasThem(t *testing.T) {
+func TestEventsResumeAtANodeThatHasThem(t *testing.T) {
 	reset := func(n int) string {
 		return fmt.Sprintf("id: %d\nevent: reset\ndata: {\"type\":\"reset\",\"change\":%[1]d}\n\n", n) + frame(n+1)
 	}
@@ -135,7 +135,7 @@ func TestEventsGoOnAtANodeThatHasThem(t *testing.T) {
 }
 
 // Most nodes are down, so nobody knows whether the state is current. The output is there nevertheless.
-func TestOutputGoesOnWithoutALeader(t *testing.T) {
+func TestLogsContinueWithoutALeader(t *testing.T) {
 	begun := false
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()

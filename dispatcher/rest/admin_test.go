@@ -57,7 +57,7 @@ func (a *adminNode) Record(e *fsm.ClusterEvent) {
 	a.told = append(a.told, strings.Join(strings.Fields(fmt.Sprint(e.What, " ", e.Node, e.Subject, " ", e.User, " ", e.Message)), " "))
 }
 
-func TestOperatorsReachTheCluster(t *testing.T) {
+func TestClusterRoutesCallTheAdmin(t *testing.T) {
 	for _, tc := range []struct {
 		method, path, body string
 		status             int
@@ -88,7 +88,7 @@ func TestOperatorsReachTheCluster(t *testing.T) {
 	}
 }
 
-func TestWhatOperatorsMustNotDoIsAConflict(t *testing.T) {
+func TestARefusedClusterChangeIsAConflict(t *testing.T) {
 	for _, err := range []error{
 		raftstore.ErrUnknownMember, raftstore.ErrWrongNode, raftstore.ErrTimersDiffer,
 		raftstore.ErrUntrusted, raftstore.ErrBadSnapshot, raftstore.ErrWrongVersion,
@@ -102,7 +102,7 @@ func TestWhatOperatorsMustNotDoIsAConflict(t *testing.T) {
 }
 
 // A truncated snapshot must not look complete.
-func TestASnapshotThatBreaksOffBreaksTheConnection(t *testing.T) {
+func TestAFailedSnapshotAbortsTheConnection(t *testing.T) {
 	n := &adminNode{node: newNode(), text: "half", err: errors.New("disk")}
 	defer func() {
 		if recover() != http.ErrAbortHandler {
@@ -112,7 +112,7 @@ func TestASnapshotThatBreaksOffBreaksTheConnection(t *testing.T) {
 	do(newServer(t, testConfig(), n), http.MethodGet, "/v1/cluster/snapshot", "")
 }
 
-func TestTheJournalTellsWhatHasHappened(t *testing.T) {
+func TestTheJournalListsClusterEvents(t *testing.T) {
 	n := newNode()
 	n.apply("", fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalLeaderElected, Node: "n1", Message: "term 2"}})
 	n.apply("", fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalNodeUnhealthy, Node: "n2"}})

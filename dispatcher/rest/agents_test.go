@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestAgents(t *testing.T) {
+func TestAgentsAreListedAndBadQueriesRefused(t *testing.T) {
 	at := time.Unix(1, 0).UTC()
 	cpus := []api.AgentResource{{Name: "cpus", Total: 4, Ours: 1, Free: 3}}
 	task := []api.AgentTask{{App: "a", ID: "0", Name: "n", State: "RUNNING", Cores: 0.5, MemMiB: 512}}

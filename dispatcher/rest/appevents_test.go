@@ -116,7 +116,7 @@ func TestAReaderLearnsOfANewNode(t *testing.T) {
 	}
 }
 
-func TestAReaderGoesOnAtAnotherNode(t *testing.T) {
+func TestAReaderResumesAtAnotherNode(t *testing.T) {
 	h := newHost()
 	h.app(t, "a", 3)
 	h.launch("a")
@@ -159,7 +159,7 @@ func TestAReaderThatMissedChangesLearnsAlsoWhatEnded(t *testing.T) {
 }
 
 // The position of a quiet application in a busy cluster must not be forgotten.
-func TestHeartbeatsMoveThePositionOn(t *testing.T) {
+func TestHeartbeatsAdvanceTheStreamPosition(t *testing.T) {
 	h := newHost()
 	h.app(t, "a", 3)
 	cfg := hostConfig(h)
@@ -177,7 +177,7 @@ func TestHeartbeatsMoveThePositionOn(t *testing.T) {
 	}
 }
 
-func TestAnOpenStreamOfTheDriverIsASignOfLife(t *testing.T) {
+func TestADriversOpenStreamCountsAsAHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
 		secret, other := h.app(t, "a", 1), h.app(t, "b", 1)
@@ -202,7 +202,7 @@ func TestAnOpenStreamOfTheDriverIsASignOfLife(t *testing.T) {
 }
 
 // Executors that were launched for a dead driver would only fail, again and again.
-func TestNothingIsLaunchedForADriverThatHungUp(t *testing.T) {
+func TestNothingIsLaunchedForADisconnectedDriver(t *testing.T) {
 	h := newHost()
 	secret := h.app(t, "a", 1)
 	addr := listen(t, newServer(t, hostConfig(h), h.node))
@@ -237,7 +237,7 @@ func TestANodeThatIsCutOffEndsItsStreams(t *testing.T) {
 	}
 }
 
-func TestAReaderOfAnApplicationThatDoesNotReadIsCutAndHoldsNobodyUp(t *testing.T) {
+func TestAStalledReaderIsDisconnectedWithoutBlockingOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
 		h.app(t, "a", 3)

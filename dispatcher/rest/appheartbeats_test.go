@@ -7,7 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-func TestChangesByTheDriverAreSignsOfLifeAtABoundedRate(t *testing.T) {
+func TestADriversWritesCountAsHeartbeatsAtABoundedRate(t *testing.T) {
 	h := newHost()
 	secret := h.app(t, "a", 1)
 	s := newServer(t, hostConfig(h), h.node)

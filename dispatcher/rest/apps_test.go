@@ -51,7 +51,7 @@ func TestChangesWithAnEmptySelectorAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheIdMayStandInsideThePath(t *testing.T) {
+func TestRoutesMatchAnIDInTheMiddleOfThePath(t *testing.T) {
 	s := newServer(t, testConfig(), newNode())
 	for path, want := range map[string]string{
 		"/v1/apps": "apps ", "/v1/apps/": "apps ", "/v1/apps/a": "app a", "/v1/apps/a/": "app a", "/v1/apps/a/totals": "app-totals a",
@@ -191,7 +191,7 @@ func TestAnUnknownApplicationAndAStoppedOneAreToldApart(t *testing.T) {
 	}
 }
 
-func TestNothingShowsTheProperties(t *testing.T) {
+func TestNoResponseRevealsAnApplicationsProperties(t *testing.T) {
 	h := newHost()
 	s := newServer(t, hostConfig(h), h.node)
 	secret := `,"id":"a","properties":{"spark.authenticate.secret":"hunter2","spark.ssl.keyPassword":"hunter2","spark.x":"hunter2"}`

@@ -140,7 +140,7 @@ func TestATokenIsRevokedWhateverTheTimeOfItsFile(t *testing.T) {
 	})
 }
 
-func TestATokenMayContainWhatElsewhereBeginsAComment(t *testing.T) {
+func TestATokenMayContainCommentCharacters(t *testing.T) {
 	cfg := testConfig()
 	for _, token := range []string{"0123456789#abcdef", "#0123456789abcdef", "0123:456789:abcdef", "0123456789 abcdef", "correct horse #1 battery"} {
 		cfg.Auth.TokenFile = tokenFile(t, "ann:"+token)
@@ -222,7 +222,7 @@ func TestPagesOfOtherOriginsCannotSubmit(t *testing.T) {
 	}
 }
 
-func TestAnOpenPortIsRefusedUnlessItIsMeant(t *testing.T) {
+func TestAnUnauthenticatedPortMustBeAllowedExplicitly(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  Config
 		want string

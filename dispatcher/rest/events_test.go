@@ -105,7 +105,7 @@ func TestEventsFollowTheChanges(t *testing.T) {
 	}
 }
 
-func TestAPositionIsANumber(t *testing.T) {
+func TestAnInvalidStreamPositionIsRefused(t *testing.T) {
 	h := newHost()
 	h.app(t, "a", 1)
 	s := newServer(t, hostConfig(h), h.node)
@@ -128,7 +128,7 @@ func TestWithoutAPositionEventsBeginNow(t *testing.T) {
 	}
 }
 
-func TestAReaderThatFellBehindIsTold(t *testing.T) {
+func TestAReaderThatFellBehindGetsAReset(t *testing.T) {
 	n := newNode()
 	for i := range 8300 { // more than the feed holds
 		n.apply("", fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: &fsmpb.Node{Id: "n2", Version: fmt.Sprint(i)}})

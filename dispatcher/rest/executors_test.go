@@ -8,7 +8,7 @@ import (
 )
 
 // Drivers log the reason, so it contains no secrets, also if only the properties tell that they are some.
-func TestWhyAnExecutorFailedIsToldWithoutSecrets(t *testing.T) {
+func TestExecutorFailuresAreReportedWithoutSecrets(t *testing.T) {
 	h := newHost()
 	a := api.Application{
 		ID: "a", Name: "a", DriverURL: "spark://CoarseGrainedScheduler@h:1",

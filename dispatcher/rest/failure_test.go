@@ -63,7 +63,7 @@ func TestFailedWritesSayWhetherTheyWereExecuted(t *testing.T) {
 	}
 }
 
-func TestClientsHearWhyThereIsNoClusterYet(t *testing.T) {
+func TestErrorsExplainWhyThereIsNoClusterYet(t *testing.T) {
 	n := newNode()
 	n.fail(fmt.Errorf("%w: %w: it is waiting for n1", raftstore.ErrNoLeader, raftstore.ErrNotAdmitted))
 	s := newServer(t, testConfig(), n)
@@ -74,7 +74,7 @@ func TestClientsHearWhyThereIsNoClusterYet(t *testing.T) {
 	}
 }
 
-func TestRefusalsThatSparkTellsInBandAreAnsweredInBand(t *testing.T) {
+func TestRefusalsHaveStatus200WhereSparksDo(t *testing.T) {
 	n := newNode()
 	s := newServer(t, testConfig(), n)
 	for _, refused := range []*fsm.RefusedError{
@@ -90,7 +90,7 @@ func TestRefusalsThatSparkTellsInBandAreAnsweredInBand(t *testing.T) {
 }
 
 // Upstream answers these with 500, because its own reply lacks a required field.
-func TestKillAndStatusOfASchedulerThatIsNotReady(t *testing.T) {
+func TestKillAndStatusReportThatTheSchedulerIsNotReady(t *testing.T) {
 	n := newNode()
 	n.fail(&fsm.RefusedError{Code: fsm.CodeNotReady, Message: notReadyText})
 	s := newServer(t, testConfig(), n)
@@ -153,7 +153,7 @@ func TestAPanicIsAnsweredAndDoesNotLeakASlot(t *testing.T) {
 	}
 }
 
-func TestANodeSaysWhatItDoesNotOffer(t *testing.T) {
+func TestUnsupportedRoutesReturn501(t *testing.T) {
 	s := newServer(t, testConfig(), newNode())
 	body := application(`,"id":"n4","raft":"h:1"`)
 	for _, r := range s.routes {

@@ -51,7 +51,7 @@ func TestClientsWithCredentialsComeBeforeThoseWithout(t *testing.T) {
 	}
 }
 
-func TestWhoSharesAQuota(t *testing.T) {
+func TestClientsAreLimitedByUserApplicationOrAddress(t *testing.T) {
 	s := guarded(t)
 	request := func(change func(*exchange)) requester {
 		x := &exchange{s: s, r: httptest.NewRequest(http.MethodGet, "/", nil), arg: "pi"}

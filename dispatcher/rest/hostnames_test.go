@@ -9,7 +9,7 @@ import (
 
 // A web page can make its own DNS name point to a node. The browser then takes the
 // node for the page's own server, and lets the page read and send anything.
-func TestAPageWhoseNamePointsHereReachesNothing(t *testing.T) {
+func TestUnknownHostNamesAreRefusedToPreventDNSRebinding(t *testing.T) {
 	cfg := testConfig()
 	cfg.Auth.HostNames = []string{"N1.example.", "balancer.example:80", "10.0.0.1:7177"}
 	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)

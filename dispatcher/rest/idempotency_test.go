@@ -83,7 +83,7 @@ func TestANodeThatLagsBehindRecognizesARepeatedRequest(t *testing.T) {
 	}
 }
 
-func TestUnfitKeysAreRefused(t *testing.T) {
+func TestInvalidIdempotencyKeysAreRefused(t *testing.T) {
 	s := newServer(t, testConfig(), newNode())
 	for _, key := range []string{"", strings.Repeat("x", 256), "a\tb", "é"} {
 		if w := do(s, "POST", "/v1/submissions/create", minimal, "Idempotency-Key", key); w.Code != 400 {

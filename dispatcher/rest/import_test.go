@@ -66,7 +66,7 @@ func driverJSON(ids ...string) string {
 	return strings.Join(all, ",")
 }
 
-func TestAnImportTellsWhatBecameOfEachDriver(t *testing.T) {
+func TestAnImportReportsTheOutcomeOfEachDriver(t *testing.T) {
 	doc := document(t)
 	n := &importing{node: newNode()}
 	s := newServer(t, testConfig(), n)
@@ -127,7 +127,7 @@ func TestAnImportedDriverArrivesWhole(t *testing.T) {
 	}
 }
 
-func TestAnImportThatIsNotUnderstoodIsRefused(t *testing.T) {
+func TestAMalformedImportIsRefused(t *testing.T) {
 	doc := document(t)
 	n := &importing{node: newNode()}
 	s := newServer(t, testConfig(), n)

@@ -41,7 +41,7 @@ func (n *node) begin(id, text string) {
 	n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{st}})
 }
 
-func TestPartsOfTheOutput(t *testing.T) {
+func TestLogParametersSelectPartsOfTheOutput(t *testing.T) {
 	n := newNode()
 	id := n.supervised()
 	n.begin(id, "first\n")
@@ -73,7 +73,7 @@ func TestPartsOfTheOutput(t *testing.T) {
 	}
 }
 
-func TestWhyThereIsNoOutput(t *testing.T) {
+func TestMissingOutputIsExplained(t *testing.T) {
 	doc := document(t)
 	h := newHost()
 	n := h.node
@@ -245,7 +245,7 @@ func (w *watched) text() string {
 }
 
 // The client goes on where it was, whatever happens to the server, the agent and the driver.
-func TestTheClientFollowsADriverThroughEverything(t *testing.T) {
+func TestTheClientFollowsADriversOutputAcrossFailures(t *testing.T) {
 	n := newNode()
 	id := n.supervised()
 	first, second := newServer(t, testConfig(), n), newServer(t, testConfig(), n)
@@ -328,7 +328,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-func TestLastLines(t *testing.T) {
+func TestLastLinesFindsTheStartOfTheTail(t *testing.T) {
 	for _, text := range []string{"", "\n", "a", "a\n", "\n\n", "a\nb\n\nc", strings.Repeat(strings.Repeat("y", logPage-1)+"\n", 3)} {
 		read := func(offset int64) ([]byte, int64, error) {
 			begin := min(offset, int64(len(text)))

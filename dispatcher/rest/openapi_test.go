@@ -122,7 +122,7 @@ func check(_ *testing.T, _ *openapi3.T, s *Server, method, path, body string, he
 	return do(s, method, path, body, header...).Code
 }
 
-func TestTheSparkPluginIsForEveryone(t *testing.T) {
+func TestTheSparkPluginNeedsNoToken(t *testing.T) {
 	cfg := testConfig()
 	cfg.Auth.TokenFile, cfg.Auth.Reads = tokenFile(t, "ann:"+annsToken), true
 	cfg.SparkPlugin = []byte("jar")
@@ -133,7 +133,7 @@ func TestTheSparkPluginIsForEveryone(t *testing.T) {
 }
 
 // People copy the examples, so the server must accept them.
-func TestTheExamplesOfTheDocumentAreTaken(t *testing.T) {
+func TestOpenAPIExamplesAreAccepted(t *testing.T) {
 	doc := document(t)
 	h := newHost()
 	s := newServer(t, hostConfig(h), h.node)

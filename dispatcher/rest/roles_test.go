@@ -74,7 +74,7 @@ func TestEveryRouteAsksForItsRole(t *testing.T) {
 	}
 }
 
-func TestWhoSubmitsMayKillOnlyTheirOwnDrivers(t *testing.T) {
+func TestSubmittersMayKillOnlyTheirOwnDrivers(t *testing.T) {
 	s := guarded(t)
 	ask := func(who, path, body string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))
@@ -159,7 +159,7 @@ func TestACertificateExpiresOnOpenConnections(t *testing.T) {
 	}
 }
 
-func TestACertificateWithoutACommonNameIsKnownByItsOther(t *testing.T) {
+func TestACertificateWithoutACommonNameUsesItsAlternativeName(t *testing.T) {
 	id, _ := url.Parse("spiffe://example/etl")
 	for want, c := range map[string]*x509.Certificate{
 		"ann": {Subject: pkix.Name{CommonName: "ann"}, DNSNames: []string{"h1"}}, "h1": {DNSNames: []string{"h1", "h2"}}, "spiffe://example/etl": {URIs: []*url.URL{id}}, "": {},

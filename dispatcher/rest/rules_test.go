@@ -39,7 +39,7 @@ func inState(n *node, supervise bool, task ...int32) string {
 // A status is looked up among the queued, launched, finished and retrying drivers,
 // and reported in Spark's four terms. Its message is the text dump of the last task
 // status.
-func TestStatusRules(t *testing.T) {
+func TestStatusFollowsSparksRules(t *testing.T) {
 	dump := func(id, state string) string {
 		return fmt.Sprintf("task_id {\n  value: %q\n}\nstate: %s\nmessage: \"as told\"\n", id, state)
 	}
@@ -113,7 +113,7 @@ func (n submittedTo) Description(*fsm.Driver) (*launch.Description, error) {
 // Whoever submits with spark:// knows the states of the standalone master, and no
 // others: Airflow takes a driver for successful if it is FINISHED, and submits again
 // if it does not know the state.
-func TestClientsOfTheStandaloneMasterHearItsWords(t *testing.T) {
+func TestStandaloneClientsGetStandaloneStateNames(t *testing.T) {
 	for name, c := range map[string]struct {
 		supervise          bool
 		task               []int32
@@ -157,7 +157,7 @@ func quoted(text string) string {
 
 // A driver to kill is looked up among the launched, queued, retrying and finished
 // ones. The replies use Spark's wording.
-func TestKillRules(t *testing.T) {
+func TestKillFollowsSparksRules(t *testing.T) {
 	for name, c := range map[string]struct {
 		supervise bool
 		task      []int32
@@ -196,7 +196,7 @@ func TestKillRules(t *testing.T) {
 }
 
 // Paths and status codes. There is no body where it doesn't matter.
-func TestPathRules(t *testing.T) {
+func TestPathsFollowSparksRules(t *testing.T) {
 	const hint = " Please submit requests through http://[host]:[port]/v1/submissions/..."
 	s := newServer(t, testConfig(), newNode())
 	for _, c := range []struct {
@@ -237,7 +237,7 @@ func TestPathRules(t *testing.T) {
 }
 
 // The protocol's requirements for a submission: each property that has a type.
-func TestMessageRules(t *testing.T) {
+func TestMessagesAreValidatedAsInSpark(t *testing.T) {
 	n := newNode()
 	s := newServer(t, testConfig(), n)
 	with := func(key, value string) string {

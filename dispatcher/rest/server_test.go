@@ -82,7 +82,7 @@ func TestBodiesAreLimited(t *testing.T) {
 
 // Spark's client writes the whole body before it reads, which must not make it lose
 // the reply.
-func TestABodyThatNobodyWantsDoesNotCostTheReply(t *testing.T) {
+func TestTheResponseArrivesEvenIfTheBodyIsNotRead(t *testing.T) {
 	cfg := testConfig()
 	cfg.Limits.MaxBodyBytes = 1 << 20
 	addr := listen(t, newServer(t, cfg, newNode()))
@@ -139,7 +139,7 @@ func TestNoClientTakesAllBodyMemory(t *testing.T) {
 	})(t)
 }
 
-func TestBodyMemoryIsSharedOut(t *testing.T) {
+func TestBodyMemoryIsLimitedAndReleased(t *testing.T) {
 	cfg := testConfig()
 	cfg.Limits.MaxBodyMemory = 100 << 10
 	s := newServer(t, cfg, newNode())
@@ -151,7 +151,7 @@ func TestBodyMemoryIsSharedOut(t *testing.T) {
 	}
 }
 
-func TestRequestsAtOnceAreLimited(t *testing.T) {
+func TestConcurrentRequestsAreLimited(t *testing.T) {
 	cfg := testConfig()
 	cfg.Limits.MaxInFlight = 2
 	n := newNode()
@@ -277,7 +277,7 @@ func TestALargeBodyMayWaitForAContinueOnAnOldConnection(t *testing.T) {
 	})
 }
 
-func TestAHeaderThatDoesNotEndIsCut(t *testing.T) {
+func TestAnIncompleteHeaderTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
 		cfg.Limits.ReadHeaderTimeout = 200 * time.Millisecond
@@ -301,7 +301,7 @@ func TestALongHeaderIsRefused(t *testing.T) {
 	}
 }
 
-func TestQuietConnectionsMakeRoomForNewOnes(t *testing.T) {
+func TestIdleConnectionsMakeRoomForNewOnes(t *testing.T) {
 	cfg := testConfig()
 	cfg.Limits.MaxConnections = 4
 	s := newServer(t, cfg, newNode())

@@ -152,7 +152,7 @@ func TestTheOutcomeOfATokenMayBeUnknown(t *testing.T) {
 	}
 }
 
-func TestAResponseWithoutEndEndsWithItsToken(t *testing.T) {
+func TestAStreamEndsWhenItsTokenBecomesInvalid(t *testing.T) {
 	bubble(func(t *testing.T) {
 		h := newHost()
 		h.app(t, "a", 1)

@@ -49,7 +49,7 @@ func (b *backend) agents(n int, err error) api.ListAgents {
 	return list.Agents
 }
 
-func TestAgentsSayWhatIsFreeAndWhatKeepsWorkAway(t *testing.T) {
+func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	b := newBackend(t)
 	ids := b.full()
 	cfg := testConfig()

@@ -98,7 +98,7 @@ func TestADriverAndItsApplicationsLinkToEachOther(t *testing.T) {
 	wantAll(t, getOK(t, p, "/app?id=second"), `href="./driver?id=`+id+`"`)
 }
 
-func TestHowManyExecutorsAnApplicationHas(t *testing.T) {
+func TestExecutorCountsAreSummarized(t *testing.T) {
 	for want, a := range map[string]api.AppStatus{
 		"1 of 3 executors running":              {Running: 1, Totals: []api.ProfileTotal{{Total: 1}, {Total: 2}}},
 		"10 executors running, 3 wanted":        {Running: 10, Totals: []api.ProfileTotal{{Total: 3}}},

@@ -67,7 +67,7 @@ func complaints(log string) (lines []string) {
 	return lines
 }
 
-func TestPagesInARealBrowser(t *testing.T) {
+func TestPagesRenderWithoutErrorsInARealBrowser(t *testing.T) {
 	chromium := fixture.Require(t, findChromium)
 	b := newBackend(t)
 	ids := b.full()
@@ -233,7 +233,7 @@ func watched(t *testing.T, pages http.Handler, script string, done <-chan struct
 }
 
 // A page that gets no live updates says so, and is as before otherwise.
-func TestAPageTooManyInARealBrowser(t *testing.T) {
+func TestAPageOverTheStreamLimitSaysSoInARealBrowser(t *testing.T) {
 	chromium := fixture.Require(t, findChromium)
 	pages := newBackend(t).pages(testConfig())
 	told := make(chan struct{}) // closed when the page says it
@@ -259,7 +259,7 @@ func TestAPageTooManyInARealBrowser(t *testing.T) {
 }
 
 // Firefox breaks the stream of a page that somebody leaves, and shows the page until the next one arrives.
-func TestABrokenStreamIsNoAlarmInARealBrowser(t *testing.T) {
+func TestABrokenStreamShowsNoAlertInARealBrowser(t *testing.T) {
 	chromium := fixture.Require(t, findChromium)
 	pages := newBackend(t).pages(testConfig())
 	var streams, alarms atomic.Int32

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-func TestSpan(t *testing.T) {
+func TestDurationsAreFormattedInReadableUnits(t *testing.T) {
 	for ms, want := range map[int64]string{
 		-5: "0.0 s", 0: "0.0 s", 1234: "1.2 s", 9_999: "10.0 s", 10_000: "10 s", 59_999: "59 s", 60_000: "1 min", 61_000: "1 min 1 s",
 		3_600_000: "1 h", 5_400_000: "1 h 30 min", 90_000_000: "1 d 1 h", 86_400_000_000: "1000 d",
@@ -19,7 +19,7 @@ func TestSpan(t *testing.T) {
 	}
 }
 
-func TestNumbers(t *testing.T) {
+func TestNumbersAreFormattedWithDecimalsAndSeparators(t *testing.T) {
 	for f, want := range map[float64]string{1: "1.0", 0.5: "0.5", 0: "0.0", 1000000: "1000000.0", 2.25: "2.25"} {
 		if got := decimal(f); got != want {
 			t.Errorf("%v: got %q, want %q", f, got, want)
@@ -32,7 +32,7 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-func TestTimesWithoutACalendarAreNone(t *testing.T) {
+func TestInvalidTimestampsAreOmitted(t *testing.T) {
 	p := newBackend(t).pages(testConfig())
 	nan := 0.0
 	for _, seconds := range []float64{0, -1, 1e18, nan / nan} {

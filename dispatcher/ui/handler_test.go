@@ -21,7 +21,7 @@ import (
 
 // Every heading, column and field of Spark's pages (3.5.1), with its content
 // for the drivers of full.
-func TestEveryFieldThatUpstreamShows(t *testing.T) {
+func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 	b := newBackend(t)
 	ids := b.full()
 	p := b.pages(testConfig())
@@ -78,7 +78,7 @@ func TestEveryFieldThatUpstreamShows(t *testing.T) {
 	}
 }
 
-func TestTimesAreForPeopleAndMachines(t *testing.T) {
+func TestTimesHaveAReadableAndAnISOForm(t *testing.T) {
 	b := newBackend(t)
 	b.full()
 	id := b.submit(description("now"))
@@ -90,7 +90,7 @@ func TestTimesAreForPeopleAndMachines(t *testing.T) {
 	wantAll(t, getOK(t, p, "/"), ">"+at.Format("15:04:05")+`</time> <span class="age">3 min ago</span>`)
 }
 
-func TestExactStateAndReasonOfEveryDriver(t *testing.T) {
+func TestEveryDriverShowsItsExactStateAndReason(t *testing.T) {
 	b := newBackend(t)
 	b.waiting = &api.Placement{Reason: "0 of 3 agents have rack:z"}
 	ids := b.full()
@@ -147,7 +147,7 @@ func TestLastFailedStatusIsThatOfTheAttemptThatFailed(t *testing.T) {
 
 // After a reset, the dispatcher has a new framework id, but older attempts keep
 // their sandboxes under the old one.
-func TestSandboxOfAnAttemptBeforeTheFrameworkWasReset(t *testing.T) {
+func TestSandboxLinksSurviveAFrameworkReset(t *testing.T) {
 	b := newBackend(t)
 	id := b.submit(description("old"))
 	b.launch(id)
@@ -157,7 +157,7 @@ func TestSandboxOfAnAttemptBeforeTheFrameworkWasReset(t *testing.T) {
 	wantAll(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "/frameworks/"+testFramework+"/executors/"+id+"/browse")
 }
 
-func TestNoLinksWithoutTheirServers(t *testing.T) {
+func TestLinksToUnconfiguredServersAreOmitted(t *testing.T) {
 	b := newBackend(t)
 	id := b.full()[fsm.DriverRunning]
 	cfg := testConfig()
@@ -189,7 +189,7 @@ func TestSecretsAreHidden(t *testing.T) {
 	wantAll(t, page, "hunter2", "-Dspark.app.name=*********(redacted)")
 }
 
-func TestStrangersTextIsNoMarkup(t *testing.T) {
+func TestUntrustedTextIsEscaped(t *testing.T) {
 	const attack = `"><script>alert(1)</script><img src=x onerror=alert(2)>'`
 	b := newBackend(t)
 	d := description(attack)
@@ -221,7 +221,7 @@ func TestStrangersTextIsNoMarkup(t *testing.T) {
 	wantAll(t, getOK(t, p, "/"+link[1]), "x&#34;&gt;&lt;script&gt;alert(4)&amp;#?")
 }
 
-func TestHeadersMethodsAndErrors(t *testing.T) {
+func TestPagesSetHeadersAndRefuseBadRequests(t *testing.T) {
 	b := newBackend(t)
 	b.full()
 	p := b.pages(testConfig())
@@ -278,7 +278,7 @@ func TestHeadersMethodsAndErrors(t *testing.T) {
 	}
 }
 
-func TestConsistencyIsTold(t *testing.T) {
+func TestPagesSayHowCurrentTheyAre(t *testing.T) {
 	b := newBackend(t)
 	b.full()
 	cfg := testConfig()
@@ -337,7 +337,7 @@ func TestAlertsSayWhatIsWrongAndWhatToDo(t *testing.T) {
 	wantNone(t, getOK(t, newBackend(t).pages(testConfig()), "/"), `<div class="alert`)
 }
 
-func TestClusterPage(t *testing.T) {
+func TestTheClusterPageShowsNodesAndTheFramework(t *testing.T) {
 	b := newBackend(t)
 	b.members.Nodes[2].Healthy, b.members.Nodes[2].Problem = false, "connection refused"
 	b.members.Nodes[2].Voter = false
@@ -347,7 +347,7 @@ func TestClusterPage(t *testing.T) {
 		"2 of 2 voting nodes", testFramework, "http://10.0.0.9:5050", "4,321", `href="http://10.0.0.2:8081"`, "SUBSCRIBED")
 }
 
-func TestTheClusterPageTellsOfTheLastHour(t *testing.T) {
+func TestTheClusterPageListsTheEventsOfTheLastHour(t *testing.T) {
 	b := newBackend(t)
 	b.apply(fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalLeaderElected, Node: "n2", Message: "term 8, after <n1>"}})
 	b.apply(fsm.NumberCreateToken, &fsmpb.CreateToken{Token: &fsm.Token{Name: "nightly", Role: string(fsm.RoleRead), Hash: make([]byte, 32), Creator: "ann"}})
@@ -392,7 +392,7 @@ func TestLinksWorkUnderAnyPath(t *testing.T) {
 	}
 }
 
-func TestStaticFilesAreKeptUntilTheyChange(t *testing.T) {
+func TestStaticFilesAreCachedUntilTheyChange(t *testing.T) {
 	server := httptest.NewServer(newBackend(t).pages(testConfig()))
 	defer server.Close()
 	defer server.Client().CloseIdleConnections()

@@ -33,7 +33,7 @@ func follow(page, rel string) string {
 
 const listed = 100 // drivers per page of the list
 
-func TestListPagesForthAndBack(t *testing.T) {
+func TestTheListPagesForwardAndBackward(t *testing.T) {
 	b := newBackend(t)
 	b.many(2*listed + 30)
 	p := b.pages(testConfig())
@@ -89,7 +89,7 @@ func TestSearchFindsByIDNameClassAndUser(t *testing.T) {
 	}
 }
 
-func TestStatesFilter(t *testing.T) {
+func TestTheListFiltersByState(t *testing.T) {
 	b := newBackend(t)
 	ids := b.full()
 	p := b.pages(testConfig())
@@ -111,7 +111,7 @@ func TestStatesFilter(t *testing.T) {
 	}
 }
 
-func TestFirstPageIsCutAndLeadsOn(t *testing.T) {
+func TestTheOverviewIsTruncatedAndLinksToFullLists(t *testing.T) {
 	b := newBackend(t)
 	b.many(1000)
 	page := getOK(t, b.pages(testConfig()), "/")
@@ -129,7 +129,7 @@ func TestFirstPageIsCutAndLeadsOn(t *testing.T) {
 
 // During an incident, the drivers that fail and those that are stuck come first, and the
 // page stays short.
-func TestTroubleComesFirst(t *testing.T) {
+func TestFailingAndStuckDriversComeFirst(t *testing.T) {
 	b := newBackend(t)
 	b.waiting = &api.Placement{Reason: "0 of 3 agents have 2 cpus free"}
 	failing, stuck := b.incident()
@@ -179,7 +179,7 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	}
 }
 
-func TestListByQueueUserAndLabel(t *testing.T) {
+func TestTheListFiltersByQueueUserAndLabel(t *testing.T) {
 	b := newBackend(t)
 	b.incident()
 	p := b.pages(testConfig())
@@ -215,7 +215,7 @@ func TestImpossibleDriversAreStuckAtOnce(t *testing.T) {
 	}
 }
 
-func TestManyAttemptsAreCut(t *testing.T) {
+func TestALongListOfAttemptsIsTruncated(t *testing.T) {
 	b := newBackend(t)
 	d := description("restless")
 	d.Supervise = true

@@ -14,7 +14,7 @@ import (
 )
 
 // A page of one driver hears of that driver only, and each stream ends with the node.
-func TestStreamsTellOfChanges(t *testing.T) {
+func TestLiveStreamsReportChanges(t *testing.T) {
 	b := newBackend(t)
 	ids := b.full()
 	p := b.pages(testConfig())

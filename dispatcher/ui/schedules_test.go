@@ -36,7 +36,7 @@ func (b *backend) schedules() {
 	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly", Paused: true, Note: "until the disks are replaced", User: "bob"})
 }
 
-func TestPagesOfSchedules(t *testing.T) {
+func TestSchedulePagesShowSettingsAndRuns(t *testing.T) {
 	b := newBackend(t)
 	cfg := testConfig()
 	cfg.Actions = true
@@ -53,7 +53,7 @@ func TestPagesOfSchedules(t *testing.T) {
 	}
 }
 
-func TestProblemsOfASchedule(t *testing.T) {
+func TestSchedulePagesShowProblems(t *testing.T) {
 	b := newBackend(t)
 	b.schedules()
 	cfg := testConfig()

@@ -122,7 +122,7 @@ func TestTheTimelineListsTheGreatestLossFirst(t *testing.T) {
 	wantAll(t, between(t, page, `<ol class="lives">`, "</li>"), "nightly-062", "lost 1 h")
 }
 
-func TestWhatADriverDidOverTime(t *testing.T) {
+func TestADriversHistoryIsSplitIntoSpans(t *testing.T) {
 	ended := func(n uint32, launched, started, ended int64, s fsm.TaskState) *fsm.Attempt {
 		return &fsm.Attempt{Number: n, LaunchedMs: launched, StartedMs: started, EndedMs: ended, Last: &fsm.Status{State: int32(s)}}
 	}
@@ -156,7 +156,7 @@ func TestWhatADriverDidOverTime(t *testing.T) {
 	}
 }
 
-func TestThoseThatLostTheMostTimeGetBars(t *testing.T) {
+func TestDriversThatLostTheMostTimeGetBars(t *testing.T) {
 	var r ranking
 	const all = 50 * maxBars
 	for i := range int64(all) {
@@ -186,7 +186,7 @@ func TestCurvesCountSharesOfSteps(t *testing.T) {
 }
 
 // A driver with many attempts has a short bar, and each failure can be seen.
-func TestBarsAreShort(t *testing.T) {
+func TestBarsMergeAttemptsButKeepFailures(t *testing.T) {
 	tr := newTrace(0, cells*1000)
 	for i := range int64(cells * 100) {
 		tr.add(ran, i*10, i*10+9)

@@ -24,7 +24,7 @@ func TestCertificatesAreRenewedEarlyEnoughForTheirLifetime(t *testing.T) {
 	}
 }
 
-func TestTheCommandThatRenewsACertificate(t *testing.T) {
+func TestCertificateWarningsNameTheRenewalCommand(t *testing.T) {
 	pair, err := certs.NewAuthority(time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)

@@ -51,9 +51,9 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 	}
 }
 
-// TestAllocationsOfASubmission counts everything that a node allocates for a submission, from HTTP through Raft to
+// TestASubmissionStaysWithinItsAllocationBudget counts everything that a node allocates for a submission, from HTTP through Raft to
 // Apply and the leader's readers of the feed. Each submission has a log entry of its own.
-func TestAllocationsOfASubmission(t *testing.T) {
+func TestASubmissionStaysWithinItsAllocationBudget(t *testing.T) {
 	for _, c := range []struct {
 		name, master string
 		most         uint64 // 15 % more than with the race detector, which adds a few

@@ -25,9 +25,9 @@ func TestHostingIsRefusedWithAWrongConfiguration(t *testing.T) {
 	}
 }
 
-// TestHostingWithoutMesos checks that an application is accepted, and that its
+// TestApplicationsCanRegisterWhileMesosIsDown checks that an application is accepted, and that its
 // status explains why nothing happens. Client errors are named.
-func TestHostingWithoutMesos(t *testing.T) {
+func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 	cfg := single(t)
 	cfg.Backends, cfg.User = true, "spark"
 	n := start(t, cfg)

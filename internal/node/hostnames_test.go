@@ -11,7 +11,7 @@ import (
 
 // A web page that makes its own name point to this node must not read anything on
 // either port. The names in the node's configuration are its own.
-func TestANodeKnowsItsNames(t *testing.T) {
+func TestANodeAcceptsItsOwnHostNames(t *testing.T) {
 	cfg := single(t)
 	cfg.PublicHost = "public.example"
 	cfg.Peers = []node.Peer{{ID: "n1", Raft: "n1.example:7177"}}

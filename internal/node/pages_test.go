@@ -6,7 +6,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 )
 
-func TestPagesActOnlyWhereTheRESTServerMight(t *testing.T) {
+func TestWebActionsNeedTheProtectionOfTheRESTPort(t *testing.T) {
 	for _, c := range []struct {
 		addr string
 		auth rest.AuthConfig

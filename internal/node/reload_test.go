@@ -26,7 +26,7 @@ func TestATokenFileThatCannotBeReloadedIsAWarning(t *testing.T) {
 	wait.Until(t, "the end of the warning", func() bool { return !shown(n.RESTURL() + "/v1/cluster") })
 }
 
-func TestDoubledSlashesOnTheWebPort(t *testing.T) {
+func TestDoubledSlashesRedirectPagesAndFailWrites(t *testing.T) {
 	web := start(t, single(t)).WebURL()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, web+"//timeline", nil)
 	must(t, err)

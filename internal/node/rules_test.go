@@ -41,7 +41,7 @@ func registration(t *testing.T, props map[string]string, change func(*node.Confi
 }
 
 // The registration of Spark's dispatcher.
-func TestFrameworkRules(t *testing.T) {
+func TestTheFrameworkRegistersWithSparksSettings(t *testing.T) {
 	t.Run("as upstream registers", func(t *testing.T) {
 		got, n := registration(t, nil, func(c *node.Config) { c.User = "spark"; c.PublicHost = "public.example" })
 		f := got.Framework
@@ -202,7 +202,7 @@ func tokens(t *testing.T) string {
 
 // It must be visible from outside that a node is running out of files or
 // memory.
-func TestMetricsTellOfTheProcess(t *testing.T) {
+func TestMetricsIncludeProcessMetrics(t *testing.T) {
 	_, body := get(t, start(t, single(t)).WebURL()+"/metrics")
 	for _, name := range []string{"go_goroutines", "process_open_fds", "process_max_fds", "process_resident_memory_bytes"} {
 		if !strings.Contains(body, "\n"+name+" ") {
@@ -213,7 +213,7 @@ func TestMetricsTellOfTheProcess(t *testing.T) {
 
 // The port of the web UI shows its data only to those who may read the REST
 // port, but anyone may ask for the node's health.
-func TestPagesAreForThoseWhoMayRead(t *testing.T) {
+func TestPagesRequireReadAccess(t *testing.T) {
 	cfg := single(t)
 	cfg.REST.Auth.TokenFile, cfg.REST.Auth.Reads = tokens(t), true
 	n := start(t, cfg)
@@ -297,7 +297,7 @@ func TestProfilesHaveTheirOwnPort(t *testing.T) {
 // These submissions stop Spark's dispatcher, permanently or for half a minute.
 // Here, they are refused at once, and the submissions before and after them
 // run.
-func TestPoisonSubmissions(t *testing.T) {
+func TestPoisonSubmissionsDoNotBlockOthers(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	cfg := single(t)
 	cfg.Master = m.Addr()

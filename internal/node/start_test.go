@@ -81,9 +81,9 @@ func do(t *testing.T, method, url, body string) (int, string) {
 const create = `{"action":"CreateSubmissionRequest","appArgs":[],"appResource":"","clientSparkVersion":"3.5.1","environmentVariables":{},` +
 	`"sparkProperties":{"spark.app.name":"d","spark.mesos.dispatcher.command":"true"}}`
 
-// TestMesosIsNotThere checks that the node serves, and reports what is missing
+// TestWithoutMesosANodeIsHealthyButNotReady checks that the node serves, and reports what is missing
 // in terms that Spark's clients know.
-func TestMesosIsNotThere(t *testing.T) {
+func TestWithoutMesosANodeIsHealthyButNotReady(t *testing.T) {
 	cfg := single(t)
 	n := start(t, cfg)
 	var body string
@@ -131,8 +131,8 @@ func TestAllPortsHaveTheLimitsOfTheRESTPort(t *testing.T) {
 	}
 }
 
-// TestMesosComesLater starts Mesos on the configured port after a while.
-func TestMesosComesLater(t *testing.T) {
+// TestANodeBecomesReadyWhenMesosStarts starts Mesos on the configured port after a while.
+func TestANodeBecomesReadyWhenMesosStarts(t *testing.T) {
 	cfg := single(t)
 	n := start(t, cfg)
 	wait.Until(t, "the first failure", func() bool { return n.LeaderStatus().Err != nil })
@@ -147,7 +147,7 @@ func TestMesosComesLater(t *testing.T) {
 	n.Crash()
 }
 
-func TestPortInUse(t *testing.T) {
+func TestStartFailsIfAPortIsInUse(t *testing.T) {
 	for _, which := range []string{"REST", "web"} {
 		t.Run(which, func(t *testing.T) {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -170,8 +170,8 @@ func TestPortInUse(t *testing.T) {
 	}
 }
 
-// TestBadConfiguration checks that all errors are reported at once.
-func TestBadConfiguration(t *testing.T) {
+// TestStartRefusesAnInvalidConfiguration checks that all errors are reported at once.
+func TestStartRefusesAnInvalidConfiguration(t *testing.T) {
 	cfg := single(t)
 	cfg.Spark = sparkconf.New(map[string]string{
 		"spark.mesos.maxDrivers": "many", "spark.mesos.cluster.retry.wait.max": "-3", "spark.mesos.rejectOfferDuration": "soon",
@@ -204,9 +204,9 @@ func TestBadConfiguration(t *testing.T) {
 	}
 }
 
-// TestNobodyLeads starts only one of two nodes. It serves, and reports what it
+// TestWithoutALeaderReadyzSaysWhatItWaitsFor starts only one of two nodes. It serves, and reports what it
 // is waiting for.
-func TestNobodyLeads(t *testing.T) {
+func TestWithoutALeaderReadyzSaysWhatItWaitsFor(t *testing.T) {
 	cfg := single(t)
 	cfg.Peers = append(cfg.Peers, node.Peer{ID: "n2", Raft: "n2"})
 	n := start(t, cfg)
@@ -216,7 +216,7 @@ func TestNobodyLeads(t *testing.T) {
 	})
 }
 
-func TestCloseTwiceAndCrashAfterClose(t *testing.T) {
+func TestCloseAndCrashAreSafeAfterClose(t *testing.T) {
 	n, err := node.Start(t.Context(), single(t))
 	must(t, err)
 	for range 2 {

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestPagesByHTTPS(t *testing.T) {
+func TestPagesCanBeServedOverHTTPS(t *testing.T) {
 	cfg := single(t)
 	ca := storetest.NewAuthority(t)
 	files := ca.Issue(t.TempDir(), "n1")
@@ -38,7 +38,7 @@ func TestPagesByHTTPS(t *testing.T) {
 }
 
 // spark-submit cannot use HTTPS, so it has a port of its own beside that of the others.
-func TestSparkSubmitsBesideHTTPS(t *testing.T) {
+func TestTheSparkPortStaysPlainWhenRESTUsesHTTPS(t *testing.T) {
 	cfg := single(t)
 	files := storetest.NewAuthority(t).Issue(t.TempDir(), "n1")
 	cfg.REST.TLS = rest.TLSConfig{CertFile: files.CertFile, KeyFile: files.KeyFile}
@@ -57,7 +57,7 @@ func TestSparkSubmitsBesideHTTPS(t *testing.T) {
 }
 
 // These are the environment variables of libmesos.
-func TestTLSToMesosIsThatOfLibprocess(t *testing.T) {
+func TestTLSToMesosFollowsTheLibprocessVariables(t *testing.T) {
 	files := storetest.NewAuthority(t).Issue(t.TempDir(), "n1")
 	cert, key := files.CertFile, files.KeyFile
 	with := func(variables map[string]string) func(*node.Config) {
