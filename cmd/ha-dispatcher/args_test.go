@@ -215,7 +215,7 @@ func TestWithoutAServerTheErrorSaysHowToStartOne(t *testing.T) {
 	f.registerServers(new(cobra.Command))
 	f.servers = []string{port.Addr(t)}
 	if _, err := f.client(); !strings.Contains(fmt.Sprint(err), "start 'ha-dispatcher dev', name your servers with --server, or choose a cluster with 'ha-dispatcher context use'") {
-		t.Error(err)
+		t.Errorf("got %v, want advice on how to start or name a server", err)
 	}
 }
 

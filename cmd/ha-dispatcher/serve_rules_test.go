@@ -228,7 +228,7 @@ func TestConfOverridesJVMOptionsAndThePropertiesFile(t *testing.T) {
 		_, _, err := serveConfig(t, "--master", "mesos://m:1")
 		var exit *exitError
 		if !errors.As(err, &exit) || exit.code != exitUsage || !strings.Contains(err.Error(), "SPARK_DAEMON_JAVA_OPTS") {
-			t.Error(err)
+			t.Errorf("got %v, want a usage error that names SPARK_DAEMON_JAVA_OPTS", err)
 		}
 	})
 }
@@ -262,7 +262,7 @@ func TestTheDefaultPropertiesFileIsFoundAsInSpark(t *testing.T) {
 		t.Errorf("SPARK_CONF_DIR without the file: %s", got)
 	}
 	if _, _, err := serveConfig(t, "--master", "mesos://m:1", "--properties-file", "/no/such"); err == nil || !strings.Contains(err.Error(), "/no/such does not exist") {
-		t.Error(err)
+		t.Errorf("got %v, want an error that /no/such does not exist", err)
 	}
 }
 

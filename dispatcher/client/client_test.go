@@ -213,7 +213,7 @@ func TestARestoreWithoutAnAnswerMayHaveBeenExecuted(t *testing.T) {
 		node := serve(t, reply{200, `{"leader":"n1","nodes":[{"id":"n1","rest":"` + rest + `"}]}`})
 		err := connect(t, Config{Servers: []string{node.URL}}).RestoreSnapshot(t.Context(), strings.NewReader("archive"))
 		if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) != unknown {
-			t.Error(err)
+			t.Errorf("got %v, want ErrUnavailable (with ErrOutcomeUnknown: %t)", err, unknown)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestAWrongTokenIsReportedOnceNoNodeAcceptsIt(t *testing.T) {
 	_, err := c.Get(t.Context(), "d-1")
 	var refused *APIError
 	if !errors.As(err, &refused) || refused.Status != 401 {
-		t.Error(err)
+		t.Errorf("got %v, want status 401", err)
 	}
 }
 

@@ -193,7 +193,7 @@ func TestALogThatBreaksOffIsIncomplete(t *testing.T) {
 		n.broken = errors.New("the agent does not respond")
 		n.mu.Unlock()
 		if _, err := io.ReadAll(r.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Error(err)
+			t.Errorf("got %v, want io.ErrUnexpectedEOF", err)
 		}
 	})(t)
 }
@@ -289,11 +289,11 @@ func TestTheClientFollowsADriversOutputAcrossFailures(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", out.text(), err, want)
 	}
 	if err := c.Logs(t.Context(), &out, id, client.LogOptions{Attempt: 3}); !errors.Is(err, client.ErrNotFound) {
-		t.Error(err)
+		t.Errorf("got %v, want ErrNotFound", err)
 	}
 	full := errors.New("disk full")
 	if err := c.Logs(t.Context(), writerFunc(func([]byte) (int, error) { return 0, full }), id, client.LogOptions{}); !errors.Is(err, full) {
-		t.Error(err)
+		t.Errorf("got %v, want the writer's error", err)
 	}
 }
 
@@ -320,7 +320,7 @@ func TestTheClientFollowsAnExecutorToAnotherServer(t *testing.T) {
 		t.Errorf("got %v, %q, want %q", err, out.text(), latin+"last words")
 	}
 	if err := c.ExecutorLogs(t.Context(), &out, "a", "7", client.LogOptions{Follow: true}); !errors.Is(err, client.ErrNotFound) {
-		t.Error(err)
+		t.Errorf("got %v, want ErrNotFound", err)
 	}
 }
 
