@@ -1,0 +1,73 @@
+package configfile
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func newCommand() *cobra.Command {
+	c := &cobra.Command{Use: "serve"}
+	c.Flags().String("name", "", "")
+	c.Flags().String("data-dir", "", "")
+	c.Flags().Int("port", 0, "")
+	c.Flags().StringArray("conf", nil, "")
+	return c
+}
+
+// apply parses a command line, and then applies a file named f.
+func apply(t *testing.T, text string, args ...string) (*pflag.FlagSet, *File, error) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("f", []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	flags := newCommand().Flags()
+	if err := flags.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+	file, err := Apply("f", flags, newCommand())
+	return flags, file, err
+}
+
+func TestTheCommandLineOverridesTheFile(t *testing.T) {
+	flags, _, err := apply(t, "# comment\nname = \"Spark #1\"\nport = 1\nconf = a='file'\n", "--port=2", "--conf=a=flag")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"name": "Spark #1", "port": "2", "conf": "[a=file,a=flag]"} {
+		if got := flags.Lookup(name).Value.String(); got != want {
+			t.Errorf("--%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestAFileWithMistakesSetsNothingAndAllAreReported(t *testing.T) {
+	flags, _, err := apply(t, "name = a\nname = b\nport = many\ndatadir = /d\nhunter2\n")
+	want := strings.Join([]string{
+		"f:2: name is already set in line 1",
+		"f:3: port = many: must be a number",
+		`f:4: unknown key "datadir"; did you mean "data-dir"?`,
+		"f:5: must be KEY = VALUE",
+	}, "\n")
+	if err == nil || err.Error() != want {
+		t.Errorf("got\n%v\nwant\n%s", err, want)
+	}
+	if n := flags.NFlag(); n != 0 {
+		t.Errorf("%d flags are set, want none", n)
+	}
+}
+
+func TestAnnotateFindsTheLineOfAFlagOrPath(t *testing.T) {
+	_, file, err := apply(t, "port = 1\n\ndata-dir = /data\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := file.Annotate("--port is in use\n/data is full\n--name is empty")
+	if want := "f:1: --port is in use\nf:3: /data is full\n--name is empty"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
