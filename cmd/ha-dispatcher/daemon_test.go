@@ -53,7 +53,7 @@ func TestACrashIsNotTakenForAUsageError(t *testing.T) {
 			t.Fatal(err)
 		}
 		if status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != syscall.SIGABRT || !bytes.Contains(out, []byte("goroutine ")) {
-			t.Errorf("%s: %v, want SIGABRT and the stacks\n%.2000s", c, err, out)
+			t.Errorf("%s: got %v, want SIGABRT and the stacks\n%.2000s", c, err, out)
 		}
 	}
 }

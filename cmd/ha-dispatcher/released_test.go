@@ -40,7 +40,7 @@ func TestTheBooleanFormOfPprofStillWorks(t *testing.T) {
 		"submit --name x app.py --pprof": "submit --name x app.py --pprof",
 	} {
 		if got := strings.Join(upgradeLegacyArgs(strings.Fields(args)), " "); got != want {
-			t.Errorf("%s: %s, want %s", args, got, want)
+			t.Errorf("%s: got %s, want %s", args, got, want)
 		}
 	}
 	cleanEnv(t)

@@ -74,7 +74,7 @@ func TestCancelSaysWhatItDid(t *testing.T) {
 		"dropped 2 waiting runs":  {Waiting: make([]time.Time, 2)},
 	} {
 		if got := cancelOutcome(s, &api.Schedule{}); !strings.Contains(got, says) {
-			t.Errorf("%q, want it to say %q", got, says)
+			t.Errorf("got %q, want it to say %q", got, says)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestApplicationCallsUseTheirRoutesAndIdempotencyKeys(t *testing.T) {
 		all := s.requests()
 		r := all[len(all)-1]
 		if got := r.method + " " + r.path + " " + r.body; got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("got %s, want %s", got, want)
 		}
 		if (r.key == "") != (r.method == http.MethodGet) {
 			t.Errorf("%s: got key %q, want one for every method except GET", want, r.key)
@@ -172,7 +172,7 @@ func TestEventsOfAnApplicationSurviveTheLossOfNodes(t *testing.T) {
 		got = append(got, told(e))
 	}
 	if want := "[snapshot0 snapshot0 snapshot1 snapshotRUNNING failed0 reset snapshot1 failed1 tear_downSTOPPED]"; fmt.Sprint(got) != want {
-		t.Errorf("%v, want %s", got, want)
+		t.Errorf("got %v, want %s", got, want)
 	}
 	if fmt.Sprintf("%q", seen) != `["" "" "9" "11" "11"]` {
 		t.Errorf("positions asked for: got %q, want none twice, then 9, 11 and 11", seen)

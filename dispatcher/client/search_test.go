@@ -128,7 +128,7 @@ func TestEventsResumeAtANodeThatHasThem(t *testing.T) {
 				}
 			}
 			if got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -74,7 +74,7 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 	}
 	want := []string{"snapshot 0", "snapshot RUNNING", "launch 1", "kill 0", "stop STOPPING", "kill 1", "ended 0", "ended 1", "tear_down STOPPED"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	if _, err := c.App(context.Background(), "b"); !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("an unknown application: got %v, want ErrNotFound", err)

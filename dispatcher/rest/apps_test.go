@@ -64,7 +64,7 @@ func TestRoutesMatchAnIDInTheMiddleOfThePath(t *testing.T) {
 	} {
 		r, arg, executor := s.match(path)
 		if got := strings.TrimSuffix(r.name+" "+arg+" "+executor, " "); got != want && (want != "error" || r.name != "error") {
-			t.Errorf("%s: %s, want %s", path, got, want)
+			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestClientsAreLimitedByUserApplicationOrAddress(t *testing.T) {
 		{"application", "pi", false}:    request(func(x *exchange) { x.auth = byApplication }),
 	} {
 		if got != want {
-			t.Errorf("%+v, want %+v", got, want)
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }

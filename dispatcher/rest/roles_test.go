@@ -165,7 +165,7 @@ func TestACertificateWithoutACommonNameUsesItsAlternativeName(t *testing.T) {
 		"ann": {Subject: pkix.Name{CommonName: "ann"}, DNSNames: []string{"h1"}}, "h1": {DNSNames: []string{"h1", "h2"}}, "spiffe://example/etl": {URIs: []*url.URL{id}}, "": {},
 	} {
 		if got := nameOf(c); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestFailedTimesIncludeRegularRuns(t *testing.T) {
 		"old, but still a problem": {fsm.Schedule{Keep: 1, FailedRun: failed.ID}, run(0, fsm.RunBackfill, fsm.DriverFinished), []int64{1}},
 	} {
 		if got := failedTimes(&c.schedule, []*fsm.Driver{c.later, failed}); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

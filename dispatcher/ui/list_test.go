@@ -264,7 +264,7 @@ func TestResubmittedDriversDoNotCountAsFailing(t *testing.T) {
 	b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "again", Cores: 1, Repeats: id})
 	page := getOK(t, b.pages(testConfig()), "/")
 	if after := count.FindString(page); after != before || after == "" {
-		t.Errorf("%q, want %q", after, before)
+		t.Errorf("got %q, want %q", after, before)
 	}
 	wantAll(t, page, "The total leaves out 1 already resubmitted.")
 }

@@ -85,7 +85,7 @@ func TestCAsOfChainsAndClientsAreWatched(t *testing.T) {
 		}
 		n.certs = n.certificateSources()
 		if all := n.certificates(); len(all) != 1 || all[0].ExpiresMs != want.Certificate().NotAfter.UnixMilli() {
-			t.Errorf("%v, want the end at %v", all, want.Certificate().NotAfter)
+			t.Errorf("got %v, want the end at %v", all, want.Certificate().NotAfter)
 		}
 	}
 }

@@ -182,7 +182,7 @@ func TestPropertiesWithoutEffectAreLogged(t *testing.T) {
 		"spark.mesos.dispatcher.driverProperty.spark.a": "WARN this has no effect: ", "spark.mesos.driver.labels": "INFO only submissions",
 	} {
 		if !strings.HasPrefix(got[key], want) {
-			t.Errorf("%s: %q, want %q", key, got[key], want)
+			t.Errorf("%s: got %q, want %q", key, got[key], want)
 		}
 		delete(got, key)
 	}

@@ -49,7 +49,7 @@ func TestMistakesInAScheduleFileHaveAPosition(t *testing.T) {
 		file(`{"name": "a", "cron": "@daily", "jitter": "5"}`): "must be durations",
 	} {
 		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: %v, want %s", text, err, says)
+			t.Errorf("%s: got %v, want %s", text, err, says)
 		}
 	}
 }
