@@ -74,3 +74,17 @@ func TestAFollowerCommitsOnlyWhatTheLeaderConfirms(t *testing.T) {
 		t.Errorf("committed up to %d, but only 5 is confirmed", r.CommitIndex())
 	}
 }
+
+func TestMessagesOfTheLogAreBounded(t *testing.T) {
+	for _, c := range []struct{ entries, size, want int }{
+		{0, 0, 0}, {512, 100, 512}, {1, 2 * appendBytes, 1}, {5, 2 * appendBytes, 1}, {16, appendBytes / 8, 8},
+	} {
+		q := &raft.AppendEntriesRequest{}
+		for range c.entries {
+			q.Entries = append(q.Entries, &raft.Log{Data: make([]byte, c.size)})
+		}
+		if bound(q); len(q.Entries) != c.want {
+			t.Errorf("%d entries of %d bytes: %d in one message, want %d", c.entries, c.size, len(q.Entries), c.want)
+		}
+	}
+}

@@ -78,11 +78,3 @@ func (s *Store) compact() {
 		}
 	}
 }
-
-func (s *Store) reconfigure(change func(*raft.ReloadableConfig)) error {
-	s.reconfiguring.Lock()
-	defer s.reconfiguring.Unlock()
-	c := s.raft.ReloadableConfig()
-	change(&c)
-	return s.raft.ReloadConfig(c)
-}

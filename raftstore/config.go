@@ -46,18 +46,6 @@ func (p Profile) String() string {
 	return fmt.Sprintf("%s(%s/%s)", p.Name, p.Heartbeat, p.Election)
 }
 
-// sameTimers compares two profiles, ignoring the lease, which only affects the leader itself.
-func (p Profile) sameTimers(q Profile) bool {
-	return p.Heartbeat == q.Heartbeat && p.Election == q.Election
-}
-
-// announced returns p with the lease that earlier releases expect for LAN and WAN. They compare leases, and
-// would otherwise report a mismatch with every upgraded node.
-func (p Profile) announced() Profile {
-	p.Lease = p.Heartbeat / 2
-	return p
-}
-
 // Config describes a node. NodeID, DataDir and an address are required: BindAddr,
 // AdvertiseAddr, or the node's entry in Peers. Everything else has a default.
 type Config struct {
@@ -272,15 +260,13 @@ func onlyLocal(c Config) bool {
 // maxFrame is the maximum payload of a message between nodes, in bytes.
 const maxFrame = 64 << 20
 
-func validID(id string) bool {
-	if len(id) == 0 || len(id) > 63 {
-		return false
-	}
-	for _, r := range id {
-		ok := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
-		if !ok {
-			return false
-		}
-	}
-	return true
-}
+// LogStore selects the storage of a node's log.
+type LogStore string
+
+// The log stores. A node that is started with a different one copies its log to it.
+const (
+	// WAL is hashicorp/raft-wal, which syncs once per append. The default.
+	WAL LogStore = "wal"
+	// Bolt is hashicorp/raft-boltdb, which syncs twice.
+	Bolt LogStore = "bolt"
+)

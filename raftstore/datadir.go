@@ -260,3 +260,6 @@ func (d *dataDir) close() {
 	_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
 	d.lock.Close()
 }
+
+// restoreFiles matches the temporary files of a restore.
+const restoreFiles = "restore-*.tmp"

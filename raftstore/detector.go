@@ -2,8 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -113,32 +111,6 @@ func (s *Store) newLeaderWithin(limit time.Duration, dead string) bool {
 	}
 }
 
-// logPosition is the end of a log, ordered as in raft's voting rule.
-type logPosition struct {
-	Term  uint64 `json:"term"`
-	Index uint64 `json:"index"`
-}
-
-func (p logPosition) before(q logPosition) bool {
-	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
-}
-
-func (s *Store) position() logPosition {
-	st := s.raft.Stats() // one call, so that the numbers are consistent
-	log := logPosition{number(st["last_log_term"]), number(st["last_log_index"])}
-	snap := logPosition{number(st["last_snapshot_term"]), number(st["last_snapshot_index"])}
-	if log.before(snap) {
-		return snap
-	}
-	return log
-}
-
-// number parses one of raft's statistics, which are strings.
-func number(text string) uint64 {
-	n, _ := strconv.ParseUint(text, 10, 64)
-	return n
-}
-
 // rank returns the number of live voters ahead of this node: those with a longer
 // log, which would refuse it their vote, and those with an equal log and a
 // smaller id. Voters that don't answer don't count.
@@ -152,57 +124,4 @@ func (d *detector) rank(dead Peer) int {
 		}
 	}
 	return ahead
-}
-
-// positions returns the log positions of all voters other than this node and except.
-func (s *Store) positions(except string) map[string]logPosition {
-	ctx, cancel := context.WithTimeout(context.Background(), positionTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	out := map[string]logPosition{}
-	for _, srv := range s.servers() {
-		p := Peer{string(srv.ID), string(srv.Address)}
-		if p.ID == s.cfg.NodeID || p.ID == except || srv.Suffrage != raft.Voter {
-			continue
-		}
-		wg.Go(func() {
-			r, err := s.peers.call(ctx, p, "Position", request{})
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			out[p.ID] = logPosition{r.Term, r.Index}
-			mu.Unlock()
-		})
-	}
-	wg.Wait()
-	return out
-}
-
-// diskFailed hands leadership over after a failed write. raft steps down by
-// itself when it gets the error, but without naming a successor. So this does
-// what a leader does in a transfer: it tells the follower with the longest log to
-// stand at once.
-func (s *Store) diskFailed(err error) {
-	led := s.IsLeader()
-	s.log.Error("raftstore: write to the raft log failed", "leader", led, "error", err)
-	if !led || !s.gate.enter() {
-		return
-	}
-	s.bg.Go(func() {
-		defer s.gate.leave()
-		var best string
-		var at logPosition
-		for id, pos := range s.positions("") {
-			if best == "" || at.before(pos) {
-				best, at = id, pos
-			}
-		}
-		if addr := s.addrOf(best); addr != "" {
-			if err := s.timeoutNow(Peer{best, addr}); err != nil {
-				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
-			}
-		}
-	})
 }

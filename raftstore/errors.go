@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"syscall"
 )
 
 // The errors of this package, for errors.Is. Each comment says whether the
@@ -106,17 +105,6 @@ func (e *DamagedError) Error() string {
 
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-// damage returns a DamagedError for unreadable data, unless the cause is a system error such as a full disk
-// or missing permissions: then the operator must not be advised to discard the data.
-func damage(path, what string, err error) error {
-	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
-		if errors.Is(err, cause) {
-			return fmt.Errorf("raftstore: cannot read or write %s: %w", path, err)
-		}
-	}
-	return &DamagedError{Path: path, What: what, Err: err}
-}
-
 // KeyError reports data that is encrypted with a key that Config.EncryptionKeyFile doesn't have.
 // Nothing is damaged, and nothing has changed: add the key to read the data.
 type KeyError struct {
@@ -149,6 +137,3 @@ func (e *NotLeaderError) Error() string {
 
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
-
-// unknown wraps err in ErrOutcomeUnknown.
-func unknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }

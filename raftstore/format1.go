@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 )
@@ -101,4 +102,34 @@ func (s *slots) write(r voteRecord) error {
 	}
 	s.seq = seq
 	return nil
+}
+
+// openFormat1 opens a directory in format 1, and converts it once no member can still be running a release
+// that needs that format.
+func (d *dataDir) openFormat1(want LogStore, log *slog.Logger) (*storage, error) {
+	if d.meta.Cluster == "" && !d.keys.empty() {
+		return nil, fmt.Errorf("raftstore: %s has the format of an earlier release, which cannot be encrypted; "+
+			"upgrade all nodes of the cluster before you give them keys", d.path)
+	}
+	path := filepath.Join(d.path, format1Log)
+	had := d.has(format1Log)
+	bolt, err := openBolt(path)
+	if err != nil {
+		return nil, err
+	}
+	s := &storage{log: &checkedLog{LogStore: bolt, path: path}, end: bolt.Close}
+	if s.votes, err = d.openFormat1Votes(); err != nil {
+		return nil, errors.Join(err, bolt.Close())
+	}
+	last, err := bolt.LastIndex()
+	if err == nil && (!had || last > 0 && !s.votes.rec.found) {
+		err = d.forget(log, "its log or its votes are missing")
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	if d.meta.Cluster == "" {
+		return d.synced(s)
+	}
+	return d.convert(s, want, log)
 }

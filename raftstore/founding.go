@@ -119,3 +119,24 @@ func firstMembers(founder string, peers []Peer) raft.Configuration {
 	}
 	return c
 }
+
+// awaitFounders waits until enough founders of a new cluster have a vote.
+func (s *Store) awaitFounders(ctx context.Context) bool {
+	for {
+		_, _, changed := s.leadership.watch()
+		if !s.founding() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// founding reports whether this may be a new cluster in which not enough founders have a vote.
+func (s *Store) founding() bool {
+	c := s.fsm.metadata.Load()
+	return c == nil && s.dir.info().Cluster != "" || c != nil && c.Founders > 0
+}

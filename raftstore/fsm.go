@@ -79,9 +79,6 @@ func (f *fsm) whyHalted() error {
 	return nil
 }
 
-// notApplied is the result of each entry once the node has halted.
-type notApplied struct{}
-
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
 func (f *fsm) Apply(l *raft.Log) any {
@@ -229,21 +226,6 @@ type fsmSnapshot struct {
 	stopping <-chan struct{}
 	finished atomic.Bool   // it was persisted or overtaken
 	released chan struct{} // raft is done with it
-}
-
-var errOvertaken = errors.New("raftstore: another state was restored in the meantime")
-
-// overtake works around https://github.com/hashicorp/raft/issues/248: once raft has persisted a snapshot, it
-// treats it as the latest, even if it has just restored a newer one. As the leader, it would then look for
-// log entries that are gone, and resend the same snapshot endlessly. So overtake makes an unfinished snapshot
-// fail, or waits until raft has recorded a finished one. It returns the number of snapshots that fail, 0 or
-// 1.
-func (s *fsmSnapshot) overtake() uint64 {
-	if s.finished.CompareAndSwap(false, true) {
-		return 1
-	}
-	<-s.released
-	return 0
 }
 
 // Persist leaves it to raft to close or cancel the sink.

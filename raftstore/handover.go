@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // ErrNoneAble means that no other node is able to lead.
@@ -62,10 +64,6 @@ func (s *Store) able(ctx context.Context) error {
 // connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
 // such handover raises the leader's count, so leadership can't go around in circles.
 
-// betterBeats is for how many consecutive beats another node's count must be higher, because nodes don't all
-// notice a failure at the same time.
-const betterBeats = 3
-
 // reach returns how many voters this node could serve as the leader.
 func (s *Store) reach() int {
 	n := 0
@@ -100,4 +98,70 @@ func (s *Store) yield(p Peer) {
 		err = s.transferLocal(ctx, p.ID)
 	}
 	s.log.Warn("raftstore: handing leadership to a node that is connected to more members", "to", p.ID, "error", err)
+}
+
+// Transfer hands leadership to a voter, or to the most up-to-date one if toID is
+// empty, and returns when the old leader has stepped down. It can be called on
+// any node.
+func (s *Store) Transfer(ctx context.Context, toID string) error {
+	return s.onLeader(ctx, "Transfer", request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
+}
+
+func (s *Store) transferLocal(ctx context.Context, toID string) error {
+	if !s.IsLeader() {
+		return s.notLeader()
+	}
+	if toID == s.cfg.NodeID {
+		return nil
+	}
+	if toID != "" {
+		if srv, ok := s.server(toID); !ok {
+			return fmt.Errorf("%w: %q", ErrUnknownMember, toID)
+		} else if srv.Suffrage != raft.Voter {
+			return fmt.Errorf("raftstore: %q has no vote and cannot lead", toID)
+		}
+	}
+	return s.transferAway(ctx, toID)
+}
+
+// transferAway hands leadership over to a voter, or to any of them if toID is empty.
+func (s *Store) transferAway(ctx context.Context, toID string) error {
+	if len(s.voters()) < 2 {
+		return errors.New("raftstore: no other voter to hand leadership to")
+	}
+	to, err := s.successor(ctx, toID)
+	if err == nil {
+		err = s.await(ctx, s.raft.LeadershipTransferToServer(to.ID, to.Address))
+	}
+	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
+		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
+	}
+	return err
+}
+
+// diskFailed hands leadership over after a failed write. raft steps down by
+// itself when it gets the error, but without naming a successor. So this does
+// what a leader does in a transfer: it tells the follower with the longest log to
+// stand at once.
+func (s *Store) diskFailed(err error) {
+	led := s.IsLeader()
+	s.log.Error("raftstore: write to the raft log failed", "leader", led, "error", err)
+	if !led || !s.gate.enter() {
+		return
+	}
+	s.bg.Go(func() {
+		defer s.gate.leave()
+		var best string
+		var at logPosition
+		for id, pos := range s.positions("") {
+			if best == "" || at.before(pos) {
+				best, at = id, pos
+			}
+		}
+		if addr := s.addrOf(best); addr != "" {
+			if err := s.timeoutNow(Peer{best, addr}); err != nil {
+				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
+			}
+		}
+	})
 }

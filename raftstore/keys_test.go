@@ -9,38 +9,6 @@ import (
 
 var testKeys = &keyring{list: []key{{id: "0123456789abcdef", secret: make([]byte, keySize)}}}
 
-// No byte of an encrypted archive can be changed or cut off.
-func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
-	var whole bytes.Buffer
-	w, err := testKeys.writer(&whole)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := writeArchive(w, ArchiveMeta{Size: 5}, writeText("state")); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	read := func(b []byte) error {
-		_, err := testKeys.readArchive(bytes.NewReader(b), new(bytes.Buffer), "")
-		return err
-	}
-	if err := read(whole.Bytes()); err != nil {
-		t.Fatal(err)
-	}
-	for i := range whole.Len() {
-		bad := bytes.Clone(whole.Bytes())
-		bad[i] ^= 1
-		if read(bad) == nil {
-			t.Errorf("byte %d changed", i)
-		}
-		if read(whole.Bytes()[:i]) == nil {
-			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
-		}
-	}
-}
-
 // Whoever can write to the disk but has no key cannot swap entries, or give one another term.
 func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
 	disk := raft.NewInmemStore()

@@ -2,8 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,27 +17,6 @@ import (
 // there (hello) and whether it responds (periodic echoes). Above all, it shows
 // when the process dies, because the kernel then closes the connection at once.
 
-// hello is a node's description of itself, sent when a liveness connection opens.
-type hello struct {
-	ID          string  `json:"id"`
-	Incarnation string  `json:"incarnation"`
-	Version     uint32  `json:"version"`
-	Profile     Profile `json:"profile"`
-	Applied     uint64  `json:"applied"`
-
-	// Sent since protocol 2.
-	Protocol  byte        `json:"protocol,omitempty"`
-	Cluster   string      `json:"cluster,omitempty"`
-	Forgot    bool        `json:"forgot,omitempty"`   // it is not admitted; see admission.go
-	Empty     bool        `json:"empty,omitempty"`    // it has never had any data
-	Founder   string      `json:"founder,omitempty"`  // the first node in its Config.Peers
-	Remembers logPosition `json:"remembers,omitzero"` // the latest known log position of the calling node
-	Members   []string    `json:"members,omitempty"`
-	Leads     bool        `json:"leads,omitempty"`
-	ClockMs   int64       `json:"clock,omitempty"`   // Unix time
-	LogTimeMs int64       `json:"logTime,omitempty"` // of a Replicated; the log lacks the time since its latest command
-}
-
 const (
 	maxHello  = 4096
 	echoEvery = time.Second
@@ -47,110 +24,6 @@ const (
 	// reopened. Silence never triggers an election.
 	silentAfter = 4 * time.Second
 )
-
-func (s *Store) hello(to string) hello {
-	m := s.dir.info()
-	h := hello{
-		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: s.cfg.Profile.announced(), Applied: s.AppliedIndex(),
-		Protocol: protocolVersion, Cluster: m.Cluster, Forgot: m.standing() != member, Remembers: s.memory.of(to), Leads: s.IsLeader(),
-		ClockMs: s.cfg.Clock().UnixMilli(),
-	}
-	if len(s.cfg.Peers) > 0 {
-		h.Founder = s.cfg.Peers[0].ID
-	}
-	for _, srv := range s.servers() {
-		h.Members = append(h.Members, string(srv.ID))
-	}
-	if s.fsm.typed != nil {
-		h.LogTimeMs = s.fsm.typed.logClock().knownMs()
-	}
-	h.Empty = m.standing() == newcomer && s.raft.LastIndex() == 0
-	return h
-}
-
-// handshake tracks whether the last hello is still valid. When it changes, the
-// connections on which it was sent are closed, so that the other nodes ask again.
-type handshake struct {
-	mu     sync.Mutex
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-func (g *handshake) valid() context.Context {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.ctx == nil {
-		g.ctx, g.cancel = context.WithCancel(context.Background())
-	}
-	return g.ctx
-}
-
-func (g *handshake) change() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.ctx != nil {
-		g.cancel()
-		g.ctx = nil
-	}
-}
-
-// serveLiveness sends hello and then echoes every byte.
-func (s *Store) serveLiveness(conn net.Conn, from string) {
-	valid := s.handshake.valid()
-	b, err := json.Marshal(s.hello(from))
-	if err != nil {
-		return
-	}
-	if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)); err != nil {
-		return
-	}
-	defer context.AfterFunc(valid, func() { conn.Close() })()
-	var echo [1]byte
-	for {
-		s.mesh.hear(from)
-		if _, err := io.ReadFull(conn, echo[:]); err != nil {
-			return
-		}
-		if _, err := conn.Write(echo[:]); err != nil {
-			return
-		}
-	}
-}
-
-// greetMember opens a liveness connection.
-func (s *Store) greetMember(ctx context.Context, p Peer) (net.Conn, hello, error) {
-	var h hello
-	conn, err := s.mux.dial(ctx, kindLiveness, p.Addr, p.ID)
-	if err != nil {
-		return nil, h, err
-	}
-	deadline := time.Now().Add(handshakeTimeout)
-	if d, ok := ctx.Deadline(); ok {
-		deadline = d
-	}
-	conn.SetReadDeadline(deadline)
-	var n [2]byte
-	if _, err = io.ReadFull(conn, n[:]); err == nil {
-		b := make([]byte, binary.BigEndian.Uint16(n[:]))
-		if len(b) > maxHello {
-			err = errors.New("hello too long")
-		} else if _, err = io.ReadFull(conn, b); err == nil {
-			err = json.Unmarshal(b, &h)
-		}
-	}
-	if err == nil && p.ID != "" && h.ID != p.ID {
-		err = fmt.Errorf("%w: %s answers at %s, expected %s", ErrWrongNode, h.ID, p.Addr, p.ID)
-	}
-	if err != nil {
-		conn.Close()
-		return nil, h, err
-	}
-	conn.SetReadDeadline(time.Time{})
-	if s.fsm.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.dir.info().Cluster {
-		s.fsm.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
-	}
-	return conn, h, nil
-}
 
 // mesh maintains the liveness connections as the membership changes.
 type mesh struct {

@@ -259,3 +259,6 @@ func (w *watchedLog) close(limit time.Duration) bool {
 		return false
 	}
 }
+
+// timeFor returns the extra time allowed for storing n bytes.
+func timeFor(n int) time.Duration { return time.Duration(n) * time.Second / slowest }

@@ -1,9 +1,7 @@
 package raftstore
 
 import (
-	"cmp"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -48,14 +46,6 @@ func (c *metadata) withVote(id string, votes bool) *metadata {
 func (c *metadata) votes(id string) bool { return !slices.Contains(c.Voteless, id) }
 
 func newClusterID() string { return rand.Text() }
-
-// recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
-// nodes that were left out can't rejoin, and is the same on every node given the same peers.
-func recoveredID(old string, peers []Peer) string {
-	h := sha256.New()
-	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
-	return fmt.Sprintf("%X", h.Sum(nil)[:13])
-}
 
 // log returns the log entry for the metadata.
 func (c *metadata) log() raft.Log {

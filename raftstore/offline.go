@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -229,77 +228,4 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 		meta.Index, meta.Term = l.Index, l.Term
 	}
 	return meta, nil
-}
-
-// recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
-// then keeps its id, so that it does not matter how often each of them is recovered.
-func (o *offline) recoveredWith(peers []Peer) (bool, error) {
-	info, err := o.inspect()
-	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
-		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
-	})
-	return same && len(peers) > 1 && info.ConfigurationIndex == 1, err // the index that raft.RecoverCluster writes
-}
-
-// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
-// nodes that elect the first one may have missed elections that another survivor has seen.
-const recoveryTerms = 1_000_000
-
-// RecoverPeers forces a new membership on a stopped node, for when so many nodes are permanently lost
-// that there is no majority left. Every entry in its log then counts as committed, acknowledged or
-// not. Stop all surviving nodes, then run it on each of them with the same list, or only on the most
-// up-to-date one and let fresh nodes join later. The result is a different cluster with a new id, so
-// nodes that were left out are refused when they come back. m must be empty and can't be used
-// afterwards; open the store with a new one. For a Replicated, get m from MachineOf. keyFile is the
-// node's Config.EncryptionKeyFile, or empty.
-//
-// Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
-// had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
-// Repeating such a recovery keeps the id, unless the members have changed since.
-func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
-	o, err := openOffline(dataDir, keyFile, nil)
-	if err != nil {
-		return err
-	}
-	defer o.close()
-	cfg := Config{NodeID: o.dir.meta.NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
-	if err := cfg.validate(); err != nil {
-		return err
-	}
-	if err := o.files.check(); err != nil {
-		return err
-	}
-	if err := dropReplaced(o.files.log, o.snaps); err != nil {
-		return fmt.Errorf("raftstore: recover: %w", err)
-	}
-	repeated, err := o.recoveredWith(peers)
-	if err != nil {
-		return err
-	}
-	if term := o.files.votes.rec.term; term > 0 && len(peers) > 1 {
-		if err := o.files.votes.SetUint64([]byte(keyTerm), term+recoveryTerms); err != nil {
-			return fmt.Errorf("raftstore: recover: %w", err)
-		}
-	}
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
-	id := ""
-	f.onMetadata = func(c *metadata) {
-		next := *c
-		if !repeated {
-			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
-		}
-		id = next.Cluster
-		f.metadata.Store(&next)
-	}
-	_, trans := raft.NewInmemTransport("")
-	defer trans.Close()
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.log, o.files.votes, o.snaps, trans, configuration(peers))
-	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.whyUnsaved(err)))
-	}
-	return o.dir.update(func(m *nodeMeta) {
-		m.Cluster = id
-		m.join()
-	})
 }

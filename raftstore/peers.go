@@ -106,28 +106,6 @@ func result(done *rpc.Call) (reply, error) {
 	return r, replyError(&r)
 }
 
-// deposed reports whether a node other than id is known to lead.
-func (s *Store) deposed(id string) bool {
-	m, _, ok := s.Leader()
-	return ok && m.ID != id
-}
-
-// untilDeposed returns a context that ends with ctx or as soon as a node other
-// than id leads.
-func (s *Store) untilDeposed(ctx context.Context, id string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	s.bg.Go(func() {
-		for {
-			_, _, changed := s.leadership.watch()
-			if s.deposed(id) || s.waitChange(ctx, changed) != nil {
-				cancel()
-				return
-			}
-		}
-	})
-	return ctx, cancel
-}
-
 // get returns the connection to p, and opens one if necessary.
 func (c *peerClients) get(ctx context.Context, p Peer, toLeader bool) (*peerClient, error) {
 	c.mu.Lock()

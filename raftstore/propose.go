@@ -8,9 +8,6 @@ import (
 	"time"
 )
 
-// enqueueLimit bounds how long a command waits for raft to accept it.
-const enqueueLimit = 10 * time.Second
-
 // Propose appends data to the log and returns the leader's result of Apply, once
 // a majority has the command on disk and the leader has applied it. A follower
 // forwards it to the leader; a forwarded command is never forwarded again. data
@@ -68,14 +65,6 @@ func outcome(err error) string {
 		return "unknown"
 	}
 	return "refused"
-}
-
-func (s *Store) notLeader() error {
-	e := &NotLeaderError{}
-	if m, _, ok := s.Leader(); ok && m.ID != s.cfg.NodeID {
-		e.LeaderID, e.LeaderAddr = m.ID, m.Addr
-	}
-	return e
 }
 
 // forward sends a command to the leader.

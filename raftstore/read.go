@@ -131,20 +131,3 @@ func (s *Store) localReadIndex(ctx context.Context) (logPosition, error) {
 	}
 	return logPosition{term, index}, nil
 }
-
-// waitConfirmed waits until this node's leadership is confirmed. It fails if this
-// node doesn't lead.
-func (s *Store) waitConfirmed(ctx context.Context) (*epoch, uint64, error) {
-	for {
-		ep, term, changed := s.leadership.watch()
-		if !s.IsLeader() {
-			return nil, 0, s.notLeader()
-		}
-		if ep != nil && term == s.raft.CurrentTerm() {
-			return ep, term, nil
-		}
-		if err := s.waitChange(ctx, changed); err != nil {
-			return nil, 0, err
-		}
-	}
-}

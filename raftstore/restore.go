@@ -119,9 +119,6 @@ func (s *Store) receive(r io.Reader) (_ *openedFile, meta ArchiveMeta, err error
 	return opened, meta, err
 }
 
-// restoreFiles matches the temporary files of a restore.
-const restoreFiles = "restore-*.tmp"
-
 // lead makes this node the leader. Another node may win the election that follows
 // a handover, so it tries again until ctx ends.
 func (s *Store) lead(ctx context.Context) (*epoch, uint64, error) {

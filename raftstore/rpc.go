@@ -2,11 +2,9 @@ package raftstore
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/rpc"
 	"sync"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -20,78 +18,6 @@ type (
 	reply   = wire.Reply
 )
 
-// Codes are part of the wire protocol; never renumber them.
-const (
-	codeOK = iota
-	codeFailed
-	codeUnknown
-	codeNotLeader
-	codeNoLeader
-	codeClosed
-	codeTooLarge
-	codeTimersDiffer
-	codeWrongNode
-	codeDiskStalled
-	codeUnknownMember
-	codeDeadline
-	codeWrongCluster
-	codeTooOld
-	codeNotAdmitted
-	codeNotTransferred
-	codeDataLoss
-)
-
-var codeErrors = map[int]error{
-	codeNoLeader: ErrNoLeader, codeClosed: ErrClosed, codeTooLarge: ErrTooLarge,
-	codeTimersDiffer: ErrTimersDiffer, codeWrongNode: ErrWrongNode, codeDiskStalled: ErrDiskStalled,
-	codeUnknownMember: ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
-	codeWrongCluster: ErrWrongCluster, codeTooOld: ErrTooOld, codeNotAdmitted: ErrNotAdmitted,
-	codeNotTransferred: ErrNotTransferred, codeDataLoss: ErrDataLoss,
-}
-
-func fail(r *reply, err error) {
-	var nl *NotLeaderError
-	r.Detail = err.Error()
-	switch {
-	case errors.Is(err, ErrOutcomeUnknown):
-		r.Code = codeUnknown
-		return
-	case errors.As(err, &nl):
-		r.Code, r.LeaderID, r.LeaderAddr = codeNotLeader, nl.LeaderID, nl.LeaderAddr
-		return
-	}
-	r.Code = codeFailed
-	for c, e := range codeErrors {
-		if errors.Is(err, e) {
-			r.Code = c
-		}
-	}
-}
-
-func replyError(r *reply) error {
-	switch r.Code {
-	case codeOK:
-		return nil
-	case codeUnknown:
-		return unknown(errors.New(r.Detail))
-	case codeNotLeader:
-		return &NotLeaderError{r.LeaderID, r.LeaderAddr}
-	}
-	if e := codeErrors[r.Code]; e != nil {
-		return &remoteError{r.Detail, e}
-	}
-	return errors.New(r.Detail)
-}
-
-// remoteError has the other node's text and wraps the corresponding local error.
-type remoteError struct {
-	text string
-	is   error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.is }
-
 // service has the methods that peers can call on one connection. None of them forwards.
 type service struct {
 	s    *Store
@@ -99,43 +25,6 @@ type service struct {
 
 	mu    sync.Mutex
 	calls map[uint64]runningCall // calls that can be cancelled, by Request.Call
-}
-
-type runningCall struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-// lateCall is how long a cancellation is remembered. It may arrive before its call starts, or after the call
-// has ended.
-const lateCall = 10 * time.Second
-
-// Cancel cancels a call whose caller has given up. net/rpc runs each call in its
-// own goroutine, so the call itself may start later or have ended.
-func (v *service) Cancel(q *request, _ *reply) error {
-	v.call(q.Call).cancel()
-	time.AfterFunc(lateCall, func() { v.end(q.Call) })
-	return nil
-}
-
-func (v *service) call(id uint64) runningCall {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	c, ok := v.calls[id]
-	if !ok {
-		c.ctx, c.cancel = context.WithCancel(v.conn)
-		v.calls[id] = c
-	}
-	return c
-}
-
-func (v *service) end(id uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if c, ok := v.calls[id]; ok {
-		c.cancel()
-		delete(v.calls, id)
-	}
 }
 
 func (v *service) Propose(q *request, r *reply) error {
@@ -232,24 +121,22 @@ func (s *Store) serveRPC(conn net.Conn, _ string) {
 	srv.ServeConn(&rpcConn{conn, cancel})
 }
 
-// rpcConn reports the end of input at once; net/rpc would first wait for running
-// calls. It also closes a connection whose peer has stopped reading.
-type rpcConn struct {
-	net.Conn
-	ended func()
-}
-
-func (c *rpcConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if err != nil {
-		c.ended()
+func (s *Store) hello(to string) hello {
+	m := s.dir.info()
+	h := hello{
+		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: s.cfg.Profile.announced(), Applied: s.AppliedIndex(),
+		Protocol: protocolVersion, Cluster: m.Cluster, Forgot: m.standing() != member, Remembers: s.memory.of(to), Leads: s.IsLeader(),
+		ClockMs: s.cfg.Clock().UnixMilli(),
 	}
-	return n, err
-}
-
-func (c *rpcConn) Write(p []byte) (written int, err error) {
-	if written, err = writeSteadily(c.Conn, p, silentAfter); err != nil {
-		c.Close()
+	if len(s.cfg.Peers) > 0 {
+		h.Founder = s.cfg.Peers[0].ID
 	}
-	return written, err
+	for _, srv := range s.servers() {
+		h.Members = append(h.Members, string(srv.ID))
+	}
+	if s.fsm.typed != nil {
+		h.LogTimeMs = s.fsm.typed.logClock().knownMs()
+	}
+	h.Empty = m.standing() == newcomer && s.raft.LastIndex() == 0
+	return h
 }

@@ -20,20 +20,6 @@ const (
 	maxReadAhead = 64 << 20
 )
 
-// timeFor returns the extra time allowed for storing n bytes.
-func timeFor(n int) time.Duration { return time.Duration(n) * time.Second / slowest }
-
-// writeSteadily writes all of p, however long that takes, unless a chunk takes longer than limit.
-func writeSteadily(c net.Conn, p []byte, limit time.Duration) (written int, err error) {
-	for err == nil && written < len(p) {
-		var n int
-		c.SetWriteDeadline(time.Now().Add(limit))
-		n, err = c.Write(p[written:min(len(p), written+writeChunk)])
-		written += n
-	}
-	return written, err
-}
-
 // steadyConn wraps a raft connection. raft sets one deadline for a whole call, regardless of its size;
 // steadyConn applies the timeout to each chunk of the request instead, and then to the response.
 type steadyConn struct {

@@ -140,27 +140,6 @@ func (s *Store) LeaderID() string {
 	return string(id)
 }
 
-// minVersion returns the command version that all members support. It reads node.json rather than the
-// metadata, which a node that has just started may not have applied yet. While any member runs a release
-// without metadata, it returns the lowest version that the members report.
-func (s *Store) minVersion() uint32 {
-	info := s.dir.info()
-	if info.Version > 0 || info.Cluster != "" {
-		return max(info.Version, 1)
-	}
-	lowest, early := s.cfg.Version, false
-	for _, srv := range s.servers() {
-		if id := string(srv.ID); id != s.cfg.NodeID {
-			st, _ := s.mesh.get(id)
-			lowest, early = min(lowest, st.hello.Version), early || st.hello.Protocol < protocolVersion
-		}
-	}
-	if !early {
-		return 1
-	}
-	return max(lowest, 1)
-}
-
 // trouble returns why this node can't write its log, commit what it has written or
 // take a snapshot, or "".
 func (s *Store) trouble() string {

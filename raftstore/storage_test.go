@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -13,61 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 )
-
-func writeText(text string) func(io.Writer) error {
-	return func(w io.Writer) error {
-		_, err := io.WriteString(w, text)
-		return err
-	}
-}
-
-// If a byte of a snapshot is lost or changed in transit, both storing and reading
-// it fail.
-func TestDamagedStreamsAreNoticed(t *testing.T) {
-	for _, c := range []*metadata{nil, {Cluster: "c", Version: 2, Voteless: []string{"n4"}}} {
-		var whole bytes.Buffer
-		if err := writeStream(&whole, c, writeText("some state")); err != nil {
-			t.Fatal(err)
-		}
-		read := func(b []byte) (string, error) {
-			var check streamCheck
-			for _, part := range bytes.SplitAfter(b, []byte("s")) { // in arbitrary pieces
-				check.Write(part)
-			}
-			h, r, err := openStream(bytes.NewReader(b))
-			if err != nil {
-				return "", err
-			}
-			state, err := io.ReadAll(r)
-			if stored := check.check(); (stored == nil) != (err == nil) {
-				t.Errorf("% x: stored with %v, read with %v", b, stored, err)
-			}
-			if c != nil && err == nil && !h.metadata.equal(c) {
-				t.Errorf("metadata %+v", h.metadata)
-			}
-			return string(state), err
-		}
-		if got, err := read(whole.Bytes()); err != nil || got != "some state" {
-			t.Fatalf("%q, %v", got, err)
-		}
-		if c == nil {
-			continue // format 1 has no checksum
-		}
-		for i := range whole.Len() {
-			if i >= 8 && i < streamFixed {
-				continue // index and term, which the store fills in
-			}
-			b := bytes.Clone(whole.Bytes())
-			b[i] ^= 4
-			if got, err := read(b); err == nil {
-				t.Errorf("byte %d changed, and %q was read", i, got)
-			}
-			if _, err := read(whole.Bytes()[:i]); err == nil {
-				t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
-			}
-		}
-	}
-}
 
 // entry returns an entry as raft creates it.
 func entry(index uint64) *raft.Log {
@@ -272,82 +216,5 @@ func TestDamagedLogsGiveNothingWrong(t *testing.T) {
 				s.close()
 			}
 		})
-	}
-}
-
-// A node that dies while it removes an old snapshot starts again.
-func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
-	d, err := openDataDir(t.TempDir(), "n1", &keyring{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.close()
-	cfg := Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 1}
-	cfg.Hooks.Disk = func(op DiskOp, write func() error) error {
-		if op.Kind != "remove" {
-			return write()
-		}
-		left, err := filepath.Glob(filepath.Join(d.path, snapshotsDir, "2-1-*", stateFile))
-		if err != nil || len(left) != 1 {
-			t.Fatalf("%q, %v", left, err)
-		}
-		return errors.Join(errors.New("power failure"), os.Remove(left[0]))
-	}
-	s, err := d.openSnapshots(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, trans := raft.NewInmemTransport("")
-	defer trans.Close()
-	for index := uint64(1); index <= 2; index++ {
-		sink, err := s.Create(1, index, 2, raft.Configuration{}, 1, trans)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := writeStream(sink, &metadata{Cluster: "c"}, writeText("state")); err != nil {
-			t.Fatal(err)
-		}
-		if err := sink.Close(); err != nil {
-			t.Errorf("snapshot %d failed because of an old one: %v", index, err)
-		}
-	}
-	cfg.Hooks = Hooks{}
-	if s, err = d.openSnapshots(cfg); err != nil {
-		t.Fatal(err)
-	}
-	if list, err := s.List(); err != nil || len(list) != 1 || list[0].Index != 2 {
-		t.Errorf("%+v, %v", list, err)
-	}
-}
-
-// raft believes that a snapshot failed, so the next start must not find it.
-func TestAFailedSnapshotIsNotThere(t *testing.T) {
-	d, err := openDataDir(t.TempDir(), "n1", &keyring{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.close()
-	s, err := d.openSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, trans := raft.NewInmemTransport("")
-	defer trans.Close()
-	sink, err := s.Create(1, 7, 2, raft.Configuration{}, 1, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := writeStream(sink, &metadata{Cluster: "c"}, writeText("state")); err != nil {
-		t.Fatal(err)
-	}
-	inTheWay := filepath.Join(d.path, snapshotsDir, sink.ID()+".tmp", descriptionSum)
-	if err := os.Mkdir(inTheWay, 0o700); err != nil { // the last file cannot be written
-		t.Fatal(err)
-	}
-	if err := sink.Close(); err == nil {
-		t.Error("no error")
-	}
-	if list, err := s.List(); err != nil || len(list) != 0 {
-		t.Errorf("%+v, %v", list, err)
 	}
 }

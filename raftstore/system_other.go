@@ -6,14 +6,9 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"syscall"
 	"time"
 )
-
-// syncData flushes a file to the disk. On macOS, Sync uses F_FULLFSYNC, which
-// also empties the drive's cache; fsync(2) would not.
-func syncData(f *os.File) error { return f.Sync() }
 
 // listenTCP tries for a second, because a child process that is just being started
 // may still hold a copy of the previous listener.

@@ -7,17 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 )
-
-// TLSConfig names the PEM files for TLS between nodes. Both sides present a
-// certificate that is signed by CAFile and has the node id as its common name or
-// a DNS name. Changed files are picked up within a second, for new connections.
-type TLSConfig struct {
-	CertFile, KeyFile, CAFile string
-}
 
 // tlsFiles holds the parsed files of a TLSConfig.
 type tlsFiles struct {
@@ -76,30 +68,6 @@ func (f *tlsFiles) setError(err error) {
 	f.err = err
 }
 
-// watchCertificates picks up new certificates. It makes the other nodes
-// reconnect, so that a node that doesn't trust the new ones complains now and not
-// at the next restart.
-func (s *Store) watchCertificates() {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-s.stopped:
-			return
-		}
-		renewed, err := s.mux.tls.refresh()
-		if err != nil {
-			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
-		}
-		if renewed {
-			cert, _ := s.mux.tls.current()
-			s.log.Info("raftstore: certificates renewed", "expires", cert.Leaf.NotAfter)
-			s.handshake.change()
-		}
-	}
-}
-
 // use parses the contents of the files and makes them current.
 func (f *tlsFiles) use(contents [][]byte) error {
 	cert, err := tls.X509KeyPair(contents[0], contents[1])
@@ -135,30 +103,6 @@ func signer(cert *tls.Certificate, file []byte) *x509.Certificate {
 		}
 	}
 	return nil
-}
-
-// Certificates returns the certificate that this node presents to the others, and the CA of
-// TLSConfig.CAFile that has signed it. Without TLS, both are nil.
-func (s *Store) Certificates() (own, ca *x509.Certificate) {
-	if s.mux.tls == nil {
-		return nil, nil
-	}
-	f := s.mux.tls
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.cert.Leaf, f.ca
-}
-
-// CertificatesError returns why the current contents of the files of TLSConfig cannot be used, or nil. Until they
-// can, the node keeps its old certificates.
-func (s *Store) CertificatesError() error {
-	if s.mux.tls == nil {
-		return nil
-	}
-	f := s.mux.tls
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
 }
 
 // server returns the accepting side's configuration. The client's identity is

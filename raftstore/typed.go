@@ -8,16 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"strconv"
 	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
-
-// MachineOf returns the empty Machine of a Replicated with this apply function and these
-// Config.Conversions, for ExportSnapshot and RecoverPeers.
-func MachineOf[S, C, R any](apply func(*S, C) (R, error), conversions ...Conversion) Machine {
-	return newTypedMachine(Config{Conversions: conversions}, apply)
-}
 
 // maxWriters is how many writers are remembered. A node becomes a new writer each time it starts.
 const maxWriters = 1000
@@ -38,16 +34,6 @@ type typedMachine[S, C, R any] struct {
 	value *S
 	bookkeeping
 	changed chan struct{} // closed at the next change; nil if nobody waits
-}
-
-// typedExtras is what the store needs from a typedMachine besides Machine.
-type typedExtras interface {
-	// haltWith sets the function that stops the node. Apply is not called after the node has stopped.
-	haltWith(halt func(error))
-	// accept returns an error for a forwarded command that would halt this node if it were applied.
-	accept(data []byte) error
-	keepsTime() bool
-	logClock() *LogClock
 }
 
 var _ interface {
@@ -218,4 +204,24 @@ func (m *typedMachine[S, C, R]) check(fulfilled func(*S) bool) (bool, <-chan str
 		m.changed = make(chan struct{})
 	}
 	return false, m.changed
+}
+
+// Stamp implements Stamper.
+func (m *typedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {
+	if !m.timed || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
+		return data
+	}
+	data = append(data[:len(data)-1], `,"time":`...)
+	return append(strconv.AppendInt(data, m.clock.Now().UnixMilli(), 10), '}')
+}
+
+// advance moves the log time forward to an entry's timestamp, and returns the time for its command.
+func (m *typedMachine[S, C, R]) advance(stampMs int64) time.Time {
+	if stampMs == 0 {
+		return time.Time{}
+	}
+	m.TimeMs = max(m.TimeMs, stampMs)
+	now := time.UnixMilli(m.TimeMs).UTC()
+	m.clock.Observe(now)
+	return now
 }

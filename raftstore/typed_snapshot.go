@@ -29,10 +29,6 @@ func (s typedSnapshot) encode() (Snapshot, error) {
 	return encoded{bytes.NewReader(slices.Concat([]byte(`{"value":`), value, rest))}, err
 }
 
-type encoded struct{ *bytes.Reader }
-
-func (encoded) Release() {}
-
 // checkState is the check function passed to Hooks.AfterApply.
 func (m *typedMachine[S, C, R]) checkState() error {
 	_, err := m.Snapshot()

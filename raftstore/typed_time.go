@@ -3,7 +3,6 @@ package raftstore
 import (
 	"fmt"
 	"reflect"
-	"strconv"
 	"time"
 )
 
@@ -93,23 +92,3 @@ func reachesTimed(t reflect.Type) bool {
 func (m *typedMachine[S, C, R]) keepsTime() bool { return m.timed }
 
 func (m *typedMachine[S, C, R]) logClock() *LogClock { return &m.clock }
-
-// Stamp implements Stamper.
-func (m *typedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {
-	if !m.timed || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
-		return data
-	}
-	data = append(data[:len(data)-1], `,"time":`...)
-	return append(strconv.AppendInt(data, m.clock.Now().UnixMilli(), 10), '}')
-}
-
-// advance moves the log time forward to an entry's timestamp, and returns the time for its command.
-func (m *typedMachine[S, C, R]) advance(stampMs int64) time.Time {
-	if stampMs == 0 {
-		return time.Time{}
-	}
-	m.TimeMs = max(m.TimeMs, stampMs)
-	now := time.UnixMilli(m.TimeMs).UTC()
-	m.clock.Observe(now)
-	return now
-}

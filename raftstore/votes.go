@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"runtime"
 	"sync"
 
-	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
@@ -149,30 +147,4 @@ func decodeVote(b []byte) (voteRecord, error) {
 		return voteRecord{}, errBroken
 	}
 	return voteRecord{true, binary.BigEndian.Uint64(b[4:]), binary.BigEndian.Uint64(b[12:]), b[voteHeader:]}, nil
-}
-
-// patientStable keeps raft from panicking when its term or vote can't be saved. A
-// node that can't save them must not answer, so it retries until the disk works
-// or the store is closed. In the latter case, the calling goroutine ends, because
-// there is no error that raft could handle.
-type patientStable struct {
-	raft.StableStore
-	*patience
-	hooks Hooks
-}
-
-func (s *patientStable) Set(key, val []byte) error {
-	return s.persist(func() error { return s.StableStore.Set(key, val) })
-}
-
-func (s *patientStable) SetUint64(key []byte, val uint64) error {
-	return s.persist(func() error { return s.StableStore.SetUint64(key, val) })
-}
-
-func (s *patientStable) persist(write func() error) error {
-	err := s.insist("save term or vote", func() error { return s.hooks.disk(DiskOp{Kind: "stable"}, write) })
-	if err != nil {
-		runtime.Goexit()
-	}
-	return nil
 }

@@ -1,0 +1,65 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// Damaged archives are refused with a typed error.
+func FuzzArchive(f *testing.F) {
+	var stream, good bytes.Buffer
+	if err := writeStream(&stream, &metadata{Cluster: "c", Version: 2}, writeText("state")); err != nil {
+		f.Fatal(err)
+	}
+	if err := writeSnapshot(&good, "m", &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(good.Bytes())
+	f.Add(good.Bytes()[:20])
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, in []byte) {
+		var state bytes.Buffer
+		meta, err := readArchive(bytes.NewReader(in), &state, "m")
+		if err == nil && (int64(state.Len()) != meta.Size) {
+			t.Errorf("size %d, %d bytes read", meta.Size, state.Len())
+		}
+		if err != nil && !errors.Is(err, ErrBadSnapshot) && !errors.Is(err, ErrWrongVersion) {
+			t.Errorf("untyped error %v", err)
+		}
+	})
+}
+
+// No byte of an encrypted archive can be changed or cut off.
+func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
+	var whole bytes.Buffer
+	w, err := testKeys.writer(&whole)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := writeArchive(w, ArchiveMeta{Size: 5}, writeText("state")); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	read := func(b []byte) error {
+		_, err := testKeys.readArchive(bytes.NewReader(b), new(bytes.Buffer), "")
+		return err
+	}
+	if err := read(whole.Bytes()); err != nil {
+		t.Fatal(err)
+	}
+	for i := range whole.Len() {
+		bad := bytes.Clone(whole.Bytes())
+		bad[i] ^= 1
+		if read(bad) == nil {
+			t.Errorf("byte %d changed", i)
+		}
+		if read(whole.Bytes()[:i]) == nil {
+			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
+		}
+	}
+}

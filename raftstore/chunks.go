@@ -1,0 +1,17 @@
+package raftstore
+
+import (
+	"net"
+	"time"
+)
+
+// writeSteadily writes all of p, however long that takes, unless a chunk takes longer than limit.
+func writeSteadily(c net.Conn, p []byte, limit time.Duration) (written int, err error) {
+	for err == nil && written < len(p) {
+		var n int
+		c.SetWriteDeadline(time.Now().Add(limit))
+		n, err = c.Write(p[written:min(len(p), written+writeChunk)])
+		written += n
+	}
+	return written, err
+}

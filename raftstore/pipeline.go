@@ -1,0 +1,54 @@
+package raftstore
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+func (t transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
+	if err != nil {
+		return nil, err
+	}
+	p := &pipeline{AppendPipeline: inner, memory: t.memory, id: id, answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{})}
+	go p.pump()
+	return p, nil
+}
+
+type pipeline struct {
+	raft.AppendPipeline
+	memory  *memory
+	id      raft.ServerID
+	answers chan raft.AppendFuture
+	closed  chan struct{}
+	once    sync.Once
+}
+
+func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	bound(q) // raft looks at q afterwards and sends the rest next
+	return p.AppendPipeline.AppendEntries(q, r)
+}
+
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+
+func (p *pipeline) pump() {
+	for {
+		select {
+		case f := <-p.AppendPipeline.Consumer():
+			p.memory.acknowledged(p.id, f.Request(), f.Response())
+			select {
+			case p.answers <- f:
+			case <-p.closed:
+				return
+			}
+		case <-p.closed:
+			return
+		}
+	}
+}
+
+func (p *pipeline) Close() error {
+	p.once.Do(func() { close(p.closed) })
+	return p.AppendPipeline.Close()
+}
