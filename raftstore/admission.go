@@ -26,58 +26,57 @@ type admission struct {
 }
 
 // checkAdmitted returns nil if this node is admitted to a cluster, or else the reason why not.
-func (s *Store) checkAdmitted() error {
-	m := s.dir.info()
-	switch now := m.standing(); {
+func (m *membership) checkAdmitted() error {
+	info := m.dir.info()
+	switch now := info.standing(); {
 	case now == member:
-		return s.removal()
+		return m.removal()
 	case now == outsider:
-		return fmt.Errorf("%w: it has lost data", ErrNotAdmitted)
-	case len(s.cfg.Peers) > 0 && s.cfg.Peers[0].ID != s.cfg.NodeID:
-		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", ErrNotAdmitted, s.cfg.Peers[0].ID)
+		return fmt.Errorf("%w: it has lost data", xErrNotAdmitted)
+	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.id:
+		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", xErrNotAdmitted, m.cfg.Peers[0].ID)
 	}
-	if missing := s.missing.Load(); missing != nil && *missing != nil {
-		return fmt.Errorf("%w: it will found one once all nodes are up: %w", ErrNotAdmitted, *missing)
+	if missing := m.missing.Load(); missing != nil && *missing != nil {
+		return fmt.Errorf("%w: it will found one once all nodes are up: %w", xErrNotAdmitted, *missing)
 	}
-	return fmt.Errorf("%w: its data directory is empty; it is waiting to be joined to a cluster", ErrNotAdmitted)
+	return fmt.Errorf("%w: its data directory is empty; it is waiting to be joined to a cluster", xErrNotAdmitted)
 }
 
 // admit handles the Admit call, which a leader makes once it has committed this node as a non-voter.
-func (s *Store) admit(a admission) error {
-	m := s.dir.info()
+func (m *membership) admit(a admission) error {
+	info := m.dir.info()
 	switch {
-	case m.Cluster != "" && m.Cluster != a.Cluster:
+	case info.Cluster != "" && info.Cluster != a.Cluster:
 		return fmt.Errorf("%w: %s belongs to cluster %s and not to %s; give it an empty data directory",
-			ErrWrongCluster, s.cfg.NodeID, m.Cluster, a.Cluster)
-	case a.Version > s.cfg.Version:
-		return fmt.Errorf("%w: it needs command version %d, but this release has %d", ErrTooOld, a.Version, s.cfg.Version)
-	case m.standing() == member:
+			xErrWrongCluster, m.id, info.Cluster, a.Cluster)
+	case a.Version > m.cfg.Version:
+		return fmt.Errorf("%w: it needs command version %d, but this release has %d", xErrTooOld, a.Version, m.cfg.Version)
+	case info.standing() == member:
 		return nil
 	}
-	err := s.dir.update(func(m *nodeMeta) {
-		m.Cluster, m.Version = a.Cluster, max(m.Version, a.Version)
-		m.join()
+	err := m.dir.update(func(info *nodeMeta) {
+		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
+		info.join()
 	})
 	if err != nil {
 		return err
 	}
-	s.log.Info("raftstore: admitted to the cluster", "cluster", a.Cluster)
-	s.begin()
+	m.log.Info("raftstore: admitted to the cluster", "cluster", a.Cluster)
+	m.begin()
 	return nil
 }
 
 // begin starts raft's timers and lets other nodes' raft connect.
-func (s *Store) begin() {
-	s.checksums.Store(s.dir.info().Cluster != "")
-	s.part.Store(true)
-	s.handshake.change()
-	err := s.reconfigure(func(c *raft.ReloadableConfig) {
-		c.HeartbeatTimeout, c.ElectionTimeout = s.cfg.Profile.Heartbeat, s.cfg.Profile.Election
+func (m *membership) begin() {
+	m.part.Store(true)
+	m.mesh.renewHello()
+	err := m.reconfigure(func(c *raft.ReloadableConfig) {
+		c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.Profile.Heartbeat, m.cfg.Profile.Election
 	})
 	if err != nil {
-		s.log.Error("raftstore: could not set the timers; restart this node", "error", err)
+		m.log.Error("raftstore: could not set the timers; restart this node", "error", err)
 	}
-	s.leadership.wake()
+	m.leadership.wake()
 }
 
 // recollectLimit bounds how long to wait for the other nodes to report what they remember.
@@ -85,12 +84,12 @@ const recollectLimit = time.Second
 
 // recollect asks the other members whether this node once had a longer log. That
 // happens when an old copy of its disk is restored.
-func (s *Store) recollect(ctx context.Context, mine logPosition, members []raft.Server) error {
+func (m *membership) recollect(ctx context.Context, mine logPosition, members []raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, recollectLimit)
 	defer cancel()
-	for id, h := range s.askAll(ctx, members) {
+	for id, h := range m.mesh.askAll(ctx, members) {
 		if mine.before(h.Remembers) {
-			return s.dir.forget(s.log, fmt.Sprintf("its log ends at entry %d of term %d, and %s remembers entry %d of term %d",
+			return m.dir.forget(m.log, fmt.Sprintf("its log ends at entry %d of term %d, and %s remembers entry %d of term %d",
 				mine.Index, mine.Term, id, h.Remembers.Index, h.Remembers.Term))
 		}
 	}
@@ -99,19 +98,19 @@ func (s *Store) recollect(ctx context.Context, mine logPosition, members []raft.
 
 // enter makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
 // this node is the first of the peers.
-func (s *Store) enter(ctx context.Context) error {
-	if s.dir.info().standing() == member {
-		if err := s.recollect(ctx, s.position(), s.servers()); err != nil {
+func (m *membership) enter(ctx context.Context) error {
+	if m.dir.info().standing() == member {
+		if err := m.recollect(ctx, m.position(), m.servers()); err != nil {
 			return err
 		}
-		s.handshake.change()
+		m.mesh.renewHello()
 	}
-	switch s.dir.info().standing() {
+	switch m.dir.info().standing() {
 	case member:
-		s.begin()
+		m.begin()
 	case newcomer, founder:
-		if len(s.cfg.Peers) > 0 && s.cfg.Peers[0].ID == s.cfg.NodeID {
-			s.bg.Go(s.found)
+		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.id {
+			m.bg.Go(m.found)
 		}
 	}
 	return nil

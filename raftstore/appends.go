@@ -23,7 +23,7 @@ func (t transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q 
 		if *r = answer; err != nil {
 			return err
 		}
-		t.memory.acknowledged(id, &part, r)
+		t.acknowledged(id, &part, r)
 		if sent += len(part.Entries); sent == len(all) || !r.Success {
 			return nil
 		}

@@ -3,6 +3,10 @@ package raftstore
 import (
 	"bytes"
 	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -11,7 +15,7 @@ import (
 // Damaged archives are refused with a typed error.
 func FuzzArchive(f *testing.F) {
 	var stream, good bytes.Buffer
-	if err := writeStream(&stream, &metadata{Cluster: "c", Version: 2}, writeText("state")); err != nil {
+	if err := writeStream(&stream, &metadata{Cluster: "c", Version: 2}, writeState); err != nil {
 		f.Fatal(err)
 	}
 	if err := writeSnapshot(&good, "m", &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
@@ -34,19 +38,20 @@ func FuzzArchive(f *testing.F) {
 
 // No byte of an encrypted archive can be changed or cut off.
 func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
+	keys := archiveKeys(t)
 	var whole bytes.Buffer
-	w, err := testKeys.writer(&whole)
+	w, err := keys.writer(&whole)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writeArchive(w, ArchiveMeta{Size: 5}, writeText("state")); err != nil {
+	if err := writeArchive(w, ArchiveMeta{Size: 5}, writeState); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	read := func(b []byte) error {
-		_, err := testKeys.readArchive(bytes.NewReader(b), new(bytes.Buffer), "")
+		_, err := readEncryptedArchive(keys, bytes.NewReader(b), new(bytes.Buffer), "")
 		return err
 	}
 	if err := read(whole.Bytes()); err != nil {
@@ -62,4 +67,22 @@ func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
 			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
 		}
 	}
+}
+
+func archiveKeys(t *testing.T) *keyring {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := readKeys(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keys
+}
+
+func writeState(w io.Writer) error {
+	_, err := io.WriteString(w, "state")
+	return err
 }

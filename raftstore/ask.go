@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Ask sends a question to the leader's Config.Answer and returns the response. It writes nothing to
@@ -21,7 +23,7 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.peers.call(ctx, leader, "Ask", request{Data: bytes.Clone(question)})
+	r, err := s.peers.call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
 	return r.Data, err
 }
 
@@ -33,7 +35,7 @@ func (s *Store) respond(ctx context.Context, question []byte) ([]byte, error) {
 }
 
 // Ask answers a question if this node is the leader. It never forwards.
-func (v *service) Ask(q *request, r *reply) error {
+func (v *service) Ask(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
 			return v.s.notLeader()

@@ -13,7 +13,8 @@ import (
 // read on any cluster with the same machine. It includes everything acknowledged
 // before the call. With Config.EncryptionKeyFile, it is encrypted with the first key
 // of this node.
-func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) error {
+func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) (err error) {
+	defer exportError(&err)
 	if _, err := s.Linearize(ctx); err != nil {
 		return err
 	}
@@ -25,12 +26,12 @@ func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	meta, rc, err := s.snaps.Open(id)
+	meta, rc, err := s.storage.snaps.Open(id)
 	if err != nil {
 		return fmt.Errorf("raftstore: open snapshot: %w", err)
 	}
 	defer rc.Close()
-	out, err := s.dir.keys.writer(w)
+	out, err := s.storage.dir.keys.writer(w)
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	list, err := s.snaps.List()
+	list, err := s.storage.snaps.List()
 	if err != nil {
 		return "", fmt.Errorf("raftstore: list snapshots: %w", err)
 	}

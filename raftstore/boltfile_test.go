@@ -20,7 +20,7 @@ func TestDamagedPagesNeitherEndNorBlockTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.close()
-	open := func() (*storage, error) { return d.openChecked(Bolt, slog.New(slog.DiscardHandler)) }
+	open := func() (*storage, error) { return d.openChecked(xBolt, slog.New(slog.DiscardHandler)) }
 	s, err := open()
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestDamagedPagesNeitherEndNorBlockTheProcess(t *testing.T) {
 	if err := errors.Join(s.log.LogStore.StoreLogs(logs), s.log.DeleteRange(1, 300), s.close()); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(d.path, logPaths[Bolt])
+	file := filepath.Join(d.path, logPaths[xBolt])
 	good, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestDamagedPagesNeitherEndNorBlockTheProcess(t *testing.T) {
 		}
 		s, err := open()
 		if err != nil {
-			if noticed++; !errors.As(err, new(*DamagedError)) {
+			if noticed++; !errors.As(err, new(*xDamagedError)) {
 				t.Errorf("damage %d: %v", n, err)
 			}
 			continue

@@ -9,47 +9,47 @@ import (
 )
 
 // mayCall returns nil if the caller may open a connection of this kind.
-func (s *Store) mayCall(c caller) error {
-	if !s.part.Load() {
+func (m *membership) mayCall(c caller) error {
+	if !m.part.Load() {
 		// This node has no member list, or an outdated one. All that other nodes can do is admit it.
 		if c.kind != kindRaft {
 			return nil
 		}
-		if err := s.checkAdmitted(); err != nil {
+		if err := m.checkAdmitted(); err != nil {
 			return err
 		}
 		// If it acknowledged entries now, the others would remember them, and it would
 		// then conclude that it has lost data.
-		return fmt.Errorf("%w: it is starting", ErrNotAdmitted)
+		return fmt.Errorf("%w: it is starting", xErrNotAdmitted)
 	}
-	own := s.dir.info().Cluster
+	own := m.dir.info().Cluster
 	if c.protocol < protocolVersion && own != "" {
-		return fmt.Errorf("%w: %s", ErrTooOld, c.id)
+		return fmt.Errorf("%w: %s", xErrTooOld, c.id)
 	}
-	members := s.servers()
-	known := slices.ContainsFunc(members, func(m raft.Server) bool { return string(m.ID) == c.id })
+	members := m.servers()
+	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.id })
 	switch same := own != "" && c.cluster == own; {
 	case known, len(members) == 0 && c.cluster == own: // just admitted: the member list arrives with the log
 		return nil
-	case same && s.position().before(c.log):
-		if s.othersKnow(c.id) { // it joined while this node was down
+	case same && m.position().before(c.log):
+		if m.othersKnow(c.id) { // it joined while this node was down
 			return nil
 		}
 	case same && c.log != logPosition{}:
-		return fmt.Errorf("%w: %s is no longer a member", ErrRemoved, c.id)
+		return fmt.Errorf("%w: %s is no longer a member", xErrRemoved, c.id)
 	}
-	return fmt.Errorf("%w: %q is not a member of this cluster", ErrUntrusted, c.id)
+	return fmt.Errorf("%w: %q is not a member of this cluster", xErrUntrusted, c.id)
 }
 
 // othersKnow reports whether any other member lists id as a member.
-func (s *Store) othersKnow(id string) bool {
-	if !s.gate.enter() {
+func (m *membership) othersKnow(id string) bool {
+	if !m.gate.enter() {
 		return false
 	}
-	defer s.gate.leave()
+	defer m.gate.leave()
 	ctx, cancel := context.WithTimeout(context.Background(), recollectLimit)
 	defer cancel()
-	for _, h := range s.askAll(ctx, s.servers()) {
+	for _, h := range m.mesh.askAll(ctx, m.servers()) {
 		if slices.Contains(h.Members, id) {
 			return true
 		}
@@ -59,16 +59,16 @@ func (s *Store) othersKnow(id string) bool {
 
 // noteRemoval is called when a member has refused this node as a non-member. The
 // node counts as removed until its log grows, since only members receive entries.
-func (s *Store) noteRemoval() {
-	if s.removed.Swap(new(s.position())) == nil {
-		s.log.Error("raftstore: this node is no longer part of the cluster", "error", s.removal())
+func (m *membership) noteRemoval() {
+	if m.removed.Swap(new(m.position())) == nil {
+		m.log.Error("raftstore: this node is no longer part of the cluster", "error", m.removal())
 	}
 }
 
-// removal returns ErrRemoved with advice if this node was removed, or else nil.
-func (s *Store) removal() error {
-	if at := s.removed.Load(); at == nil || *at != s.position() {
+// removal returns xErrRemoved with advice if this node was removed, or else nil.
+func (m *membership) removal() error {
+	if at := m.removed.Load(); at == nil || *at != m.position() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is no longer a member; %s", ErrRemoved, s.cfg.NodeID, s.cfg.JoinHelp)
+	return fmt.Errorf("%w: %s is no longer a member; %s", xErrRemoved, m.id, m.cfg.JoinHelp)
 }

@@ -3,8 +3,47 @@ package raftstore
 import (
 	"context"
 	"net"
+	"net/rpc"
+	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
+
+// Serve answers the calls on a connection until it ends. service returns the receiver of the calls, which embeds
+// the session.
+func serveCalls(conn net.Conn, service func(*session) any) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	srv := rpc.NewServer()
+	if err := srv.RegisterName("Store", service(&session{conn: ctx, calls: make(map[uint64]runningCall)})); err != nil {
+		panic(err) // its methods have the wrong signatures
+	}
+	srv.ServeConn(&rpcConn{conn, cancel})
+}
+
+// session tracks the running calls of one connection.
+type session struct {
+	conn context.Context // ends with the connection
+
+	mu    sync.Mutex
+	calls map[uint64]runningCall // calls that can be cancelled, by Request.Call
+}
+
+// handle calls f with a context that ends when the caller gives up.
+func (s *session) handle(q *wire.Request, f func(context.Context) error) error {
+	ctx := s.conn
+	if q.Call != 0 { // earlier releases don't cancel calls
+		ctx = s.call(q.Call).ctx
+		defer s.end(q.Call)
+	}
+	if q.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
+		defer cancel()
+	}
+	return f(ctx)
+}
 
 type runningCall struct {
 	ctx    context.Context
@@ -17,31 +56,34 @@ const lateCall = 10 * time.Second
 
 // Cancel cancels a call whose caller has given up. net/rpc runs each call in its
 // own goroutine, so the call itself may start later or have ended.
-func (v *service) Cancel(q *request, _ *reply) error {
-	v.call(q.Call).cancel()
-	time.AfterFunc(lateCall, func() { v.end(q.Call) })
+func (s *session) Cancel(q *wire.Request, _ *wire.Reply) error {
+	s.call(q.Call).cancel()
+	time.AfterFunc(lateCall, func() { s.end(q.Call) })
 	return nil
 }
 
-func (v *service) call(id uint64) runningCall {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	c, ok := v.calls[id]
+func (s *session) call(id uint64) runningCall {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, ok := s.calls[id]
 	if !ok {
-		c.ctx, c.cancel = context.WithCancel(v.conn)
-		v.calls[id] = c
+		c.ctx, c.cancel = context.WithCancel(s.conn)
+		s.calls[id] = c
 	}
 	return c
 }
 
-func (v *service) end(id uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if c, ok := v.calls[id]; ok {
+func (s *session) end(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c, ok := s.calls[id]; ok {
 		c.cancel()
-		delete(v.calls, id)
+		delete(s.calls, id)
 	}
 }
+
+// writeLimit is how long a peer may refuse to read before its connection is closed.
+const writeLimit = 4 * time.Second
 
 // rpcConn reports the end of input at once; net/rpc would first wait for running
 // calls. It also closes a connection whose peer has stopped reading.
@@ -59,7 +101,7 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 }
 
 func (c *rpcConn) Write(p []byte) (written int, err error) {
-	if written, err = writeSteadily(c.Conn, p, silentAfter); err != nil {
+	if written, err = writeSteadily(c.Conn, p, writeLimit); err != nil {
 		c.Close()
 	}
 	return written, err

@@ -29,9 +29,9 @@ func (s *Store) watchCertificates() {
 			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
 		if renewed {
-			cert, _ := s.mux.tls.current()
-			s.log.Info("raftstore: certificates renewed", "expires", cert.Leaf.NotAfter)
-			s.handshake.change()
+			cert, _ := s.mux.tls.certificates()
+			s.log.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
+			s.mesh.renewHello()
 		}
 	}
 }
@@ -42,10 +42,7 @@ func (s *Store) Certificates() (own, ca *x509.Certificate) {
 	if s.mux.tls == nil {
 		return nil, nil
 	}
-	f := s.mux.tls
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.cert.Leaf, f.ca
+	return s.mux.tls.certificates()
 }
 
 // CertificatesError returns why the current contents of the files of TLSConfig cannot be used, or nil. Until they
@@ -54,8 +51,5 @@ func (s *Store) CertificatesError() error {
 	if s.mux.tls == nil {
 		return nil
 	}
-	f := s.mux.tls
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
+	return s.mux.tls.reloadError()
 }

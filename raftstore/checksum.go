@@ -3,7 +3,6 @@ package raftstore
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -14,10 +13,11 @@ type checkedLog struct {
 	path string // for messages
 	// checksums reports whether every member understands checksums. Older releases mistake
 	// an entry with extensions for a tick and skip its command.
-	checksums *atomic.Bool
+	checksums func() bool
 	// whole means that every entry in this log has a checksum.
 	whole bool
-	// damaged stops the node and doesn't return, because raft would panic on an error.
+	// damaged stops the node and doesn't return, because raft would panic on an error. It is nil
+	// unless raft runs.
 	damaged func(error)
 }
 
@@ -38,7 +38,7 @@ func (s *checkedLog) StoreLogs(logs []*raft.Log) error {
 		if err := verifyChecksum(l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d was damaged in transit: %w", l.Index, err)
 		}
-		if len(l.Extensions) != checksumLen && s.checksums.Load() {
+		if len(l.Extensions) != checksumLen && s.checksums() {
 			addChecksum(l)
 		}
 	}
@@ -63,11 +63,13 @@ func (s *checkedLog) GetLog(index uint64, l *raft.Log) error {
 	if err == nil {
 		return nil
 	}
-	if missing := new(KeyError); errors.As(err, &missing) {
-		err = &KeyError{Path: s.path, Key: missing.Key, File: missing.File}
+	if missing := new(xKeyError); errors.As(err, &missing) {
+		err = &xKeyError{Path: s.path, Key: missing.Key, File: missing.File}
 	} else {
 		err = damage(s.path, fmt.Sprintf("log entry %d", index), err)
 	}
-	s.damaged(err)
+	if s.damaged != nil {
+		s.damaged(err)
+	}
 	return err
 }

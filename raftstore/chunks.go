@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// writeChunk is how many bytes a connection must send within one timeout.
+const writeChunk = 64 << 10
+
 // writeSteadily writes all of p, however long that takes, unless a chunk takes longer than limit.
 func writeSteadily(c net.Conn, p []byte, limit time.Duration) (written int, err error) {
 	for err == nil && written < len(p) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,22 +12,34 @@ import (
 // machine can delay.
 const stuckLimit = 5 * time.Second
 
+// exit records how a node stops.
+type exit struct {
+	crashed atomic.Bool // it hands nothing over
+	closer  sync.Once
+	ended   chan struct{} // closed when everything is released
+	endErr  error
+
+	failing sync.Once
+	failed  chan struct{} // closed when the node stops because of a failure
+	failure error
+}
+
 // Close stops the node with the least disruption to the cluster. It refuses new
 // calls, lets running ones finish, hands leadership over and revokes leader
 // tasks. Then it stops raft and closes the connections and files. ctx bounds only
 // the waiting: once it ends, Close still releases everything, but abruptly. A
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {
-	s.closer.Do(func() { s.endErr = s.shutdown(ctx); close(s.ended) })
-	<-s.ended
-	return s.endErr
+	s.exit.closer.Do(func() { s.exit.endErr = s.shutdown(ctx); close(s.exit.ended) })
+	<-s.exit.ended
+	return s.exit.endErr
 }
 
 // Crash stops the node as SIGKILL would, for tests: it first cuts all connections
 // and the port, and neither hands over nor flushes anything. Once it returns, the
 // node can be opened again.
 func (s *Store) Crash() {
-	s.crashed.Store(true)
+	s.exit.crashed.Store(true)
 	s.mux.cut()
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -41,7 +54,7 @@ func (s *Store) shutdown(ctx context.Context) error {
 
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
-	if s.IsLeader() && !s.crashed.Load() && ctx.Err() == nil {
+	if s.IsLeader() && !s.exit.crashed.Load() && ctx.Err() == nil {
 		if err := s.transferAway(ctx, ""); err != nil && len(s.voters()) > 1 {
 			s.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
 		}
@@ -50,7 +63,7 @@ func (s *Store) shutdown(ctx context.Context) error {
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
 	s.leadership.end()
-	waitFor(ctx, stuckLimit, &s.tasks)
+	waitFor(ctx, stuckLimit, &s.leader.tasks)
 
 	// 4. raft completes futures only while it runs, so wait for the pending ones first. This is slow only on
 	// a partitioned leader, which takes up to its lease.
@@ -71,32 +84,13 @@ func (s *Store) shutdown(ctx context.Context) error {
 	case <-time.After(stuckLimit + s.cfg.DiskDeadline):
 		s.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		s.metrics.unregister()
-		go func() { _, _ = <-down, s.release() }()
+		go func() { _, _ = <-down, s.storage.close(stuckLimit) }()
 		return ErrDiskStalled
 	}
 	s.mux.wait()
 	waitFor(context.Background(), stuckLimit, &s.bg)
 	s.metrics.unregister()
-	return errors.Join(err, s.release())
-}
-
-// release closes the files. If a write is hanging, they are closed once it returns.
-func (s *Store) release() error {
-	files := func() error {
-		defer s.dir.close()
-		return s.files.close()
-	}
-	if s.disk.close(stuckLimit) {
-		return files()
-	}
-	s.log.Error("raftstore: a write to the log is hung; the files stay open until it returns")
-	go func() {
-		<-s.disk.closed
-		if err := files(); err != nil {
-			s.log.Error("raftstore: close", "error", err)
-		}
-	}()
-	return ErrDiskStalled
+	return errors.Join(err, s.storage.close(stuckLimit))
 }
 
 // waitIdle waits for running calls. A crash doesn't wait; its callers get an error.
@@ -113,16 +107,16 @@ func (s *Store) drainFutures() {
 	limit := time.After(stuckLimit)
 	select {
 	case <-s.gate.idle:
-		close(s.futures) // all senders are inside the gate
 	case <-limit:
 		s.log.Error("raftstore: timed out waiting for running calls")
 		return
 	}
+	answered := s.closeFutures()
 	if s.Err() != nil && s.fsm.whyHalted() == nil {
 		return // raft completes them only once it has stopped
 	}
 	select {
-	case <-s.answered:
+	case <-answered:
 	case <-limit:
 		s.log.Error("raftstore: raft is not responding, probably because the disk is hung")
 	}

@@ -3,6 +3,8 @@ package raftstore
 import (
 	"context"
 	"errors"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Codes are part of the wire protocol; never renumber them.
@@ -27,22 +29,23 @@ const (
 )
 
 var codeErrors = map[int]error{
-	codeNoLeader: ErrNoLeader, codeClosed: ErrClosed, codeTooLarge: ErrTooLarge,
-	codeTimersDiffer: ErrTimersDiffer, codeWrongNode: ErrWrongNode, codeDiskStalled: ErrDiskStalled,
-	codeUnknownMember: ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
-	codeWrongCluster: ErrWrongCluster, codeTooOld: ErrTooOld, codeNotAdmitted: ErrNotAdmitted,
-	codeNotTransferred: ErrNotTransferred, codeDataLoss: ErrDataLoss,
+	codeNoLeader: xErrNoLeader, codeClosed: xErrClosed, codeTooLarge: xErrTooLarge,
+	codeTimersDiffer: xErrTimersDiffer, codeWrongNode: xErrWrongNode, codeDiskStalled: xErrDiskStalled,
+	codeUnknownMember: xErrUnknownMember, codeDeadline: context.DeadlineExceeded,
+	codeWrongCluster: xErrWrongCluster, codeTooOld: xErrTooOld, codeNotAdmitted: xErrNotAdmitted,
+	codeNotTransferred: xErrNotTransferred, codeDataLoss: xErrDataLoss,
 }
 
-func fail(r *reply, err error) {
-	var nl *NotLeaderError
+// setNotLeader puts a raftstore.NotLeaderError into a reply.
+func setNotLeader(r *wire.Reply, err error, leader xPeer) {
+	r.Code, r.Detail, r.LeaderID, r.LeaderAddr = codeNotLeader, err.Error(), leader.ID, leader.Addr
+}
+
+// setReplyError puts any other error into a reply.
+func setReplyError(r *wire.Reply, err error) {
 	r.Detail = err.Error()
-	switch {
-	case errors.Is(err, ErrOutcomeUnknown):
+	if errors.Is(err, xErrOutcomeUnknown) {
 		r.Code = codeUnknown
-		return
-	case errors.As(err, &nl):
-		r.Code, r.LeaderID, r.LeaderAddr = codeNotLeader, nl.LeaderID, nl.LeaderAddr
 		return
 	}
 	r.Code = codeFailed
@@ -53,14 +56,14 @@ func fail(r *reply, err error) {
 	}
 }
 
-func replyError(r *reply) error {
+func (c *peerClients) replyError(r *wire.Reply) error {
 	switch r.Code {
 	case codeOK:
 		return nil
 	case codeUnknown:
 		return unknown(errors.New(r.Detail))
 	case codeNotLeader:
-		return &NotLeaderError{r.LeaderID, r.LeaderAddr}
+		return c.redirectTo(xPeer{r.LeaderID, r.LeaderAddr})
 	}
 	if e := codeErrors[r.Code]; e != nil {
 		return &remoteError{r.Detail, e}

@@ -32,6 +32,8 @@ const (
 	// maxShared is the maximum number of commands in an entry, because a node
 	// applies an entry without a pause.
 	maxShared = 512
+	// maxSharedBytes is the maximum size of an entry with more than one command.
+	maxSharedBytes = 1 << 20
 	// lengthSize is the size of the length prefix of each command in a shared entry.
 	lengthSize = 4
 	// maxStamp is how many bytes a Stamper may add.
@@ -44,7 +46,7 @@ func (s *Store) proposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrTooOld, err)
 	}
 	// A new leader knows the log time only once it has applied its predecessor's entries.
-	if s.founding() || s.fsm.typed != nil && s.fsm.typed.keepsTime() {
+	if s.membership.founding() || s.fsm.typed != nil && s.fsm.typed.keepsTime() {
 		if _, _, err := s.waitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}
@@ -89,7 +91,7 @@ func (s *Store) submit(c *command) {
 		q.waiting = append(q.waiting, c)
 	}
 	// Releases without metadata would skip a shared entry.
-	share := s.checksums.Load()
+	share := s.storage.dir.hasCluster()
 	if len(q.waiting) == 0 || share && q.underWay > 0 {
 		q.mu.Unlock()
 		return
@@ -134,7 +136,7 @@ func (s *Store) entryOf(batch []*command) raft.Log {
 		size += lengthSize + len(c.data) + maxStamp
 	}
 	stamper, _ := s.fsm.machine.(Stamper)
-	version := s.minVersion()
+	version := s.membership.minVersion()
 	b := make([]byte, 0, size)
 	for _, c := range batch {
 		start := len(b) + lengthSize

@@ -41,7 +41,7 @@ func snapshotDue(commands, bytes, threshold uint64, latest func() uint64) bool {
 
 // latestSnapshotSize returns 0 if there is no snapshot, or if it cannot be read.
 func (s *Store) latestSnapshotSize() uint64 {
-	list, err := s.snaps.List()
+	list, err := s.storage.snaps.List()
 	if err != nil || len(list) == 0 {
 		return 0
 	}

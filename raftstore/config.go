@@ -42,9 +42,7 @@ func ParseProfile(name string) (Profile, error) {
 	return Profile{}, fmt.Errorf("raftstore: unknown timer profile %q, use \"lan\" or \"wan\"", name)
 }
 
-func (p Profile) String() string {
-	return fmt.Sprintf("%s(%s/%s)", p.Name, p.Heartbeat, p.Election)
-}
+func (p Profile) String() string { return timers(p).String() }
 
 // Config describes a node. NodeID, DataDir and an address are required: BindAddr,
 // AdvertiseAddr, or the node's entry in Peers. Everything else has a default.
@@ -161,13 +159,6 @@ type Hooks struct {
 	AfterApply func(e Entry, check func() error)
 }
 
-func (h Hooks) disk(op DiskOp, write func() error) error {
-	if h.Disk == nil {
-		return write()
-	}
-	return h.Disk(op, write)
-}
-
 func (c Config) withDefaults() Config {
 	c.Profile = cmp.Or(c.Profile, LAN)
 	c.Version = cmp.Or(c.Version, 1)
@@ -200,7 +191,7 @@ func (c Config) withDefaults() Config {
 func (c Config) Check() error {
 	err := c.withDefaults().validate()
 	if c.TLS != nil {
-		_, tlsErr := newTLSFiles(*c.TLS, c.NodeID)
+		_, tlsErr := newTLSFiles(tlsPaths(*c.TLS), c.NodeID)
 		err = errors.Join(err, tlsErr)
 	}
 	_, keysErr := readKeys(c.EncryptionKeyFile)

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,7 +13,7 @@ import (
 
 // convert copies log and votes into files of format 2 and the requested kind. The
 // old files are used until node.json names the new ones.
-func (d *dataDir) convert(from *storage, to LogStore, log *slog.Logger) (_ *storage, err error) {
+func (d *dataDir) convert(from *storage, to logKind, log *slog.Logger) (_ *storage, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("raftstore: copy the log into another store: %w", errors.Join(err, from.close()))
@@ -58,7 +57,7 @@ func (d *dataDir) convert(from *storage, to LogStore, log *slog.Logger) (_ *stor
 // dropOtherLogs removes what a conversion leaves behind, even if it was
 // interrupted: the old log may not be encrypted.
 func (d *dataDir) dropOtherLogs() (err error) {
-	for _, name := range []string{format1Log, format1Votes, logPaths[WAL], logPaths[Bolt]} {
+	for _, name := range []string{format1Log, format1Votes, logPaths[xWAL], logPaths[xBolt]} {
 		if name != logPaths[d.meta.Log] {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, name)))
 		}
@@ -70,10 +69,6 @@ func (d *dataDir) dropOtherLogs() (err error) {
 const copyBatch = 256
 
 func copyLog(to, from *checkedLog, log *slog.Logger) error {
-	var checksums atomic.Bool
-	checksums.Store(true)
-	to.checksums = &checksums
-	from.damaged = func(error) {} // the error is returned instead
 	first, err := from.FirstIndex()
 	if err != nil {
 		return err
@@ -90,6 +85,7 @@ func copyLog(to, from *checkedLog, log *slog.Logger) error {
 			if err := from.GetLog(i, l); err != nil {
 				return err
 			}
+			addChecksum(l)
 			batch = append(batch, l)
 		}
 		if err := to.StoreLogs(batch); err != nil {

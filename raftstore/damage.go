@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// damage returns a DamagedError for unreadable data, unless the cause is a system error such as a full disk
+// damage returns a xDamagedError for unreadable data, unless the cause is a system error such as a full disk
 // or missing permissions: then the operator must not be advised to discard the data.
 func damage(path, what string, err error) error {
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
@@ -15,7 +15,7 @@ func damage(path, what string, err error) error {
 			return fmt.Errorf("raftstore: cannot read or write %s: %w", path, err)
 		}
 	}
-	return &DamagedError{Path: path, What: what, Err: err}
+	return &xDamagedError{Path: path, What: what, Err: err}
 }
 
 // guard turns a panic or memory fault into an error. On a damaged file, the log stores panic or read past the

@@ -24,9 +24,9 @@ const (
 
 // nodeMeta is what a node must know about itself before it reads its log.
 type nodeMeta struct {
-	Format int      `json:"format"`
-	NodeID string   `json:"node_id"`
-	Log    LogStore `json:"log,omitempty"`
+	Format int     `json:"format"`
+	NodeID string  `json:"node_id"`
+	Log    logKind `json:"log,omitempty"`
 	// Cluster is the id of the node's cluster. It is empty if the node doesn't
 	// belong to one yet, or if the cluster has no id yet.
 	Cluster string `json:"cluster,omitempty"`
@@ -167,7 +167,7 @@ func lockDir(path string) (*os.File, error) {
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("%w: %s", ErrLocked, path)
+		return nil, fmt.Errorf("%w: %s", xErrLocked, path)
 	}
 	return f, nil
 }
@@ -189,20 +189,20 @@ func (d *dataDir) checkMeta(id string) error {
 	}
 	d.meta = meta
 	if d.meta.Format < 1 || d.meta.Format > formatVersion {
-		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", ErrWrongVersion, d.path, d.meta.Format, formatVersion)
+		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", xErrWrongVersion, d.path, d.meta.Format, formatVersion)
 	}
 	if id != "" && d.meta.NodeID != id {
-		return fmt.Errorf("%w: %s holds the data of node %q, not %q", ErrWrongNode, d.path, d.meta.NodeID, id)
+		return fmt.Errorf("%w: %s holds the data of node %q, not %q", xErrWrongNode, d.path, d.meta.NodeID, id)
 	}
 	return nil
 }
 
 func (d *dataDir) initMeta(id string) error {
 	if id == "" {
-		return fmt.Errorf("%w: %s is not a data directory", ErrWrongNode, d.path)
+		return fmt.Errorf("%w: %s is not a data directory", xErrWrongNode, d.path)
 	}
 	if d.has(format1Log) || d.has(votesFile) {
-		return &DamagedError{Path: filepath.Join(d.path, metaFile), What: "the file", Err: errors.New("missing, but there is a log")}
+		return &xDamagedError{Path: filepath.Join(d.path, metaFile), What: "the file", Err: errors.New("missing, but there is a log")}
 	}
 	return d.update(func(m *nodeMeta) { *m = nodeMeta{Format: formatVersion, NodeID: id, Forgot: true} })
 }
@@ -263,3 +263,30 @@ func (d *dataDir) close() {
 
 // restoreFiles matches the temporary files of a restore.
 const restoreFiles = "restore-*.tmp"
+
+// emptyDir deletes a stopped node's data, and records that the node has lost it.
+func emptyDir(path, id string) error {
+	lock, err := lockDir(path)
+	if err != nil {
+		return err
+	}
+	d := &dataDir{path: path, lock: lock, keys: &keyring{}}
+	defer d.close()
+	err = d.checkMeta(id)
+	if errors.Is(err, xErrWrongNode) {
+		return err
+	}
+	was := d.meta // as far as it was readable
+	for _, name := range []string{format1Log, format1Votes, votesFile, logPaths[xWAL], logPaths[xBolt], snapshotsDir} {
+		if err := os.RemoveAll(filepath.Join(path, name)); err != nil {
+			return fmt.Errorf("raftstore: %w", err)
+		}
+	}
+	return d.update(func(m *nodeMeta) {
+		*m = nodeMeta{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, Forgot: true}
+	})
+}
+
+// hasCluster reports whether the node's cluster has an id. Only then do all members understand checksums and
+// entries with several commands.
+func (d *dataDir) hasCluster() bool { return d.info().Cluster != "" }

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 )
@@ -15,70 +14,70 @@ var (
 
 	// ErrNoLeader: there is no known leader, or it can't be reached. Not executed.
 	// An election takes well under a second; try again.
-	ErrNoLeader = errors.New("raftstore: no leader known; try again shortly")
+	ErrNoLeader = xErrNoLeader
 
 	// ErrOutcomeUnknown: the command was on its way when leadership, the connection
 	// or the caller's context ended. It may have been executed, or may still be.
 	// Retrying is safe only if the machine deduplicates.
-	ErrOutcomeUnknown = errors.New("raftstore: outcome unknown; the command may or may not be executed")
+	ErrOutcomeUnknown = xErrOutcomeUnknown
 
 	// ErrClosed: the store is closed or closing. Not executed, unless
 	// ErrOutcomeUnknown is in the same chain.
-	ErrClosed = errors.New("raftstore: store is closed")
+	ErrClosed = xErrClosed
 
 	// ErrTooLarge: the command exceeds Config.MaxCommandBytes. Not executed.
-	ErrTooLarge = errors.New("raftstore: command too large")
+	ErrTooLarge = xErrTooLarge
 
 	// ErrWrongNode: the data directory belongs to another node id, or a different
 	// node answers at an address.
-	ErrWrongNode = errors.New("raftstore: belongs to another node")
+	ErrWrongNode = xErrWrongNode
 
 	// ErrWrongVersion: the data directory or archive has a format that this binary
 	// doesn't know.
-	ErrWrongVersion = errors.New("raftstore: unknown format version")
+	ErrWrongVersion = xErrWrongVersion
 
 	// ErrLocked: another process or store has the data directory open.
-	ErrLocked = errors.New("raftstore: data directory is in use by another process")
+	ErrLocked = xErrLocked
 
 	// ErrAddrInUse: BindAddr is already in use.
 	ErrAddrInUse = errors.New("raftstore: address already in use")
 
 	// ErrTimersDiffer: the joining node uses a different Profile.
-	ErrTimersDiffer = errors.New("raftstore: timer profiles differ between nodes")
+	ErrTimersDiffer = xErrTimersDiffer
 
 	// ErrDiskStalled: a write to the log missed Config.DiskDeadline. For a command,
 	// it comes with ErrOutcomeUnknown.
-	ErrDiskStalled = errors.New("raftstore: disk stalled")
+	ErrDiskStalled = xErrDiskStalled
 
 	// ErrBadSnapshot: an archive is damaged, truncated or from another machine.
-	ErrBadSnapshot = errors.New("raftstore: snapshot archive refused")
+	ErrBadSnapshot = xErrBadSnapshot
 
 	// ErrNotTransferred: the next leader did not take over in time. Nothing has
 	// changed; try again.
-	ErrNotTransferred = errors.New("raftstore: leadership was not handed over")
+	ErrNotTransferred = xErrNotTransferred
 
 	// ErrUnknownMember: there is no member with this id.
-	ErrUnknownMember = errors.New("raftstore: no such member")
+	ErrUnknownMember = xErrUnknownMember
 
 	// ErrNotAdmitted: the node doesn't belong to a cluster yet, or no longer does.
-	ErrNotAdmitted = errors.New("raftstore: this node is not admitted to a cluster")
+	ErrNotAdmitted = xErrNotAdmitted
 
 	// ErrRemoved: the node was removed from its cluster. Not executed.
-	ErrRemoved = errors.New("raftstore: removed from the cluster")
+	ErrRemoved = xErrRemoved
 
 	// ErrRefused: the other node refuses connections from this one; the text says why.
-	ErrRefused = errors.New("raftstore: refused by the other node")
+	ErrRefused = xErrRefused
 
 	// ErrWrongCluster: the other node belongs to a different cluster, or to none
 	// where it should.
-	ErrWrongCluster = errors.New("raftstore: another cluster")
+	ErrWrongCluster = xErrWrongCluster
 
 	// ErrTooOld: the cluster uses commands that this binary doesn't know.
-	ErrTooOld = errors.New("raftstore: this release is too old for the cluster")
+	ErrTooOld = xErrTooOld
 
 	// ErrDataLoss: storing or reading a value of a Replicated as JSON would lose or change a part of
 	// it; the text names that part. Not executed.
-	ErrDataLoss = errors.New("raftstore: data would be lost")
+	ErrDataLoss = xErrDataLoss
 
 	// ErrResultLost: the command was executed, but its result can't be stored as JSON; the text names
 	// the part. ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
@@ -87,7 +86,7 @@ var (
 
 	// ErrUntrusted: the peer's certificate is not from our CA or doesn't name the
 	// node it claims to be.
-	ErrUntrusted = errors.New("raftstore: peer not trusted")
+	ErrUntrusted = xErrUntrusted
 )
 
 // DamagedError reports a damaged file. The node stops before it applies, serves
@@ -99,9 +98,7 @@ type DamagedError struct {
 	Err  error
 }
 
-func (e *DamagedError) Error() string {
-	return fmt.Sprintf("raftstore: %s in %s is damaged: %v", e.What, e.Path, e.Err)
-}
+func (e *DamagedError) Error() string { return (*xDamagedError)(e).Error() }
 
 func (e *DamagedError) Unwrap() error { return e.Err }
 
@@ -113,13 +110,7 @@ type KeyError struct {
 	File string // Config.EncryptionKeyFile
 }
 
-func (e *KeyError) Error() string {
-	what := cmp.Or(e.Path, "the archive")
-	if e.File == "" {
-		return fmt.Sprintf("raftstore: %s is encrypted with the key %s, and no file of keys was given", what, e.Key)
-	}
-	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
-}
+func (e *KeyError) Error() string { return (*xKeyError)(e).Error() }
 
 // NotLeaderError is ErrNotLeader with what the node knows about the leader. The
 // hint may be empty or stale.
@@ -137,3 +128,28 @@ func (e *NotLeaderError) Error() string {
 
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
+
+// exportError makes errors.As find a DamagedError or KeyError in an error from the internal packages. Every
+// exported function that reads stored data defers it.
+func exportError(err *error) {
+	if e, ok := errors.AsType[*xDamagedError](*err); ok {
+		*err = withExported(*err, e, (*DamagedError)(e))
+	}
+	if e, ok := errors.AsType[*xKeyError](*err); ok {
+		*err = withExported(*err, e, (*KeyError)(e))
+	}
+}
+
+func withExported(err, internal, exported error) error {
+	if err == internal { //nolint:errorlint // callers may use a type assertion on an error that is not wrapped
+		return exported
+	}
+	return &exportedError{err, exported}
+}
+
+type exportedError struct {
+	error
+	exported error
+}
+
+func (e *exportedError) Unwrap() []error { return []error{e.exported, e.error} }

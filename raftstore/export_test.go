@@ -4,16 +4,12 @@ import "github.com/hashicorp/raft"
 
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {
-	s.gate.mu.Lock()
-	defer s.gate.mu.Unlock()
-	return s.gate.n
+	return s.gate.running()
 }
 
 // Conns returns the number of open connections of a node.
 func (s *Store) Conns() int {
-	s.mux.mu.Lock()
-	defer s.mux.mu.Unlock()
-	return len(s.mux.conns)
+	return s.mux.connections()
 }
 
 // Waiting returns the number of commands that are not in an entry yet.
@@ -40,18 +36,18 @@ func (s *Store) AppendBarriers(n int) {
 
 // SendSnapshot sends the latest snapshot to a node, as the leader does if it has missed acknowledgements.
 func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
-	list, err := s.snaps.List()
+	list, err := s.storage.snaps.List()
 	if err != nil {
 		return false, err
 	}
-	meta, data, err := s.snaps.Open(list[0].ID)
+	meta, data, err := s.storage.snaps.Open(list[0].ID)
 	if err != nil {
 		return false, err
 	}
 	defer data.Close()
 	q := raft.InstallSnapshotRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.cfg.NodeID), Addr: []byte(s.cfg.AdvertiseAddr)},
-		Term:      s.raft.CurrentTerm(), Leader: []byte(s.cfg.AdvertiseAddr), SnapshotVersion: meta.Version,
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.cfg.NodeID), Addr: []byte(s.addr)},
+		Term:      s.raft.CurrentTerm(), Leader: []byte(s.addr), SnapshotVersion: meta.Version,
 		LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
 	}

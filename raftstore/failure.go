@@ -7,11 +7,12 @@ func (s *Store) fail(err error) {
 	if s.raft == nil {
 		return
 	}
-	s.failing.Do(func() {
+	s.exit.failing.Do(func() {
 		s.log.Error("raftstore: stopping this node", "error", err)
-		s.failure = err
-		s.crashed.Store(true)
-		close(s.failed)
+		exportError(&err)
+		s.exit.failure = err
+		s.exit.crashed.Store(true)
+		close(s.exit.failed)
 		go s.Crash()
 	})
 }
@@ -28,13 +29,13 @@ func (s *Store) stop(err error) {
 
 // Failed returns a channel that is closed when the node stops by itself. Err then
 // returns the reason.
-func (s *Store) Failed() <-chan struct{} { return s.failed }
+func (s *Store) Failed() <-chan struct{} { return s.exit.failed }
 
 // Err returns why the node stopped by itself, or nil.
 func (s *Store) Err() error {
 	select {
-	case <-s.failed:
-		return s.failure
+	case <-s.exit.failed:
+		return s.exit.failure
 	default:
 		return nil
 	}

@@ -310,21 +310,17 @@ func (w *world) sendSnapshot(l *simLeader, index uint64) bool {
 // answered checks that the node has all that it acknowledges.
 func (w *world) answered(l *simLeader, index uint64, accepted bool) {
 	applied := w.node.raft.AppliedIndex()
-	w.say("  accepted %v, applied %d, last %d, on disk %v", accepted, applied, w.node.raft.LastIndex(), extent(w.node.disk))
+	first, _ := w.node.storage.log.FirstIndex()
+	last, _ := w.node.storage.log.LastIndex()
+	w.say("  accepted %v, applied %d, last %d, on disk %d to %d", accepted, applied, w.node.raft.LastIndex(), first, last)
 	for i := applied + 1; accepted && i <= index; i++ {
 		w.must(w.onDisk(i).Term == l.log[i].Term, "the node acknowledged an entry that it lacks: %d", i)
 	}
 }
 
-func extent(l raft.LogStore) logRange {
-	first, _ := l.FirstIndex()
-	last, _ := l.LastIndex()
-	return logRange{first, last}
-}
-
 // onDisk returns an entry, or a zero one if it is missing. It reads beneath the layer that stops the node at a gap.
 func (w *world) onDisk(index uint64) (e raft.Log) {
-	if w.node.files.crypt.GetLog(index, &e) != nil {
+	if w.node.storage.files.crypt.GetLog(index, &e) != nil {
 		return raft.Log{}
 	}
 	return e
@@ -333,7 +329,7 @@ func (w *world) onDisk(index uint64) (e raft.Log) {
 func (w *world) check() {
 	applied := w.node.raft.AppliedIndex()
 	w.must(applied <= w.committed.last(), "an entry was applied but not committed: %d", applied)
-	w.must(w.node.fsm.applied.wait(w.t.Context(), applied, w.node.failed) == nil, "the node stopped: %v", w.node.Err())
+	w.must(w.node.fsm.applied.wait(w.t.Context(), applied, w.node.Failed()) == nil, "the node stopped: %v", w.node.Err())
 	text, members := w.committed.state(applied)
 	w.must(bytes.Equal(w.machine.text, text), "wrong state: %q, want %q", w.machine.text, text)
 

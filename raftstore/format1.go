@@ -106,7 +106,7 @@ func (s *slots) write(r voteRecord) error {
 
 // openFormat1 opens a directory in format 1, and converts it once no member can still be running a release
 // that needs that format.
-func (d *dataDir) openFormat1(want LogStore, log *slog.Logger) (*storage, error) {
+func (d *dataDir) openFormat1(want logKind, log *slog.Logger) (*storage, error) {
 	if d.meta.Cluster == "" && !d.keys.empty() {
 		return nil, fmt.Errorf("raftstore: %s has the format of an earlier release, which cannot be encrypted; "+
 			"upgrade all nodes of the cluster before you give them keys", d.path)
@@ -117,7 +117,7 @@ func (d *dataDir) openFormat1(want LogStore, log *slog.Logger) (*storage, error)
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{log: &checkedLog{LogStore: bolt, path: path}, end: bolt.Close}
+	s := &storage{log: &checkedLog{LogStore: bolt, path: path, checksums: d.hasCluster}, end: bolt.Close}
 	if s.votes, err = d.openFormat1Votes(); err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}

@@ -31,7 +31,7 @@ type fsm struct {
 	metadata   atomic.Pointer[metadata]
 	onMetadata func(*metadata)
 	stopping   <-chan struct{} // aborts a running snapshot
-	snapshot   *fsmSnapshot    // the latest; only used on raft's goroutine that calls Snapshot and Restore
+	snapshot   *racingSnapshot // the latest; only used on raft's goroutine that calls Snapshot and Restore
 	// known returns why the machine can't execute a command, or nil.
 	known func(data []byte) error
 	// halted is the reason why this node could not apply an entry or a snapshot, or nil. Once it is set, the
@@ -175,7 +175,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 	f.unsaved.Store(nil)
-	f.snapshot = &fsmSnapshot{s: s, metadata: f.metadata.Load(), stopping: f.stopping, released: make(chan struct{})}
+	f.snapshot = newRacingSnapshot(&fsmSnapshot{s: s, metadata: f.metadata.Load(), stopping: f.stopping})
 	return f.snapshot, nil
 }
 
@@ -224,8 +224,6 @@ type fsmSnapshot struct {
 	s        Snapshot
 	metadata *metadata
 	stopping <-chan struct{}
-	finished atomic.Bool   // it was persisted or overtaken
-	released chan struct{} // raft is done with it
 }
 
 // Persist leaves it to raft to close or cancel the sink.
@@ -234,18 +232,10 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if s.stopping != nil { // nil offline, where there is no need to pace
 		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
 	}
-	err := writeStream(w, s.metadata, func(w io.Writer) error {
+	return writeStream(w, s.metadata, func(w io.Writer) error {
 		_, err := s.s.WriteTo(w)
 		return err
 	})
-	if !s.finished.CompareAndSwap(false, true) && err == nil {
-		err = errOvertaken
-	}
-	return err
 }
 
-func (s *fsmSnapshot) Release() {
-	s.s.Release()
-	s.s = nil // fsm still references s, which would keep the state in memory
-	close(s.released)
-}
+func (s *fsmSnapshot) Release() { s.s.Release() }

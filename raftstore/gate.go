@@ -21,10 +21,10 @@ func (g *gate) init() {
 }
 
 // whileOpen returns a context for a call that is too long for a shutdown to wait for. It ends, with the cause
-// ErrClosed, when the gate closes.
+// xErrClosed, when the gate closes.
 func (g *gate) whileOpen(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(g.open, func() { cancel(ErrClosed) })
+	stop := context.AfterFunc(g.open, func() { cancel(xErrClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
@@ -65,4 +65,11 @@ func (g *gate) close() {
 			close(g.idle)
 		}
 	}
+}
+
+// running returns the number of calls that are inside.
+func (g *gate) running() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.n
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // ErrNoneAble means that no other node is able to lead.
@@ -24,7 +26,7 @@ func (s *Store) HandOver(ctx context.Context) error {
 	}
 	var why []error
 	for _, srv := range s.voters() {
-		p := Peer{string(srv.ID), string(srv.Address)}
+		p := peerOf(srv)
 		if p.ID == s.cfg.NodeID {
 			continue
 		}
@@ -40,15 +42,15 @@ func (s *Store) HandOver(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(why...))
 }
 
-func (s *Store) askAble(ctx context.Context, p Peer) error {
+func (s *Store) askAble(ctx context.Context, p xPeer) error {
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	_, err := s.peers.call(ctx, p, "Able", request{})
+	_, err := s.peers.call(ctx, p, "Able", wire.Request{})
 	return err
 }
 
 // Able returns an error if this node could not lead.
-func (v *service) Able(q *request, r *reply) error {
+func (v *service) Able(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, v.s.able)
 }
 
@@ -77,16 +79,16 @@ func (s *Store) reach() int {
 
 // couldServeMore reports whether the voter that sent this reply could lead, and would serve more nodes than
 // this one.
-func (s *Store) couldServeMore(id string, r reply) bool {
+func (s *Store) couldServeMore(id string, r wire.Reply) bool {
 	return r.Reach > s.reach() && r.Reach > len(s.voters())/2 && r.Detail == "" && s.isVoter(id)
 }
 
 // yield transfers leadership to p, unless only this node is able to lead.
-func (s *Store) yield(p Peer) {
-	if !s.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
+func (s *Store) yield(p xPeer) {
+	if !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
 		return
 	}
-	defer s.restoring.Unlock()
+	defer s.leader.restoring.Unlock()
 	if !s.gate.enter() {
 		return
 	}
@@ -104,7 +106,7 @@ func (s *Store) yield(p Peer) {
 // empty, and returns when the old leader has stepped down. It can be called on
 // any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
-	return s.onLeader(ctx, "Transfer", request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
+	return s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
 }
 
 func (s *Store) transferLocal(ctx context.Context, toID string) error {
@@ -129,7 +131,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	if len(s.voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := s.successor(ctx, toID)
+	to, err := successor(ctx, s.raftNode, toID, s.cfg.Profile.Election, s.mesh.hasLog)
 	if err == nil {
 		err = s.await(ctx, s.raft.LeadershipTransferToServer(to.ID, to.Address))
 	}
@@ -153,15 +155,30 @@ func (s *Store) diskFailed(err error) {
 		defer s.gate.leave()
 		var best string
 		var at logPosition
-		for id, pos := range s.positions("") {
+		for id, pos := range s.mesh.positions("") {
 			if best == "" || at.before(pos) {
 				best, at = id, pos
 			}
 		}
 		if addr := s.addrOf(best); addr != "" {
-			if err := s.timeoutNow(Peer{best, addr}); err != nil {
+			if err := s.timeoutNow(xPeer{best, addr}); err != nil {
 				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
 			}
 		}
 	})
+}
+
+func (s *Store) timeoutNow(p xPeer) error {
+	q := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(s.cfg.NodeID),
+		Addr:            []byte(s.addr),
+	}}
+	return s.trans.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), &q, &raft.TimeoutNowResponse{})
+}
+
+// campaign makes this node stand for election now, as if its timer had fired.
+func (s *Store) campaign() error {
+	s.metrics.takeovers.Inc()
+	return s.timeoutNow(xPeer{s.id, s.addr})
 }

@@ -17,3 +17,9 @@ func (t transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 		handle(rpc)
 	})
 }
+
+// follows reports whether a heartbeat of this term would leave raft's term and state as they are.
+func (t transport) follows(term uint64) bool {
+	now := t.node.raft.CurrentTerm()
+	return term < now || term == now && t.node.raft.State() == raft.Follower
+}

@@ -17,11 +17,11 @@ import (
 
 // hello is a node's description of itself, sent when a liveness connection opens.
 type hello struct {
-	ID          string  `json:"id"`
-	Incarnation string  `json:"incarnation"`
-	Version     uint32  `json:"version"`
-	Profile     Profile `json:"profile"`
-	Applied     uint64  `json:"applied"`
+	ID          string `json:"id"`
+	Incarnation string `json:"incarnation"`
+	Version     uint32 `json:"version"`
+	Profile     timers `json:"profile"`
+	Applied     uint64 `json:"applied"`
 
 	// Sent since protocol 2.
 	Protocol  byte        `json:"protocol,omitempty"`
@@ -35,6 +35,8 @@ type hello struct {
 	ClockMs   int64       `json:"clock,omitempty"`   // Unix time
 	LogTimeMs int64       `json:"logTime,omitempty"` // of a Replicated; the log lacks the time since its latest command
 }
+
+const maxHello = 4096
 
 // handshake tracks whether the last hello is still valid. When it changes, the
 // connections on which it was sent are closed, so that the other nodes ask again.
@@ -62,10 +64,13 @@ func (g *handshake) change() {
 	}
 }
 
+// renewHello makes the other nodes reconnect, and thereby get this node's current hello and certificate.
+func (m *mesh) renewHello() { m.handshake.change() }
+
 // serveLiveness sends hello and then echoes every byte.
-func (s *Store) serveLiveness(conn net.Conn, from string) {
-	valid := s.handshake.valid()
-	b, err := json.Marshal(s.hello(from))
+func (m *mesh) serveLiveness(conn net.Conn, from string) {
+	valid := m.handshake.valid()
+	b, err := json.Marshal(m.cfg.Hello(from))
 	if err != nil {
 		return
 	}
@@ -75,7 +80,7 @@ func (s *Store) serveLiveness(conn net.Conn, from string) {
 	defer context.AfterFunc(valid, func() { conn.Close() })()
 	var echo [1]byte
 	for {
-		s.mesh.hear(from)
+		m.hear(from)
 		if _, err := io.ReadFull(conn, echo[:]); err != nil {
 			return
 		}
@@ -86,9 +91,9 @@ func (s *Store) serveLiveness(conn net.Conn, from string) {
 }
 
 // greetMember opens a liveness connection.
-func (s *Store) greetMember(ctx context.Context, p Peer) (net.Conn, hello, error) {
+func (m *mesh) greetMember(ctx context.Context, p xPeer) (net.Conn, hello, error) {
 	var h hello
-	conn, err := s.mux.dial(ctx, kindLiveness, p.Addr, p.ID)
+	conn, err := m.mux.dial(ctx, kindLiveness, p.Addr, p.ID)
 	if err != nil {
 		return nil, h, err
 	}
@@ -107,23 +112,21 @@ func (s *Store) greetMember(ctx context.Context, p Peer) (net.Conn, hello, error
 		}
 	}
 	if err == nil && p.ID != "" && h.ID != p.ID {
-		err = fmt.Errorf("%w: %s answers at %s, expected %s", ErrWrongNode, h.ID, p.Addr, p.ID)
+		err = fmt.Errorf("%w: %s answers at %s, expected %s", xErrWrongNode, h.ID, p.Addr, p.ID)
 	}
 	if err != nil {
 		conn.Close()
 		return nil, h, err
 	}
 	conn.SetReadDeadline(time.Time{})
-	if s.fsm.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.dir.info().Cluster {
-		s.fsm.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
-	}
+	m.cfg.OnHello(h)
 	return conn, h, nil
 }
 
-func (s *Store) ask(ctx context.Context, p Peer) (hello, error) {
+func (m *mesh) ask(ctx context.Context, p xPeer) (hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, h, err := s.greetMember(ctx, p)
+	conn, h, err := m.greetMember(ctx, p)
 	if err == nil {
 		conn.Close()
 	}
@@ -132,17 +135,17 @@ func (s *Store) ask(ctx context.Context, p Peer) (hello, error) {
 
 // askAll queries the other members concurrently and yields each hello with its node id. Nodes that don't
 // respond before ctx is done are skipped.
-func (s *Store) askAll(ctx context.Context, members []raft.Server) iter.Seq2[string, hello] {
+func (m *mesh) askAll(ctx context.Context, members []raft.Server) iter.Seq2[string, hello] {
 	return func(yield func(string, hello) bool) {
 		answers := make(chan *hello, len(members))
 		asked := 0
-		for _, m := range members {
-			if string(m.ID) == s.cfg.NodeID {
+		for _, srv := range members {
+			if string(srv.ID) == m.id {
 				continue
 			}
 			asked++
-			s.bg.Go(func() {
-				h, err := s.ask(ctx, Peer{string(m.ID), string(m.Address)})
+			m.bg.Go(func() {
+				h, err := m.ask(ctx, peerOf(srv))
 				if err != nil {
 					answers <- nil
 					return

@@ -29,14 +29,19 @@ type inbox struct {
 	conflict uint64
 }
 
+// newInbox returns the inbox of a node whose raft has just started from the snapshot at base.
+func newInbox(t transport, log *raftLog, snaps *snapshotStore, base logPosition) *inbox {
+	return &inbox{raft: t.node.raft, log: log, snaps: snaps, trans: t, logger: t.node.log, stopped: t.node.stopped, base: base}
+}
+
 // run delivers messages until the node stops.
 func (in *inbox) run() {
 	for {
 		select {
 		case rpc := <-in.trans.NetworkTransport.Consumer():
 			if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
-				// After ErrClosed, raft may still be reading the connection, which a response would release.
-				if r := in.install(q, rpc.Reader); !errors.Is(r.Error, ErrClosed) {
+				// After xErrClosed, raft may still be reading the connection, which a response would release.
+				if r := in.install(q, rpc.Reader); !errors.Is(r.Error, xErrClosed) {
 					rpc.Respond(r.Response, r.Error)
 				}
 			} else {
@@ -151,7 +156,7 @@ func (in *inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RP
 	case r := <-response:
 		return r
 	case <-in.stopped:
-		return raft.RPCResponse{Error: ErrClosed}
+		return raft.RPCResponse{Error: xErrClosed}
 	}
 }
 

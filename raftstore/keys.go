@@ -93,7 +93,7 @@ func (r *keyring) find(id string) (key, error) {
 			return k, nil
 		}
 	}
-	return key{}, &KeyError{Key: id, File: r.file}
+	return key{}, &xKeyError{Key: id, File: r.file}
 }
 
 // cipher returns a cipher for a single message. Deriving a key per message avoids GCM's limit on the number
@@ -194,7 +194,7 @@ func (r *keyring) open(path string) (*openedFile, error) {
 	out, err := r.content(f)
 	if err != nil {
 		f.Close()
-		var missing *KeyError
+		var missing *xKeyError
 		if errors.As(err, &missing) {
 			missing.Path = path
 		}

@@ -2,17 +2,18 @@ package raftstore
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
 )
 
-var testKeys = &keyring{list: []key{{id: "0123456789abcdef", secret: make([]byte, keySize)}}}
-
 // Whoever can write to the disk but has no key cannot swap entries, or give one another term.
 func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
 	disk := raft.NewInmemStore()
-	log := &encryptedLog{LogStore: disk, keys: testKeys}
+	log := &encryptedLog{LogStore: disk, keys: logKeys(t)}
 	if err := log.StoreLogs([]*raft.Log{entry(1), entry(2)}); err != nil {
 		t.Fatal(err)
 	}
@@ -40,4 +41,17 @@ func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
 			t.Errorf("with another %s it is %q", name, got.Data)
 		}
 	}
+}
+
+func logKeys(t *testing.T) *keyring {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := readKeys(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keys
 }

@@ -1,13 +1,22 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
+
+// leaderState is what a node keeps for the times when it leads.
+type leaderState struct {
+	tasks     sync.WaitGroup        // RunWhileLeader calls
+	leadAgain chan struct{}         // requests a new epoch while this node remains raft's leader
+	restoring sync.Mutex            // held during RestoreSnapshot, and while this node yields leadership
+	stall     atomic.Pointer[stall] // nil unless commits are stalled
+}
 
 // watchLeadership is the only goroutine that drains raft's LeaderCh, so it must
 // never block.
@@ -23,7 +32,7 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 			// true after true means that leadership was lost and regained in between.
 			s.metrics.terms.Inc()
 			s.beginEpoch()
-		case <-s.leadAgain:
+		case <-s.leader.leadAgain:
 			if leads {
 				s.beginEpoch()
 			}
@@ -51,8 +60,8 @@ func (s *Store) confirmLeadership(ep *epoch) {
 	for ep.ctx.Err() == nil {
 		term, err := s.tick(ep.ctx)
 		if err == nil {
-			s.bg.Go(func() { s.maintainMembers(ep) })
-			if s.awaitFounders(ep.ctx) {
+			s.bg.Go(func() { s.membership.maintainMembers(ep) })
+			if s.membership.awaitFounders(ep.ctx) {
 				s.log.Info("raftstore: leading", "term", term)
 				s.leadership.confirm(ep, term)
 			}
@@ -78,12 +87,11 @@ func (s *Store) tick(ctx context.Context) (uint64, error) {
 // Leader returns the leader known to this node, and this node's term. It may be
 // outdated; ok is false if no leader is known.
 func (s *Store) Leader() (m Member, term uint64, ok bool) {
-	addr, id := s.raft.LeaderWithID()
-	if id == "" {
+	leader := s.knownLeader()
+	if leader.ID == "" {
 		return Member{}, s.raft.CurrentTerm(), false
 	}
-	// The address that a leader reports may be wrong. The one in the member list has been verified.
-	return Member{ID: string(id), Addr: cmp.Or(s.addrOf(string(id)), string(addr)), Voter: true}, s.raft.CurrentTerm(), true
+	return Member{ID: leader.ID, Addr: leader.Addr, Voter: true}, s.raft.CurrentTerm(), true
 }
 
 // WaitLeader waits until this node knows a leader. If that is this node, it also
@@ -131,9 +139,9 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	if !s.gate.enter() {
 		return ErrClosed
 	}
-	s.tasks.Add(1)
+	s.leader.tasks.Add(1)
 	s.gate.leave()
-	defer s.tasks.Done()
+	defer s.leader.tasks.Done()
 	backoff := 100 * time.Millisecond
 	for {
 		ep, term, changed := s.leadership.watch()

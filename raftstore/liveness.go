@@ -11,14 +11,11 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// Every node keeps one idle connection to every other member. It shows who is
-// there (hello) and whether it responds (periodic echoes). Above all, it shows
-// when the process dies, because the kernel then closes the connection at once.
-
 const (
-	maxHello  = 4096
+	// echoEvery is the interval between echoes.
 	echoEvery = time.Second
 	// silentAfter is how long a member may be silent before it counts as unhealthy and its connection is
 	// reopened. Silence never triggers an election.
@@ -27,37 +24,39 @@ const (
 
 // mesh maintains the liveness connections as the membership changes.
 type mesh struct {
-	s       *Store
-	changed chan struct{}
+	*raftNode
+	mux   *mux
+	peers *peerClients
+	cfg   meshConfig
+
+	detector  detector
+	memory    memory
+	handshake handshake
+	changed   chan struct{}
 
 	mu      sync.Mutex
 	members map[string]*memberState
 }
 
-// memberState is what this node knows about another member. It outlives connections.
-type memberState struct {
-	peer    Peer
-	cancel  context.CancelFunc
-	hello   hello  // the latest one; empty before the first
-	process string // its incarnation; empty if the last known process died and no new one was seen
-	contact time.Time
-	heard   time.Time // last activity on its connection to this node
-	up      bool
-	down    bool // the latest dial failed
-	problem string
+// meshConfig connects a Monitor to the rest of the node.
+type meshConfig struct {
+	Profile timers
+	Hello   func(to string) hello // describes this node
+	OnHello func(hello)           // receives each description of another node
 
-	// Results of the latest beat: trouble is the problem that the member reported, behind is how many entries
-	// it lacked of those committed a beat earlier, and late is when it first fell behind.
-	trouble string
-	behind  uint64
-	late    time.Time
-	better  int // consecutive beats in which it would have been a better leader
-	clock   clockReading
-	echoes  echoes
+	// CouldServeMore reports whether a member would be a better leader than this one. If it stays so, Yield is called.
+	CouldServeMore func(id string, r wire.Reply) bool
+	Yield          func(to xPeer)
+
+	// Campaign starts an election once the leader's process is dead. nil disables the crash detector.
+	Campaign func() error
 }
 
-func newMesh(s *Store) *mesh {
-	return &mesh{s: s, changed: make(chan struct{}, 1), members: map[string]*memberState{}}
+// newMesh returns a monitor that does nothing until Run.
+func newMesh(node *raftNode, port *mux, peers *peerClients, cfg meshConfig) *mesh {
+	m := &mesh{raftNode: node, mux: port, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*memberState{}}
+	m.detector.monitor = m
+	return m
 }
 
 // nudge triggers a check of the membership. It never blocks.
@@ -80,17 +79,17 @@ func (m *mesh) run() {
 		select {
 		case <-m.changed:
 			m.reconcile(ctx, &wg)
-		case <-m.s.stopped:
+		case <-m.stopped:
 			return
 		}
 	}
 }
 
 func (m *mesh) reconcile(ctx context.Context, wg *sync.WaitGroup) {
-	want := map[string]Peer{}
-	for _, srv := range m.s.servers() {
-		if string(srv.ID) != m.s.cfg.NodeID {
-			want[string(srv.ID)] = Peer{string(srv.ID), string(srv.Address)}
+	want := map[string]xPeer{}
+	for _, srv := range m.servers() {
+		if string(srv.ID) != m.id {
+			want[string(srv.ID)] = peerOf(srv)
 		}
 	}
 	m.mu.Lock()
@@ -116,9 +115,9 @@ func (m *mesh) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 func (m *mesh) keep(ctx context.Context, st *memberState) {
 	backoff := time.Millisecond
 	for ctx.Err() == nil {
-		term := m.s.detector.term(st.peer) // read before dialing, so that the result refers to this leader
+		term := m.detector.term(st.peer) // read before dialing, so that the result refers to this leader
 		dctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
-		conn, h, err := m.s.greetMember(dctx, st.peer)
+		conn, h, err := m.greetMember(dctx, st.peer)
 		cancel()
 		if ctx.Err() != nil {
 			if conn != nil {
@@ -129,9 +128,7 @@ func (m *mesh) keep(ctx context.Context, st *memberState) {
 		m.judge(st, term, h, err)
 		if err == nil {
 			backoff = time.Millisecond
-			// Open a connection for urgent calls, such as after a crash. If this fails,
-			// those calls will report it.
-			_, _ = m.s.peers.get(ctx, st.peer, false)
+			m.peers.connect(ctx, st.peer) // for the calls after a crash
 			m.hold(ctx, st, conn)
 			continue // redial at once to find out whether the process is still alive
 		}
@@ -151,8 +148,8 @@ func (m *mesh) judge(st *memberState, term uint64, h hello, err error) {
 	} else {
 		st.up, st.contact, st.hello, st.process = true, time.Now(), h, h.Incarnation
 		st.clock = readClock(h.ClockMs, st.contact)
-		if !h.Profile.sameTimers(m.s.cfg.Profile) {
-			st.problem = fmt.Sprintf("%v: here %v, there %v", ErrTimersDiffer, m.s.cfg.Profile, h.Profile)
+		if !h.Profile.sameTimers(m.cfg.Profile) {
+			st.problem = fmt.Sprintf("%v: here %v, there %v", xErrTimersDiffer, m.cfg.Profile, h.Profile)
 		}
 	}
 	problem, was := st.problem, st.down
@@ -160,19 +157,19 @@ func (m *mesh) judge(st *memberState, term uint64, h hello, err error) {
 	m.mu.Unlock()
 	switch {
 	case err != nil && !was:
-		m.s.log.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
+		m.log.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
 	case err == nil && was:
-		m.s.log.Info("raftstore: a member can be reached again", "member", st.peer.ID)
+		m.log.Info("raftstore: a member can be reached again", "member", st.peer.ID)
 	}
 	if err == nil && problem != "" {
-		m.s.log.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
+		m.log.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
 	}
 	if err == nil && (h.Incarnation != known.Incarnation || h.Forgot != known.Forgot) {
-		m.s.leadership.wake() // it may have lost data, or run a different release
+		m.leadership.wake() // it may have lost data, or run a different release
 	}
 	replaced := err == nil && h.Incarnation != process && !h.Leads
-	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.s.mux.hears(st.peer.ID)
-	if process != "" && (replaced || refused) && m.s.detector.died(st.peer, term) && refused {
+	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.hears(st.peer.ID)
+	if process != "" && (replaced || refused) && m.detector.died(st.peer, term) && refused {
 		m.mu.Lock()
 		st.process = "" // a process dies only once, no matter what refuses our dials later
 		m.mu.Unlock()
@@ -203,7 +200,7 @@ func (m *mesh) hold(ctx context.Context, st *memberState, conn net.Conn) {
 					return
 				}
 				m.notePosition(ctx, st, committed)
-				committed = m.s.raft.CommitIndex()
+				committed = m.raft.CommitIndex()
 			}
 		}
 	})
@@ -235,9 +232,6 @@ func (m *mesh) hear(id string) {
 		st.heard = time.Now()
 	}
 }
-
-// connects reports whether the member can connect to this node.
-func (st *memberState) connects() bool { return time.Since(st.heard) < silentAfter }
 
 // get returns a copy of what is known about a member.
 func (m *mesh) get(id string) (memberState, bool) {

@@ -21,9 +21,10 @@ import (
 // written.
 type watchedLog struct {
 	raft.LogStore
-	hooks    Hooks
+	hooks    diskHook
 	deadline time.Duration
-	metrics  *metrics
+	appended func(time.Duration)
+	missed   func()
 	failed   func(err error) // called before the error goes to raft
 
 	slot   chan struct{} // held during a write
@@ -56,7 +57,7 @@ func (r logRange) and(q logRange) logRange {
 }
 
 type logWrite struct {
-	op    DiskOp
+	op    writeOp
 	rng   logRange // of an append
 	write func() error
 	done  chan error
@@ -65,9 +66,10 @@ type logWrite struct {
 	finished, abandoned bool
 }
 
-func newWatchedLog(inner raft.LogStore, cfg Config, m *metrics, failed func(error)) *watchedLog {
+func newWatchedLog(inner raft.LogStore, cfg diskConfig) *watchedLog {
 	w := &watchedLog{
-		LogStore: inner, hooks: cfg.Hooks, deadline: cfg.DiskDeadline, metrics: m, failed: failed,
+		LogStore: inner, hooks: cfg.Hook, deadline: cfg.DiskDeadline,
+		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
 		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closed: make(chan struct{}),
 	}
 	go w.run()
@@ -82,11 +84,11 @@ func (w *watchedLog) StoreLogs(logs []*raft.Log) error {
 		size += len(l.Data)
 	}
 	err := w.do(w.deadline+timeFor(size), &logWrite{
-		op:    DiskOp{Kind: "append", Entries: len(logs)},
+		op:    writeOp{Kind: "append", Entries: len(logs)},
 		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
 		write: func() error { return w.LogStore.StoreLogs(logs) },
 	})
-	w.metrics.diskWrite.Observe(time.Since(start).Seconds())
+	w.appended(time.Since(start))
 	if err != nil {
 		w.trouble.Store(&err)
 		w.failed(err)
@@ -124,7 +126,7 @@ func (w *watchedLog) DeleteRange(first, last uint64) error {
 // goroutine, and with a hung disk they have nothing else to do.
 func (w *watchedLog) deleteRange(first, last uint64) error {
 	j := &logWrite{
-		op:    DiskOp{Kind: "truncate"},
+		op:    writeOp{Kind: "truncate"},
 		write: func() error { return w.LogStore.DeleteRange(first, last) },
 		done:  make(chan error, 1),
 	}
@@ -203,8 +205,8 @@ func (w *watchedLog) finish(j *logWrite, err error) bool {
 }
 
 func (w *watchedLog) stalled(j *logWrite, limit time.Duration) error {
-	w.metrics.diskStalls.Inc()
-	return fmt.Errorf("%w: %s of %d entries took longer than %s", ErrDiskStalled, j.op.Kind, j.op.Entries, limit)
+	w.missed()
+	return fmt.Errorf("%w: %s of %d entries took longer than %s", xErrDiskStalled, j.op.Kind, j.op.Entries, limit)
 }
 
 // run executes the writes one at a time.
@@ -234,7 +236,7 @@ func (w *watchedLog) eraseFailed(next *logWrite) error {
 	if r.first == 0 {
 		return nil
 	}
-	err := w.hooks.disk(DiskOp{Kind: "truncate"}, func() error { return w.LogStore.DeleteRange(r.first, r.last) })
+	err := w.hooks.disk(writeOp{Kind: "truncate"}, func() error { return w.LogStore.DeleteRange(r.first, r.last) })
 	if err != nil {
 		return fmt.Errorf("erase a failed write: %w", err)
 	}
@@ -259,6 +261,9 @@ func (w *watchedLog) close(limit time.Duration) bool {
 		return false
 	}
 }
+
+// slowest is the minimum disk throughput that timeouts allow for, in bytes per second.
+const slowest = 10 << 20
 
 // timeFor returns the extra time allowed for storing n bytes.
 func timeFor(n int) time.Duration { return time.Duration(n) * time.Second / slowest }

@@ -19,10 +19,10 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 		"too late":      func(write func() error, givenUp <-chan struct{}) error { <-givenUp; return write() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			hook := func(_ DiskOp, write func() error) error { return write() }
-			cfg := Config{DiskDeadline: 200 * time.Millisecond}
-			current := make(chan func(DiskOp, func() error) error, 1)
-			cfg.Hooks.Disk = func(op DiskOp, write func() error) error {
+			hook := func(_ writeOp, write func() error) error { return write() }
+			cfg := withDeadline(200 * time.Millisecond)
+			current := make(chan func(writeOp, func() error) error, 1)
+			cfg.Hook = func(op writeOp, write func() error) error {
 				select {
 				case h := <-current:
 					return h(op, write)
@@ -30,13 +30,10 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 					return hook(op, write)
 				}
 			}
-			m, err := newMetrics(Config{NodeID: "x"}, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
 			store := raft.NewInmemStore()
 			failures := 0
-			w := newWatchedLog(store, cfg, m, func(error) { failures++ })
+			cfg.OnFailure = func(error) { failures++ }
+			w := newWatchedLog(store, cfg)
 			defer w.close(time.Second)
 			entries := func(term uint64, indexes ...uint64) (out []*raft.Log) {
 				for _, i := range indexes {
@@ -48,7 +45,7 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 				t.Fatal(err)
 			}
 			givenUp, over := make(chan struct{}), make(chan struct{})
-			current <- func(_ DiskOp, write func() error) error { defer close(over); return broken(write, givenUp) }
+			current <- func(_ writeOp, write func() error) error { defer close(over); return broken(write, givenUp) }
 			if err := w.StoreLogs(entries(2, 3, 4, 5)); err == nil {
 				t.Fatal("the broken write was reported as done")
 			}
@@ -67,7 +64,7 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 				if err == nil {
 					break
 				}
-				if !errors.Is(err, ErrDiskStalled) || time.Now().After(deadline) {
+				if !errors.Is(err, xErrDiskStalled) || time.Now().After(deadline) {
 					t.Fatal(err)
 				}
 			}
@@ -106,12 +103,8 @@ func (s *slowStore) DeleteRange(first, last uint64) error {
 }
 
 func TestAppendsDoNotWaitForACompaction(t *testing.T) {
-	m, err := newMetrics(Config{NodeID: "x"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
 	store := &slowStore{deleting: make(chan struct{})}
-	w := newWatchedLog(store, Config{DiskDeadline: time.Hour}, m, func(error) {})
+	w := newWatchedLog(store, withDeadline(time.Hour))
 	defer w.close(time.Second)
 	appended := make(chan error, 1)
 	go func() {
@@ -141,12 +134,8 @@ func (s *countingStore) DeleteRange(first, last uint64) error {
 }
 
 func TestAWholeLogGoesInOneStep(t *testing.T) {
-	m, err := newMetrics(Config{NodeID: "x"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
 	store := &countingStore{InmemStore: raft.NewInmemStore()}
-	w := newWatchedLog(store, Config{DiskDeadline: time.Hour}, m, func(error) {})
+	w := newWatchedLog(store, withDeadline(time.Hour))
 	defer w.close(time.Second)
 	const entries = 3 * compactStep
 	for i := range uint64(entries) {
@@ -157,4 +146,8 @@ func TestAWholeLogGoesInOneStep(t *testing.T) {
 	if err := w.DeleteRange(1, entries); err != nil || store.deletions != 1 {
 		t.Errorf("%d deletions, error %v", store.deletions, err)
 	}
+}
+
+func withDeadline(d time.Duration) diskConfig {
+	return diskConfig{DiskDeadline: d, OnAppend: func(time.Duration) {}, OnStall: func() {}, OnFailure: func(error) {}}
 }

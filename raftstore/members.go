@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Join adds a node to the cluster, or changes its address or its vote. The node
@@ -24,7 +25,7 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 	if !validID(p.ID) || p.Addr == "" {
 		return fmt.Errorf("raftstore: join %q at %q: need an id of [A-Za-z0-9._-] and an address", p.ID, p.Addr)
 	}
-	return s.onLeader(ctx, "Join", request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}, func() error { return s.joinLocal(ctx, p, voter) })
+	return s.onLeader(ctx, "Join", wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}, func() error { return s.membership.joinLocal(ctx, xPeer(p), voter) })
 }
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
@@ -32,7 +33,7 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 // no longer.
 func (s *Store) Remove(ctx context.Context, id string) error {
 	remove := func() error {
-		return s.onLeader(ctx, "Remove", request{PeerID: id}, func() error { return s.removeLocal(ctx, id) })
+		return s.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return s.removeLocal(ctx, id) })
 	}
 	err := remove()
 	if !errors.Is(err, ErrOutcomeUnknown) {
@@ -53,7 +54,7 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 }
 
 // onLeader runs local if this node leads, or else calls method on the leader.
-func (s *Store) onLeader(ctx context.Context, method string, q request, local func() error) error {
+func (s *Store) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
 	if !s.gate.enter() {
 		return ErrClosed
 	}
@@ -90,7 +91,5 @@ func (s *Store) removeLocal(ctx context.Context, id string) error {
 		}
 		return s.Remove(ctx, id)
 	}
-	return s.changeMembers(ctx, func(ctx context.Context) error {
-		return s.await(ctx, s.raft.RemoveServer(raft.ServerID(id), 0, s.changeLimit(ctx)))
-	})
+	return s.membership.remove(ctx, id)
 }

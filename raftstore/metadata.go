@@ -62,7 +62,7 @@ const maxMetadata = 1 << 20
 func decodeMetadata(data []byte) (*metadata, error) {
 	c := new(metadata)
 	if err := json.Unmarshal(data, c); err != nil || c.Cluster == "" {
-		return nil, fmt.Errorf("%w: unreadable metadata: %w", ErrBadSnapshot, err)
+		return nil, fmt.Errorf("%w: unreadable metadata: %w", xErrBadSnapshot, err)
 	}
 	return c, nil
 }

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -25,7 +24,7 @@ const (
 	// They may connect, and are dialed with version 1, until the cluster has metadata.
 	protocolVersion  = 2
 	handshakeTimeout = 5 * time.Second
-	maxConns         = 1024
+	maxConns         = 1024 // far more than any reasonable cluster needs
 	maxStrangers     = maxConns / 2
 )
 
@@ -34,18 +33,13 @@ const (
 type mux struct {
 	id        string
 	advertise string
-	transport Transport
+	connect   func(ctx context.Context, addr string) (net.Conn, error)
 	tls       *tlsFiles
 	log       *slog.Logger
 	ln        net.Listener
 	raftConns chan net.Conn
-	storeTime time.Duration // extra time for a response to raft, to store the largest request
 	serve     map[byte]func(conn net.Conn, from string)
-	resolve   func(addr string) string // id of the member at an address, or ""
-	admit     func(caller) error       // nil if the caller may connect
-	removed   func()                   // called when a member rejects this node as a non-member
-	// self returns this node's cluster id and log position.
-	self func() (cluster string, log logPosition)
+	node      handlers
 
 	refused recentMessages // callers that were refused, with the reason
 
@@ -62,29 +56,48 @@ type mux struct {
 	strangers []net.Conn
 }
 
-func newMux(cfg Config, files *tlsFiles) (*mux, error) {
-	ln, err := cfg.Transport.Listen(cfg.BindAddr)
-	if err != nil {
-		return nil, fmt.Errorf("raftstore: listen on %s: %w", cfg.BindAddr, err)
-	}
-	life, end := context.WithCancel(context.Background())
-	m := &mux{
-		id: cfg.NodeID, advertise: cfg.AdvertiseAddr, transport: cfg.Transport, tls: files,
-		log: cfg.Logger, ln: ln,
-		storeTime: timeFor(max(appendBytes, cfg.MaxCommandBytes)),
-		raftConns: make(chan net.Conn), life: life, end: end, closed: life.Done(),
-		serve: map[byte]func(net.Conn, string){}, conns: map[net.Conn]string{}, heard: map[string]int{},
-		resolve: func(string) string { return "" }, self: func() (string, logPosition) { return "", logPosition{} },
-		admit: func(caller) error { return nil }, removed: func() {},
-	}
-	if m.advertise == "" {
-		m.advertise = ln.Addr().String()
-	}
-	m.serve[kindRaft] = m.offerRaft
-	return m, nil
+// muxConfig describes a node's port.
+type muxConfig struct {
+	NodeID        string
+	Listener      net.Listener
+	AdvertiseAddr string // default: the listener's address
+	Dial          func(ctx context.Context, addr string) (net.Conn, error)
+	TLS           *tlsFiles // nil for plain connections
+	Logger        *slog.Logger
 }
 
-// start begins to accept connections. serve and resolve must be set before.
+// handlers connects a mux to the rest of the node.
+type handlers struct {
+	Calls, Liveness func(conn net.Conn, from string) // serve a connection of that kind
+
+	MemberAt  func(addr string) string // id of the member at an address, or ""
+	Authorize func(caller) error       // nil if the caller may connect
+	Removed   func()                   // called when a member rejects this node as a non-member
+	// Self returns this node's cluster id and log position.
+	Self func() (cluster string, log logPosition)
+}
+
+// newMux takes over the listener. Call Handle, and then Start.
+func newMux(cfg muxConfig) *mux {
+	life, end := context.WithCancel(context.Background())
+	m := &mux{
+		id: cfg.NodeID, advertise: cfg.AdvertiseAddr, connect: cfg.Dial, tls: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
+		raftConns: make(chan net.Conn), life: life, end: end, closed: life.Done(),
+		conns: map[net.Conn]string{}, heard: map[string]int{},
+	}
+	if m.advertise == "" {
+		m.advertise = m.ln.Addr().String()
+	}
+	return m
+}
+
+// handle sets the handlers, before any connection is opened.
+func (m *mux) handle(h handlers) {
+	m.node = h
+	m.serve = map[byte]func(net.Conn, string){kindRaft: m.offerRaft, kindRPC: h.Calls, kindLiveness: h.Liveness}
+}
+
+// start begins to accept connections.
 func (m *mux) start() {
 	m.wg.Go(m.acceptLoop)
 }
@@ -95,7 +108,7 @@ func (m *mux) acceptLoop() {
 		conn, err := m.ln.Accept()
 		if err == nil {
 			delay = 0
-			if m.full() {
+			if m.connections() >= maxConns {
 				conn.Close()
 				continue
 			}
@@ -132,7 +145,7 @@ func (m *mux) accepted(raw net.Conn) {
 		raw.Close()
 		level := slog.LevelWarn
 		host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
-		if m.refused.seenRecently(host+withoutPorts(err)) || errors.Is(err, io.EOF) || errors.Is(err, ErrNotAdmitted) || errors.Is(err, ErrRemoved) { // Status reports these, and the other nodes keep trying
+		if m.refused.seenRecently(host+withoutPorts(err)) || errors.Is(err, io.EOF) || errors.Is(err, xErrNotAdmitted) || errors.Is(err, xErrRemoved) { // Status reports these, and the other nodes keep trying
 			level = slog.LevelDebug
 		}
 		m.log.Log(context.Background(), level, "raftstore: connection refused", "remote", raw.RemoteAddr().String(), "error", err)
@@ -163,7 +176,7 @@ func (m *mux) dial(ctx context.Context, kind byte, addr, target string) (net.Con
 	until, old := m.old.Load(addr)
 	if !old || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, protocolVersion, kind, addr, target)
-		if cluster, _ := m.self(); !errors.Is(err, errNoAnswer) || cluster != "" {
+		if cluster, _ := m.node.Self(); !errors.Is(err, errNoAnswer) || cluster != "" {
 			return conn, err
 		}
 		m.old.Store(addr, time.Now().Add(oldFor))
@@ -172,13 +185,13 @@ func (m *mux) dial(ctx context.Context, kind byte, addr, target string) (net.Con
 }
 
 func (m *mux) dialVersion(ctx context.Context, version, kind byte, addr, target string) (net.Conn, error) {
-	raw, err := m.transport.Dial(ctx, addr)
+	raw, err := m.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	if !m.track(raw) {
 		raw.Close()
-		return nil, ErrClosed
+		return nil, xErrClosed
 	}
 	conn, err := m.introduce(ctx, raw, version, kind, target)
 	if err != nil {
@@ -236,12 +249,11 @@ func (m *mux) met(c net.Conn) {
 	m.strangers = slices.DeleteFunc(m.strangers, func(other net.Conn) bool { return other == c })
 }
 
-// full reports whether there are too many connections, far more than any
-// reasonable cluster needs.
-func (m *mux) full() bool {
+// connections returns the number of open connections.
+func (m *mux) connections() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.conns) >= maxConns
+	return len(m.conns)
 }
 
 func (m *mux) untrack(c net.Conn) {

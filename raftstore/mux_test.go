@@ -18,7 +18,7 @@ func FuzzPreamble(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		m := &mux{id: "n1", serve: map[byte]func(net.Conn, string){'R': nil, 'C': func(net.Conn, string) {}},
-			self: func() (string, logPosition) { return "c", logPosition{} }, admit: func(caller) error { return nil }}
+			node: handlers{Self: func() (string, logPosition) { return "c", logPosition{} }, Authorize: func(caller) error { return nil }}}
 		a, b := net.Pipe()
 		go func() { a.Write(in); io.Copy(io.Discard, a) }()
 		b.SetDeadline(time.Now().Add(50 * time.Millisecond))
@@ -33,12 +33,16 @@ func FuzzPreamble(f *testing.F) {
 // Somebody who only opens connections must not keep the other nodes out.
 func TestStrangersDoNotKeepNodesOut(t *testing.T) {
 	open := func(id string) *mux {
-		m, err := newMux(Config{NodeID: id, BindAddr: "127.0.0.1:0", Transport: TCP{}, Logger: slog.New(slog.DiscardHandler)}, nil)
+		ln, err := openTCP("127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.serve[kindRPC] = func(net.Conn, string) {}
-		m.self = func() (string, logPosition) { return "cluster", logPosition{} }
+		m := newMux(muxConfig{NodeID: id, Listener: ln, Dial: dialTCP, Logger: slog.New(slog.DiscardHandler)})
+		m.handle(handlers{
+			Calls:     func(net.Conn, string) {},
+			Authorize: func(caller) error { return nil },
+			Self:      func() (string, logPosition) { return "cluster", logPosition{} },
+		})
 		m.start()
 		t.Cleanup(func() { m.cut(); m.wait() })
 		return m

@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 	"syscall"
-	"time"
 )
 
 // Transport connects the nodes. Addresses mean whatever the Transport defines. If
@@ -22,36 +21,18 @@ type Transport interface {
 // TCP is the Transport for production.
 type TCP struct{}
 
-// keepAlive makes the kernel drop a peer that has been silent for about 10 s.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Second, Interval: 2 * time.Second, Count: 3}
-
 // Listen opens a TCP port.
 func (TCP) Listen(addr string) (net.Listener, error) {
-	ln, err := listenTCP(net.ListenConfig{KeepAliveConfig: keepAlive}, addr)
+	ln, err := openTCP(addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%w: %s: stop the other process or choose another port", ErrAddrInUse, addr)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return tcpListener{ln.(*net.TCPListener)}, nil
-}
-
-// tcpListener releases its port when it is closed. On Linux, it does so even if a
-// child process that is just being started still holds a copy of the socket.
-type tcpListener struct{ *net.TCPListener }
-
-func (l tcpListener) Close() error {
-	if raw, err := l.SyscallConn(); err == nil {
-		_ = raw.Control(stopListening)
-	}
-	return l.TCPListener.Close()
+	return ln, err
 }
 
 // Dial connects to a TCP port.
 func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: keepAlive}
-	return d.DialContext(ctx, "tcp", addr)
+	return dialTCP(ctx, addr)
 }
 
 // MemNetwork is a Transport within one process, for tests and examples. All nodes

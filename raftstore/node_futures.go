@@ -20,15 +20,15 @@ type pending struct {
 
 // enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate, or be such a callback itself.
-func (s *Store) enqueue(l raft.Log, then func(result any, err error)) {
-	s.futures <- pending{s.raft.ApplyLog(l, enqueueLimit), then}
+func (n *raftNode) enqueue(l raft.Log, then func(result any, err error)) {
+	n.futures <- pending{n.raft.ApplyLog(l, enqueueLimit), then}
 }
 
 // awaitFutures waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
-func (s *Store) awaitFutures() {
-	defer close(s.answered)
-	for p := range s.futures {
+func (n *raftNode) awaitFutures() {
+	defer close(n.answered)
+	for p := range n.futures {
 		if err := p.future.Error(); err != nil {
 			p.then(nil, err)
 		} else if _, halted := p.future.Response().(notApplied); halted {
@@ -41,17 +41,17 @@ func (s *Store) awaitFutures() {
 
 // commit appends one of this package's own entries to the log and returns what
 // Apply returned for it.
-func (s *Store) commit(ctx context.Context, l raft.Log) (any, error) {
-	if !s.gate.enter() {
-		return nil, ErrClosed
+func (n *raftNode) commit(ctx context.Context, l raft.Log) (any, error) {
+	if !n.gate.enter() {
+		return nil, xErrClosed
 	}
-	defer s.gate.leave()
+	defer n.gate.leave()
 	type outcome struct {
 		result any
 		err    error
 	}
 	done := make(chan outcome, 1)
-	s.enqueue(l, func(result any, err error) { done <- outcome{result, err} })
+	n.enqueue(l, func(result any, err error) { done <- outcome{result, err} })
 	select {
 	case o := <-done:
 		return o.result, o.err
@@ -61,14 +61,14 @@ func (s *Store) commit(ctx context.Context, l raft.Log) (any, error) {
 }
 
 // proposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
-func (s *Store) proposeError(err error) error {
+func (n *raftNode) proposeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return s.notLeader()
+		return n.notLeader()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)
+		return fmt.Errorf("%w: the leader is not accepting commands; not executed", xErrNoLeader)
 	case errors.Is(err, raft.ErrRaftShutdown):
-		return unknown(ErrClosed)
+		return unknown(xErrClosed)
 	}
 	// ErrLeadershipLost and disk errors: some disk may already have the entry.
 	return unknown(err)
@@ -78,30 +78,36 @@ func (s *Store) proposeError(err error) error {
 type notApplied struct{}
 
 // await waits for a raft future, which completes as long as raft runs.
-func (s *Store) await(ctx context.Context, f raft.Future) error {
+func (n *raftNode) await(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
-	s.bg.Go(func() { done <- f.Error() })
+	n.bg.Go(func() { done <- f.Error() })
 	select {
 	case err := <-done:
 		switch {
 		case err == nil:
 			return nil
 		case errors.Is(err, raft.ErrNotLeader):
-			return s.notLeader()
+			return n.notLeader()
 		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 			return unknown(err)
 		}
 		return fmt.Errorf("raftstore: %w", err)
 	case <-ctx.Done():
 		return unknown(ctx.Err())
-	case <-s.closing:
-		return unknown(ErrClosed)
+	case <-n.closing:
+		return unknown(xErrClosed)
 	}
 }
 
-func (s *Store) changeLimit(ctx context.Context) time.Duration {
+func (n *raftNode) changeLimit(ctx context.Context) time.Duration {
 	if d, ok := ctx.Deadline(); ok {
 		return max(time.Until(d), time.Millisecond)
 	}
 	return enqueueLimit
+}
+
+// closeFutures makes awaitFutures end, and returns a channel that is closed when it has. The gate must be idle.
+func (n *raftNode) closeFutures() <-chan struct{} {
+	close(n.futures)
+	return n.answered
 }

@@ -1,59 +1,73 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
+
+	"github.com/hashicorp/raft"
 )
 
-func (s *Store) notLeader() error {
-	e := &NotLeaderError{}
-	if m, _, ok := s.Leader(); ok && m.ID != s.cfg.NodeID {
-		e.LeaderID, e.LeaderAddr = m.ID, m.Addr
-	}
-	return e
+// leads reports whether raft believes that this node is the leader.
+func (n *raftNode) leads() bool { return n.raft != nil && n.raft.State() == raft.Leader }
+
+// knownLeader returns the leader as far as this node knows. Its ID is empty if there is none.
+func (n *raftNode) knownLeader() xPeer {
+	addr, id := n.raft.LeaderWithID()
+	// The address that a leader reports may be wrong. The one in the member list has been verified.
+	return xPeer{string(id), cmp.Or(n.addrOf(string(id)), string(addr))}
 }
 
-func (s *Store) waitChange(ctx context.Context, changed <-chan struct{}) error {
+// notLeader returns the error for a call that only the leader can serve.
+func (n *raftNode) notLeader() error {
+	leader := n.knownLeader()
+	if leader.ID == "" || leader.ID == n.id {
+		leader = xPeer{}
+	}
+	return n.redirectTo(leader)
+}
+
+func (n *raftNode) waitChange(ctx context.Context, changed <-chan struct{}) error {
 	select {
 	case <-changed:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-s.closing:
-		return ErrClosed
+	case <-n.closing:
+		return xErrClosed
 	}
 }
 
 // waitConfirmed waits until this node's leadership is confirmed. It fails if this
 // node doesn't lead.
-func (s *Store) waitConfirmed(ctx context.Context) (*epoch, uint64, error) {
+func (n *raftNode) waitConfirmed(ctx context.Context) (*epoch, uint64, error) {
 	for {
-		ep, term, changed := s.leadership.watch()
-		if !s.IsLeader() {
-			return nil, 0, s.notLeader()
+		ep, term, changed := n.leadership.watch()
+		if !n.leads() {
+			return nil, 0, n.notLeader()
 		}
-		if ep != nil && term == s.raft.CurrentTerm() {
+		if ep != nil && term == n.raft.CurrentTerm() {
 			return ep, term, nil
 		}
-		if err := s.waitChange(ctx, changed); err != nil {
+		if err := n.waitChange(ctx, changed); err != nil {
 			return nil, 0, err
 		}
 	}
 }
 
 // deposed reports whether a node other than id is known to lead.
-func (s *Store) deposed(id string) bool {
-	m, _, ok := s.Leader()
-	return ok && m.ID != id
+func (n *raftNode) deposed(id string) bool {
+	_, leader := n.raft.LeaderWithID()
+	return leader != "" && string(leader) != id
 }
 
 // untilDeposed returns a context that ends with ctx or as soon as a node other
 // than id leads.
-func (s *Store) untilDeposed(ctx context.Context, id string) (context.Context, context.CancelFunc) {
+func (n *raftNode) untilDeposed(ctx context.Context, id string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	s.bg.Go(func() {
+	n.bg.Go(func() {
 		for {
-			_, _, changed := s.leadership.watch()
-			if s.deposed(id) || s.waitChange(ctx, changed) != nil {
+			_, _, changed := n.leadership.watch()
+			if n.deposed(id) || n.waitChange(ctx, changed) != nil {
 				cancel()
 				return
 			}

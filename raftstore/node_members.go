@@ -4,12 +4,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func (s *Store) servers() []raft.Server {
-	return s.raft.GetConfiguration().Configuration().Servers
+// xPeer is a node's id and address.
+type xPeer struct{ ID, Addr string }
+
+// peerOf returns the id and address of a member.
+func peerOf(srv raft.Server) xPeer { return xPeer{ID: string(srv.ID), Addr: string(srv.Address)} }
+
+// servers returns the members in raft's latest configuration, which may not be committed yet.
+func (n *raftNode) servers() []raft.Server {
+	return n.raft.GetConfiguration().Configuration().Servers
 }
 
-func (s *Store) server(id string) (raft.Server, bool) {
-	for _, srv := range s.servers() {
+func (n *raftNode) server(id string) (raft.Server, bool) {
+	for _, srv := range n.servers() {
 		if string(srv.ID) == id {
 			return srv, true
 		}
@@ -17,8 +24,8 @@ func (s *Store) server(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-func (s *Store) voters() (out []raft.Server) {
-	for _, srv := range s.servers() {
+func (n *raftNode) voters() (out []raft.Server) {
+	for _, srv := range n.servers() {
 		if srv.Suffrage == raft.Voter {
 			out = append(out, srv)
 		}
@@ -26,23 +33,23 @@ func (s *Store) voters() (out []raft.Server) {
 	return out
 }
 
-func (s *Store) isVoter(id string) bool {
-	srv, ok := s.server(id)
+func (n *raftNode) isVoter(id string) bool {
+	srv, ok := n.server(id)
 	return ok && srv.Suffrage == raft.Voter
 }
 
-func (s *Store) addrOf(id string) string {
-	srv, _ := s.server(id)
+func (n *raftNode) addrOf(id string) string {
+	srv, _ := n.server(id)
 	return string(srv.Address)
 }
 
 // memberAt returns the id of the member that should be at an address, to verify
 // who answers there.
-func (s *Store) memberAt(addr string) string {
-	if addr == s.cfg.AdvertiseAddr {
-		return s.cfg.NodeID
+func (n *raftNode) memberAt(addr string) string {
+	if addr == n.addr {
+		return n.id
 	}
-	for _, srv := range s.servers() {
+	for _, srv := range n.servers() {
 		if string(srv.Address) == addr {
 			return string(srv.ID)
 		}

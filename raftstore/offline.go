@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -45,13 +44,11 @@ func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error)
 		return nil, err
 	}
 	o := &offline{dir: d}
-	if o.files, err = d.openStorage(cmp.Or(d.meta.Log, WAL), logger); err != nil {
+	if o.files, err = d.openStorage(cmp.Or(d.info().Log, xWAL), logger); err != nil {
 		d.close()
 		return nil, err
 	}
-	o.files.log.checksums, o.files.log.damaged = new(atomic.Bool), func(error) {} // readers get the error
-	o.files.log.checksums.Store(d.meta.Cluster != "")
-	if o.snaps, err = d.openSnapshots(Config{Logger: logger, SnapshotRetain: 2}); err != nil {
+	if o.snaps, err = d.openSnapshots(diskConfig{Logger: logger, SnapshotRetain: 2}); err != nil {
 		o.close()
 		return nil, err
 	}
@@ -72,7 +69,8 @@ func (o *offline) logIsReplaced() bool {
 
 // Inspect reads the data directory of a stopped node. keyFile is its
 // Config.EncryptionKeyFile, or empty. It returns ErrLocked if the node is running.
-func Inspect(dataDir, keyFile string) (Info, error) {
+func Inspect(dataDir, keyFile string) (_ Info, err error) {
+	defer exportError(&err)
 	o, err := openOffline(dataDir, keyFile, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return Info{}, err
@@ -82,7 +80,7 @@ func Inspect(dataDir, keyFile string) (Info, error) {
 }
 
 func (o *offline) inspect() (info Info, err error) {
-	info = Info{NodeID: o.dir.meta.NodeID, Cluster: o.dir.meta.Cluster, Version: o.dir.meta.Version}
+	info = Info{NodeID: o.dir.info().NodeID, Cluster: o.dir.info().Cluster, Version: o.dir.info().Version}
 	if info.FirstIndex, err = o.files.log.FirstIndex(); err != nil {
 		return info, err
 	}
@@ -144,7 +142,8 @@ func membersOf(c raft.Configuration) (out []Member) {
 // its log. The last entries may never have been acknowledged. m must be empty and can't be used afterwards.
 // For a Replicated, get m from MachineOf. keyFile is the node's Config.EncryptionKeyFile, or empty; the
 // archive is encrypted with it, too.
-func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer) error {
+func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer) (err error) {
+	defer exportError(&err)
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 // Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse,
 // *KeyError, *DamagedError, or a description of what is wrong with cfg.
 func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
+	defer exportError(&err)
 	if v, ok := m.(Versioner); ok && cfg.Version == 0 {
 		cfg.Version = v.CommandVersion()
 	}
@@ -34,17 +35,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	s := &Store{
-		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(),
-		futures: make(chan pending, 1024), answered: make(chan struct{}),
-		leadAgain: make(chan struct{}, 1),
-		closing:   make(chan struct{}), stopped: make(chan struct{}), ended: make(chan struct{}), failed: make(chan struct{}),
-	}
-	s.gate.init()
-	s.leadership.init()
-	s.detector.store = s
-	s.peers = newPeerClients(s)
-	s.mesh = newMesh(s)
+	s := newStore(cfg, m)
 
 	// If a step fails, undo the earlier ones in reverse order.
 	var undo []func()
@@ -64,36 +55,43 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	undo = append(undo, func() { s.mux.cut(); s.mux.wait() })
-	if s.dir, err = openDataDir(cfg.DataDir, cfg.NodeID, keys); err != nil {
+	if s.storage, err = openDisk(s.storageConfig(keys)); err != nil {
 		return nil, err
 	}
-	undo = append(undo, s.dir.close)
-	if v := s.dir.meta.Version; v > cfg.Version {
-		return nil, fmt.Errorf("%w: its log needs command version %d, but this release has %d", ErrTooOld, v, cfg.Version)
-	}
-	if s.snaps, err = s.dir.openSnapshots(cfg); err != nil {
-		return nil, err
-	}
-	if s.files, err = s.dir.openChecked(cfg.LogStore, s.log); err != nil {
-		return nil, err
-	}
-	undo = append(undo, func() { s.files.close() })
-	if err = s.snaps.renew(s.log); err != nil {
-		return nil, err
-	}
-	if err = s.checkMemory(); err != nil {
-		return nil, err
-	}
-	if err = s.openRaft(m, &undo); err != nil {
+	undo = append(undo, func() { s.storage.close(time.Second) })
+	s.connectParts()
+	undo = append(undo, func() { s.trans.Close() })
+	if err = s.openRaft(); err != nil {
 		return nil, err
 	}
 	s.start()
 	undo = nil
-	if err := s.enter(ctx); err != nil {
+	if err := s.membership.enter(ctx); err != nil {
 		s.Crash()
 		return nil, err
 	}
 	return s, nil
+}
+
+// newStore returns a store that has neither a port nor files yet.
+func newStore(cfg Config, m Machine) *Store {
+	s := &Store{
+		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(),
+		leader: leaderState{leadAgain: make(chan struct{}, 1)},
+		exit:   exit{ended: make(chan struct{}), failed: make(chan struct{})},
+	}
+	s.raftNode = newRaftNode(cfg.NodeID, s.log, func(leader xPeer) error { return &NotLeaderError{leader.ID, leader.Addr} })
+	s.fsm = newFSM(m, cfg.Hooks, func() {
+		s.mesh.nudge()
+		s.leadership.wake()
+	})
+	s.fsm.stopping, s.fsm.onHalt = s.closing, s.fail
+	s.fsm.onMetadata = func(c *metadata) {
+		if err := s.membership.adopt(c); err != nil {
+			s.stop(err)
+		}
+	}
+	return s
 }
 
 func newIncarnation() string {
@@ -105,58 +103,71 @@ func newIncarnation() string {
 func (s *Store) openNetwork() (err error) {
 	var files *tlsFiles
 	if s.cfg.TLS != nil {
-		if files, err = newTLSFiles(*s.cfg.TLS, s.cfg.NodeID); err != nil {
+		if files, err = newTLSFiles(tlsPaths(*s.cfg.TLS), s.cfg.NodeID); err != nil {
 			return err
 		}
 	}
-	if s.mux, err = newMux(s.cfg, files); err != nil {
-		return err
+	ln, err := s.cfg.Transport.Listen(s.cfg.BindAddr)
+	if err != nil {
+		return fmt.Errorf("raftstore: listen on %s: %w", s.cfg.BindAddr, err)
 	}
-	s.cfg.AdvertiseAddr = s.mux.advertise
+	s.mux = newMux(muxConfig{
+		NodeID: s.cfg.NodeID, Listener: ln, AdvertiseAddr: s.cfg.AdvertiseAddr, Dial: s.cfg.Transport.Dial, TLS: files, Logger: s.cfg.Logger,
+	})
+	s.addr = s.mux.advertise
 	if s.cfg.TLS == nil && !onlyLocal(s.cfg) {
 		s.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", s.cfg.BindAddr)
 	}
-	for i, p := range s.cfg.Peers {
-		if p.ID == s.cfg.NodeID && p.Addr == "" {
-			s.cfg.Peers = append([]Peer(nil), s.cfg.Peers...)
-			s.cfg.Peers[i].Addr = s.cfg.AdvertiseAddr
-		}
-	}
-	s.mux.resolve, s.mux.admit, s.mux.removed = s.memberAt, s.mayCall, s.noteRemoval
-	s.mux.self = func() (string, logPosition) { return s.dir.info().Cluster, s.position() }
-	s.mux.serve[kindRPC] = s.serveRPC
-	s.mux.serve[kindLiveness] = s.serveLiveness
 	return nil
 }
 
-func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
-	s.fsm = newFSM(m, s.cfg.Hooks, func() {
-		s.mesh.nudge()
-		s.leadership.wake()
+func (s *Store) storageConfig(keys *keyring) diskConfig {
+	c := diskConfig{
+		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: logKind(s.cfg.LogStore),
+		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, Logger: s.log,
+		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
+		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop,
+	}
+	if hook := s.cfg.Hooks.Disk; hook != nil {
+		c.Hook = func(op writeOp, write func() error) error { return hook(DiskOp(op), write) }
+	}
+	return c
+}
+
+// connectParts creates the parts that need the port or the files.
+func (s *Store) connectParts() {
+	profile := timers(s.cfg.Profile)
+	s.peers = newPeerClients(s.raftNode, s.mux, profile.Heartbeat)
+
+	watch := meshConfig{Profile: profile, Hello: s.hello, OnHello: s.observeHello, CouldServeMore: s.couldServeMore, Yield: s.yield}
+	if !s.cfg.DisableCrashDetector {
+		watch.Campaign = s.campaign
+	}
+	s.mesh = newMesh(s.raftNode, s.mux, s.peers, watch)
+
+	members := membershipConfig{
+		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.fsm.metadata.Load, Applied: s.AppliedIndex,
+	}
+	for _, p := range s.cfg.Peers {
+		members.Peers = append(members.Peers, xPeer{p.ID, cmp.Or(p.Addr, s.addr)}) // only a single node may omit its address
+	}
+	s.membership = newMembership(s.raftNode, s.storage, s.mux, s.peers, s.mesh, members)
+
+	s.mux.handle(handlers{
+		Calls: s.serveRPC, Liveness: s.mesh.serveLiveness,
+		MemberAt: s.memberAt, Authorize: s.membership.mayCall, Removed: s.membership.noteRemoval,
+		Self: func() (string, logPosition) { return s.storage.dir.info().Cluster, s.position() },
 	})
-	s.fsm.stopping, s.fsm.onMetadata, s.fsm.onHalt = s.closing, s.onMetadata, s.fail
-	s.files.log.checksums, s.files.log.damaged = &s.checksums, s.stop
-	s.checksums.Store(s.dir.meta.Cluster != "")
-	s.disk = newWatchedLog(&logCache{LogStore: s.files.log}, s.cfg, s.metrics, s.diskFailed)
-	s.fsm.log = s.disk
-	*undo = append(*undo, func() { s.disk.close(time.Second) })
-	if err := dropReplaced(s.disk, s.snaps); err != nil {
-		return fmt.Errorf("raftstore: %w", err)
-	}
-	follows := func(term uint64) bool {
-		now := s.raft.CurrentTerm()
-		return term < now || term == now && s.raft.State() == raft.Follower
-	}
-	s.trans = transport{memory: &s.memory, follows: follows, inbox: make(chan raft.RPC), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: raftStream{s.mux}, MaxPool: 3, Timeout: max(10*s.cfg.Profile.Heartbeat, 2*time.Second),
-		Logger: newHclog(s.log), MsgpackUseNewTimeFormat: true,
-	})}
-	*undo = append(*undo, func() { s.trans.Close() })
-	s.dir.patience.start(s.log, s.stopped)
-	stable := &patientStable{s.files.votes, &s.dir.patience, s.cfg.Hooks}
-	s.raftLog = &raftLog{LogStore: s.disk, patience: &s.dir.patience, stop: s.stop, applied: func() uint64 { return s.raft.AppliedIndex() }}
+	timeout := max(10*profile.Heartbeat, 2*time.Second)
+	s.trans = newTransport(s.raftNode, s.mux.streamLayer(), timeout, s.cfg.MaxCommandBytes, s.mesh.memory.note)
+	s.fsm.log = s.storage.log
+}
+
+func (s *Store) openRaft() (err error) {
+	s.storage.dir.patience.start(s.log, s.stopped)
+	log := newRaftLog(s.raftNode, s.storage, s.stop)
 	conf := raftConfig(s.cfg, s.log)
-	conf.HeartbeatTimeout, conf.ElectionTimeout = neverTimeout, neverTimeout // until begin
+	conf.HeartbeatTimeout, conf.ElectionTimeout = neverTimeout, neverTimeout // until it is admitted
 	defer func() {
 		why := recover()
 		cause, _ := why.(error)
@@ -169,15 +180,19 @@ func (s *Store) openRaft(m Machine, undo *[]func()) (err error) {
 			panic(why)
 		}
 	}()
-	s.raft, err = raft.NewRaft(conf, s.fsm, s.raftLog, stable, s.snaps, s.trans)
+	s.raft, err = raft.NewRaft(conf, s.fsm, log, newStable(s.storage), s.storage.snaps, s.trans)
 	if err != nil {
 		return cmp.Or(s.fsm.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread)))
 	}
+	s.inbox = newInbox(s.trans, log, s.storage.snaps, logPosition{s.fsm.appliedTerm.get(), s.fsm.applied.get()})
 	return nil
 }
 
 // unreadable is the panic value that carries a log read error out of NewRaft.
 type unreadable struct{ error }
+
+// maxReadAhead is how many bytes of the log raft reads for one message.
+const maxReadAhead = 64 << 20
 
 func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
@@ -202,12 +217,10 @@ func (s *Store) start() {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
 		case raft.RequestVoteRequest:
-			s.detector.electionTerm.Store(d.Term)
+			s.mesh.sawVoteRequest(d.Term)
 		}
 		return false
 	}))
-	s.inbox = &inbox{raft: s.raft, log: s.raftLog, snaps: s.snaps, trans: s.trans, logger: s.log, stopped: s.stopped}
-	s.inbox.base = logPosition{s.fsm.appliedTerm.get(), s.fsm.applied.get()}
 	s.bg.Go(s.inbox.run)
 	s.bg.Go(s.awaitFutures)
 	s.bg.Go(s.compact)

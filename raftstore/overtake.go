@@ -2,7 +2,36 @@ package raftstore
 
 import (
 	"errors"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
 )
+
+// racingSnapshot is a snapshot that raft is writing while a later one may arrive.
+type racingSnapshot struct {
+	inner    raft.FSMSnapshot
+	finished atomic.Bool   // it was persisted or overtaken
+	released chan struct{} // raft is done with it
+}
+
+// newRacingSnapshot wraps a snapshot before raft gets it.
+func newRacingSnapshot(inner raft.FSMSnapshot) *racingSnapshot {
+	return &racingSnapshot{inner: inner, released: make(chan struct{})}
+}
+
+func (s *racingSnapshot) Persist(sink raft.SnapshotSink) error {
+	err := s.inner.Persist(sink)
+	if !s.finished.CompareAndSwap(false, true) && err == nil {
+		err = errOvertaken
+	}
+	return err
+}
+
+func (s *racingSnapshot) Release() {
+	s.inner.Release()
+	s.inner = nil // the caller still references s, which would keep the state in memory
+	close(s.released)
+}
 
 var errOvertaken = errors.New("raftstore: another state was restored in the meantime")
 
@@ -11,7 +40,7 @@ var errOvertaken = errors.New("raftstore: another state was restored in the mean
 // log entries that are gone, and resend the same snapshot endlessly. So overtake makes an unfinished snapshot
 // fail, or waits until raft has recorded a finished one. It returns the number of snapshots that fail, 0 or
 // 1.
-func (s *fsmSnapshot) overtake() uint64 {
+func (s *racingSnapshot) overtake() uint64 {
 	if s.finished.CompareAndSwap(false, true) {
 		return 1
 	}

@@ -10,14 +10,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // peerClients keeps one connection to each node that this one calls.
 type peerClients struct {
-	s    *Store
-	last atomic.Uint64 // the latest Request.Call
-	mu   sync.Mutex
-	byID map[string]*peerClient
+	*raftNode
+	mux   *mux
+	grace time.Duration // how long a deposed leader may still answer
+	last  atomic.Uint64 // the latest Request.Call
+	mu    sync.Mutex
+	byID  map[string]*peerClient
 }
 
 type peerClient struct {
@@ -26,14 +30,15 @@ type peerClient struct {
 	closed bool // by this node, so running calls fail like calls that were never sent
 }
 
-func newPeerClients(s *Store) *peerClients {
-	return &peerClients{s: s, byID: map[string]*peerClient{}}
+// newPeerClients returns a client without connections.
+func newPeerClients(node *raftNode, port *mux, heartbeat time.Duration) *peerClients {
+	return &peerClients{raftNode: node, mux: port, grace: heartbeat / 4, byID: map[string]*peerClient{}}
 }
 
 // call calls a method on a peer, which stops working on it when ctx ends. It
-// returns ErrNoLeader if the request was not sent, and ErrOutcomeUnknown if it
+// returns xErrNoLeader if the request was not sent, and xErrOutcomeUnknown if it
 // may have been.
-func (c *peerClients) call(ctx context.Context, p Peer, method string, q request) (reply, error) {
+func (c *peerClients) call(ctx context.Context, p xPeer, method string, q wire.Request) (wire.Reply, error) {
 	if d, ok := ctx.Deadline(); ok {
 		q.Timeout = max(time.Until(d), time.Millisecond)
 	}
@@ -42,42 +47,42 @@ func (c *peerClients) call(ctx context.Context, p Peer, method string, q request
 	for range 2 {
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {
-			return reply{}, fmt.Errorf("%w: cannot reach %s at %s: %w", ErrNoLeader, p.ID, p.Addr, err)
+			return wire.Reply{}, fmt.Errorf("%w: cannot reach %s at %s: %w", xErrNoLeader, p.ID, p.Addr, err)
 		}
 		done, err := c.await(ctx, p, toLeader, c.send(pc, method, q))
 		if err != nil {
-			c.send(pc, "Cancel", request{Call: q.Call})
-			return reply{}, unknown(err)
+			c.send(pc, "Cancel", wire.Request{Call: q.Call})
+			return wire.Reply{}, unknown(err)
 		}
-		r, err := result(done)
+		r, err := c.result(done)
 		if errors.Is(err, rpc.ErrShutdown) {
 			c.drop(p.ID, pc)
 			if !pc.isClosed(c) {
 				continue // the connection turned out to be dead before anything was sent
 			}
-			err = unknown(ErrClosed)
+			err = unknown(xErrClosed)
 		}
 		return r, err
 	}
-	return reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", ErrNoLeader, p.ID, p.Addr)
+	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", xErrNoLeader, p.ID, p.Addr)
 }
 
 // send doesn't block, even if the connection is stuck.
-func (c *peerClients) send(pc *peerClient, method string, q request) <-chan *rpc.Call {
+func (c *peerClients) send(pc *peerClient, method string, q wire.Request) <-chan *rpc.Call {
 	answer := make(chan *rpc.Call, 1)
-	c.s.bg.Go(func() { pc.client.Go("Store."+method, &q, &reply{}, answer) })
+	c.bg.Go(func() { pc.client.Go("Store."+method, &q, &wire.Reply{}, answer) })
 	return answer
 }
 
 // await waits for the answer. If it should come from the leader, await also gives
 // up soon after another node becomes leader: a leader that is cut off would never
 // answer.
-func (c *peerClients) await(ctx context.Context, p Peer, toLeader bool, answer <-chan *rpc.Call) (*rpc.Call, error) {
+func (c *peerClients) await(ctx context.Context, p xPeer, toLeader bool, answer <-chan *rpc.Call) (*rpc.Call, error) {
 	var deposed <-chan time.Time
 	for {
-		_, _, changed := c.s.leadership.watch()
-		if toLeader && deposed == nil && c.s.deposed(p.ID) {
-			t := time.NewTimer(c.s.cfg.Profile.Heartbeat / 4)
+		_, _, changed := c.leadership.watch()
+		if toLeader && deposed == nil && c.deposed(p.ID) {
+			t := time.NewTimer(c.grace)
 			defer t.Stop()
 			deposed = t.C
 		}
@@ -88,26 +93,29 @@ func (c *peerClients) await(ctx context.Context, p Peer, toLeader bool, answer <
 			return nil, ctx.Err()
 		case <-deposed:
 			return nil, fmt.Errorf("%s is no longer the leader and does not answer", p.ID)
-		case <-c.s.closing:
-			return nil, ErrClosed
+		case <-c.closing:
+			return nil, xErrClosed
 		case <-changed:
 		}
 	}
 }
 
-func result(done *rpc.Call) (reply, error) {
+func (c *peerClients) result(done *rpc.Call) (wire.Reply, error) {
 	if errors.Is(done.Error, rpc.ErrShutdown) {
-		return reply{}, rpc.ErrShutdown
+		return wire.Reply{}, rpc.ErrShutdown
 	}
 	if done.Error != nil {
-		return reply{}, unknown(done.Error)
+		return wire.Reply{}, unknown(done.Error)
 	}
-	r := *done.Reply.(*reply)
-	return r, replyError(&r)
+	r := *done.Reply.(*wire.Reply)
+	return r, c.replyError(&r)
 }
 
+// connect opens the connection to p ahead of an urgent call. If that fails, the call reports it.
+func (c *peerClients) connect(ctx context.Context, p xPeer) { _, _ = c.get(ctx, p, false) }
+
 // get returns the connection to p, and opens one if necessary.
-func (c *peerClients) get(ctx context.Context, p Peer, toLeader bool) (*peerClient, error) {
+func (c *peerClients) get(ctx context.Context, p xPeer, toLeader bool) (*peerClient, error) {
 	c.mu.Lock()
 	pc := c.byID[p.ID]
 	c.mu.Unlock()
@@ -117,10 +125,10 @@ func (c *peerClients) get(ctx context.Context, p Peer, toLeader bool) (*peerClie
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if toLeader {
-		ctx, cancel = c.s.untilDeposed(ctx, p.ID)
+		ctx, cancel = c.untilDeposed(ctx, p.ID)
 		defer cancel()
 	}
-	conn, err := c.s.mux.dial(ctx, kindRPC, p.Addr, p.ID)
+	conn, err := c.mux.dial(ctx, kindRPC, p.Addr, p.ID)
 	if err != nil {
 		return nil, err
 	}

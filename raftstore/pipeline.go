@@ -11,18 +11,22 @@ func (t transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, memory: t.memory, id: id, answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{})}
+	p := &pipeline{AppendPipeline: inner, transport: t, id: id, answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{})}
 	go p.pump()
 	return p, nil
 }
 
+// pipeline keeps replication from hanging. When a follower rejects an append, raft v1.7.3 stops reading responses
+// but may still send one more request. With its limit of two requests in flight, that send blocks forever, and the
+// follower gets no entries until the leader changes. So responses are moved into a buffer that raft can't fill
+// before it notices.
 type pipeline struct {
 	raft.AppendPipeline
-	memory  *memory
-	id      raft.ServerID
-	answers chan raft.AppendFuture
-	closed  chan struct{}
-	once    sync.Once
+	transport transport
+	id        raft.ServerID
+	answers   chan raft.AppendFuture
+	closed    chan struct{}
+	once      sync.Once
 }
 
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -36,7 +40,7 @@ func (p *pipeline) pump() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
-			p.memory.acknowledged(p.id, f.Request(), f.Response())
+			p.transport.acknowledged(p.id, f.Request(), f.Response())
 			select {
 			case p.answers <- f:
 			case <-p.closed:

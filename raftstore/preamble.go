@@ -69,15 +69,15 @@ func (m *mux) greet(conn net.Conn) (net.Conn, byte, string, error) {
 
 func (m *mux) check(conn net.Conn, c caller, target string) error {
 	if target != "" && target != m.id {
-		return fmt.Errorf("%w: %q dialled %q, but this is %q", ErrWrongNode, c.id, target, m.id)
+		return fmt.Errorf("%w: %q dialled %q, but this is %q", xErrWrongNode, c.id, target, m.id)
 	}
 	if tc, ok := conn.(*tls.Conn); ok && !names(tc.ConnectionState().PeerCertificates[0], c.id) {
-		return fmt.Errorf("%w: certificate does not name node %q", ErrUntrusted, c.id)
+		return fmt.Errorf("%w: certificate does not name node %q", xErrUntrusted, c.id)
 	}
-	if own, _ := m.self(); own != "" && c.cluster != "" && own != c.cluster {
-		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", ErrWrongCluster, m.id, own, c.id, c.cluster)
+	if own, _ := m.node.Self(); own != "" && c.cluster != "" && own != c.cluster {
+		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", xErrWrongCluster, m.id, own, c.id, c.cluster)
 	}
-	return m.admit(c)
+	return m.node.Authorize(c)
 }
 
 // answer tells the caller whether it may connect.
@@ -107,7 +107,7 @@ func (m *mux) introduce(ctx context.Context, conn net.Conn, version, kind byte, 
 	pre := append([]byte{kind, version, byte(len(m.id))}, m.id...)
 	pre = append(append(pre, byte(len(target))), target...)
 	if version > 1 {
-		cluster, log := m.self()
+		cluster, log := m.node.Self()
 		pre = append(append(pre, byte(len(cluster))), cluster...)
 		pre = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pre, log.Term), log.Index)
 	}
@@ -116,8 +116,8 @@ func (m *mux) introduce(ctx context.Context, conn net.Conn, version, kind byte, 
 	}
 	if version > 1 {
 		if err := readAnswer(conn); err != nil {
-			if errors.Is(err, ErrRemoved) {
-				m.removed()
+			if errors.Is(err, xErrRemoved) {
+				m.node.Removed()
 			}
 			return nil, err
 		}
@@ -137,12 +137,12 @@ func readAnswer(conn net.Conn) error {
 	if _, err := io.ReadFull(conn, text); err != nil {
 		return err
 	}
-	for _, known := range []error{ErrWrongCluster, ErrWrongNode, ErrUntrusted, ErrRemoved} {
+	for _, known := range []error{xErrWrongCluster, xErrWrongNode, xErrUntrusted, xErrRemoved} {
 		if why, ok := strings.CutPrefix(string(text), known.Error()+": "); ok {
-			return fmt.Errorf("%w: %w: %s", ErrRefused, known, why)
+			return fmt.Errorf("%w: %w: %s", xErrRefused, known, why)
 		}
 	}
-	return fmt.Errorf("%w: %s", ErrRefused, text)
+	return fmt.Errorf("%w: %s", xErrRefused, text)
 }
 
 func readShort(r io.Reader) (string, error) {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // memory records the latest known log position of each other node.
@@ -14,37 +16,37 @@ type memory struct {
 	logs map[string]logPosition
 }
 
-func (m *memory) note(id string, p logPosition) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.logs == nil {
-		m.logs = make(map[string]logPosition)
+func (l *memory) note(id string, p logPosition) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logs == nil {
+		l.logs = make(map[string]logPosition)
 	}
-	if m.logs[id].before(p) {
-		m.logs[id] = p
+	if l.logs[id].before(p) {
+		l.logs[id] = p
 	}
 }
 
-func (m *memory) of(id string) logPosition {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.logs[id]
+func (l *memory) of(id string) logPosition {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logs[id]
 }
 
 // positions returns the log positions of all voters other than this node and except.
-func (s *Store) positions(except string) map[string]logPosition {
+func (m *mesh) positions(except string) map[string]logPosition {
 	ctx, cancel := context.WithTimeout(context.Background(), positionTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	out := map[string]logPosition{}
-	for _, srv := range s.servers() {
-		p := Peer{string(srv.ID), string(srv.Address)}
-		if p.ID == s.cfg.NodeID || p.ID == except || srv.Suffrage != raft.Voter {
+	for _, srv := range m.servers() {
+		p := peerOf(srv)
+		if p.ID == m.id || p.ID == except || srv.Suffrage != raft.Voter {
 			continue
 		}
 		wg.Go(func() {
-			r, err := s.peers.call(ctx, p, "Position", request{})
+			r, err := m.peers.call(ctx, p, "Position", wire.Request{})
 			if err != nil {
 				return
 			}
@@ -67,13 +69,13 @@ func (m *mesh) notePosition(ctx context.Context, st *memberState, committed uint
 	ctx, cancel := context.WithTimeout(ctx, echoEvery)
 	defer cancel()
 	asked := time.Now()
-	r, err := m.s.peers.call(ctx, st.peer, "Position", request{})
+	r, err := m.peers.call(ctx, st.peer, "Position", wire.Request{})
 	if err != nil {
 		return
 	}
 	answered := time.Now()
-	m.s.memory.note(st.peer.ID, logPosition{r.Term, r.Index})
-	better := m.s.IsLeader() && m.s.couldServeMore(st.peer.ID, r)
+	m.memory.note(st.peer.ID, logPosition{r.Term, r.Index})
+	better := m.leads() && m.cfg.CouldServeMore(st.peer.ID, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st.trouble = r.Detail
@@ -81,7 +83,7 @@ func (m *mesh) notePosition(ctx context.Context, st *memberState, committed uint
 	if st.better++; !better {
 		st.better = 0
 	} else if st.better%betterBeats == 0 {
-		m.s.bg.Go(func() { m.s.yield(st.peer) })
+		m.bg.Go(func() { m.cfg.Yield(st.peer) })
 	}
 	switch {
 	case r.Index >= committed:
@@ -92,4 +94,10 @@ func (m *mesh) notePosition(ctx context.Context, st *memberState, committed uint
 	default:
 		st.behind = committed - r.Index
 	}
+}
+
+// hasLog reports whether a member is up, and is known to have the log up to end.
+func (m *mesh) hasLog(id string, end logPosition) bool {
+	st, _ := m.get(id)
+	return st.up && !m.memory.of(id).before(end)
 }

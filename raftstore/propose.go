@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Propose appends data to the log and returns the leader's result of Apply, once
@@ -73,7 +75,7 @@ func (s *Store) forward(ctx context.Context, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := s.peers.call(ctx, leader, "Propose", request{Data: bytes.Clone(data)}) // it may be sent after the call has given up
+	reply, err := s.peers.call(ctx, leader, "Propose", wire.Request{Data: bytes.Clone(data)}) // it may be sent after the call has given up
 	if err != nil {
 		return nil, s.leaderStops(err)
 	}
@@ -96,21 +98,21 @@ func (s *Store) leaderStops(err error) error {
 
 // otherLeader returns the leader to forward to. It fails if the leader is unknown
 // or this node.
-func (s *Store) otherLeader() (Peer, error) {
+func (s *Store) otherLeader() (xPeer, error) {
 	m, _, ok := s.Leader()
 	if !ok {
-		err := s.checkAdmitted()
+		err := s.membership.checkAdmitted()
 		switch {
 		case err == nil:
 			err = ErrNoLeader
 		case errors.Is(err, ErrNotAdmitted): // there may be one soon
 			err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 		}
-		return Peer{}, err
+		return xPeer{}, err
 	}
 	if m.ID == s.cfg.NodeID {
 		// raft has only just changed its mind about this node.
-		return Peer{}, &NotLeaderError{}
+		return xPeer{}, &NotLeaderError{}
 	}
-	return Peer{m.ID, m.Addr}, nil
+	return xPeer{m.ID, m.Addr}, nil
 }

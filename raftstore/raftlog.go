@@ -14,13 +14,18 @@ import (
 // So neither that deletion nor that append may fail.
 type raftLog struct {
 	raft.LogStore
-	*patience
+	retrier *patience
 	applied func() uint64 // raft's AppliedIndex
 	stop    func(error)   // stops the node and doesn't return
 
 	truncated atomic.Bool // raft has deleted conflicting entries and is about to append
 	// marker is an entry that seems to conflict with the log, and that is not stored; see inbox.rewind.
 	marker atomic.Pointer[raft.Log]
+}
+
+// newRaftLog wraps a node's log. stop stops the node and doesn't return.
+func newRaftLog(node *raftNode, disk *nodeDisk, stop func(error)) *raftLog {
+	return &raftLog{LogStore: disk.log, retrier: &disk.dir.patience, stop: stop, applied: func() uint64 { return node.raft.AppliedIndex() }}
 }
 
 var _ raft.MonotonicLogStore = (*raftLog)(nil)
@@ -42,7 +47,7 @@ func (l *raftLog) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
 		return write() // a compaction, which the next one can make up for
 	}
-	err := l.insist("delete the end of the log", write)
+	err := l.retrier.insist("delete the end of the log", write)
 	switch applied := l.applied(); {
 	case last <= applied: // a caller may be waiting for a snapshot, so this goroutine must go on
 	case err != nil:
@@ -65,7 +70,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if !l.truncated.Swap(false) {
 		return l.LogStore.StoreLogs(entries)
 	}
-	err := l.insist("replace the end of the log", func() error {
+	err := l.retrier.insist("replace the end of the log", func() error {
 		err := l.LogStore.StoreLogs(entries)
 		if errors.Is(err, errBroken) { // it would never succeed
 			l.stop(err)

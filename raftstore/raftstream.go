@@ -8,6 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// streamLayer returns the connections of raft's NetworkTransport.
+func (m *mux) streamLayer() raft.StreamLayer { return raftStream{m} }
+
 type raftStream struct{ *mux }
 
 func (s raftStream) Accept() (net.Conn, error) {
@@ -27,11 +30,7 @@ func (s raftStream) Addr() net.Addr { return advertised(s.advertise) }
 func (s raftStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.life, timeout)
 	defer cancel()
-	conn, err := s.dial(ctx, kindRaft, string(addr), s.resolve(string(addr)))
-	if err != nil {
-		return nil, err
-	}
-	return &steadyConn{Conn: conn, limit: timeout, store: s.storeTime}, nil
+	return s.mux.dial(ctx, kindRaft, string(addr), s.node.MemberAt(string(addr)))
 }
 
 type advertised string

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Linearize waits until the local machine has applied everything that was
@@ -104,7 +106,7 @@ func (s *Store) readIndex(local bool) (logPosition, error) {
 	if err != nil {
 		return logPosition{}, err
 	}
-	reply, err := s.peers.call(ctx, leader, "ReadIndex", request{})
+	reply, err := s.peers.call(ctx, leader, "ReadIndex", wire.Request{})
 	if errors.Is(err, ErrOutcomeUnknown) {
 		// A read has no side effects, so its outcome doesn't matter.
 		return logPosition{}, ErrNoLeader

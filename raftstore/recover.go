@@ -42,13 +42,14 @@ const recoveryTerms = 1_000_000
 // Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 // Repeating such a recovery keeps the id, unless the members have changed since.
-func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
+func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
+	defer exportError(&err)
 	o, err := openOffline(dataDir, keyFile, nil)
 	if err != nil {
 		return err
 	}
 	defer o.close()
-	cfg := Config{NodeID: o.dir.meta.NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
+	cfg := Config{NodeID: o.dir.info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return err
 	}
@@ -62,8 +63,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) error {
 	if err != nil {
 		return err
 	}
-	if term := o.files.votes.rec.term; term > 0 && len(peers) > 1 {
-		if err := o.files.votes.SetUint64([]byte(keyTerm), term+recoveryTerms); err != nil {
+	if len(peers) > 1 {
+		if err := o.files.votes.skipTerms(recoveryTerms); err != nil {
 			return fmt.Errorf("raftstore: recover: %w", err)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // leader may do. Don't call Propose: the guarantees of Do don't apply to it.
 type Replicated[S, C, R any] struct {
 	*Store
-	machine *typedMachine[S, C, R]
+	machine *replicatedMachine[S, C, R]
 	writer  string // identifies this Replicated in the log
 	numbers numbers
 	latest  atomic.Uint64 // a log index at or after every command that Do has completed
@@ -53,7 +53,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	}
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
-	r := &Replicated[S, C, R]{machine: newTypedMachine(own, apply), writer: rand.Text()}
+	r := &Replicated[S, C, R]{machine: newReplicatedMachine(own, apply), writer: rand.Text()}
 	var err error
 	r.Store, err = Open(ctx, cfg, r.machine)
 	if err != nil {
@@ -69,8 +69,8 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 		}
 	}
 	for i, c := range conversions {
-		if c.to != state && c.to != command {
-			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.to, state, command)
+		if c.typed.to != state && c.typed.to != command {
+			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.to, state, command)
 		}
 	}
 	_, err := usesTimed(command)
@@ -201,9 +201,7 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	if err != nil {
 		return r.explain(ctx, err)
 	}
-	r.machine.mu.RLock()
-	defer r.machine.mu.RUnlock()
-	read(r.machine.value)
+	r.machine.view(read)
 	return nil
 }
 

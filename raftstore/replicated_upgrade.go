@@ -1,8 +1,6 @@
 package raftstore
 
 import (
-	"reflect"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -18,12 +16,7 @@ type Dropped struct{ dropped }
 type dropped = roundtrip.Dropped
 
 // Conversion reads a format of an earlier release; see Convert.
-type Conversion struct {
-	to reflect.Type
-	// read decodes data as the old type. exact reports whether the data appears to have been written from
-	// exactly that type. convert returns a pointer to the converted value.
-	read func(data []byte, notes roundtrip.Notes) (convert func() any, exact bool, err error)
-}
+type Conversion struct{ typed xConversion }
 
 // Convert returns a conversion for Config.Conversions. New is the state or command type of the
 // Replicated, and Old is what that type was in an earlier release.
@@ -33,9 +26,5 @@ type Conversion struct {
 // New, so a field whose meaning changes needs a new name. convert must be deterministic, and apply
 // must do with the new command what it did with the old.
 func Convert[Old, New any](convert func(Old) New) Conversion {
-	codec := roundtrip.NewCodec[Old](0)
-	return Conversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (func() any, bool, error) {
-		old, err := codec.Decode(data, notes)
-		return func() any { return new(convert(*old)) }, err == nil && codec.Wrote(old, data, notes), err
-	}}
+	return Conversion{xConvert(convert)}
 }

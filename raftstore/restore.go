@@ -28,7 +28,8 @@ const partSize = 256 << 10
 // Errors: *KeyError if this node lacks the key of the archive, ErrBadSnapshot, ErrWrongVersion,
 // ErrTooOld, errors from PrepareRestore, ErrNotLeader, ErrNoLeader, ErrClosed, the ctx error and disk
 // errors (nothing has changed; try again), ErrOutcomeUnknown.
-func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) error {
+func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) (err error) {
+	defer exportError(&err)
 	if !s.gate.enter() {
 		return ErrClosed
 	}
@@ -41,8 +42,8 @@ func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	if meta.Version > s.cfg.Version {
 		return fmt.Errorf("%w: the archive needs command version %d, but this release has %d", ErrTooOld, meta.Version, s.cfg.Version)
 	}
-	s.restoring.Lock() // the parts of two restores must not mix
-	defer s.restoring.Unlock()
+	s.leader.restoring.Lock() // the parts of two restores must not mix
+	defer s.leader.restoring.Unlock()
 	ep, term, err := s.lead(ctx)
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (s *Store) replaceState(ctx context.Context, ep *epoch, term uint64, state 
 	defer func() {
 		s.leadership.stop()
 		select {
-		case s.leadAgain <- struct{}{}:
+		case s.leader.leadAgain <- struct{}{}:
 		default:
 		}
 	}()
@@ -99,23 +100,23 @@ func (s *Store) replaceState(ctx context.Context, ep *epoch, term uint64, state 
 // receive checks an archive and returns its state. Until it is closed, the state is in
 // a temporary file in the data directory.
 func (s *Store) receive(r io.Reader) (_ *openedFile, meta ArchiveMeta, err error) {
-	f, err := os.CreateTemp(s.dir.path, restoreFiles)
+	f, err := os.CreateTemp(s.storage.dir.path, restoreFiles)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
 	}
 	defer f.Close()
 	defer os.Remove(f.Name()) // the open file remains
-	w, err := s.dir.keys.writer(f)
+	w, err := s.storage.dir.keys.writer(f)
 	if err != nil {
 		return nil, meta, err
 	}
-	if meta, err = s.dir.keys.readArchive(r, w, s.cfg.MachineName); err != nil {
+	if meta, err = readEncryptedArchive(s.storage.dir.keys, r, w, s.cfg.MachineName); err != nil {
 		return nil, meta, err
 	}
 	if err := w.Close(); err != nil {
 		return nil, meta, err
 	}
-	opened, err := s.dir.keys.open(f.Name())
+	opened, err := s.storage.dir.keys.open(f.Name())
 	return opened, meta, err
 }
 

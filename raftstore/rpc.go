@@ -2,9 +2,9 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"net"
-	"net/rpc"
-	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -13,21 +13,13 @@ import (
 // pair of nodes. All calls share one request and one reply type. The reply
 // carries an error code, so that the caller gets the same error.
 
-type (
-	request = wire.Request
-	reply   = wire.Reply
-)
-
 // service has the methods that peers can call on one connection. None of them forwards.
 type service struct {
-	s    *Store
-	conn context.Context // ends with the connection
-
-	mu    sync.Mutex
-	calls map[uint64]runningCall // calls that can be cancelled, by Request.Call
+	s *Store
+	*session
 }
 
-func (v *service) Propose(q *request, r *reply) error {
+func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if len(q.Data) > v.s.cfg.MaxCommandBytes {
 			return ErrTooLarge
@@ -36,7 +28,7 @@ func (v *service) Propose(q *request, r *reply) error {
 			return v.s.notLeader()
 		}
 		if m := v.s.fsm.typed; m != nil {
-			if err := m.accept(q.Data); err != nil {
+			if err := m.Accept(q.Data); err != nil {
 				return err
 			}
 		}
@@ -45,7 +37,7 @@ func (v *service) Propose(q *request, r *reply) error {
 	})
 }
 
-func (v *service) ReadIndex(q *request, r *reply) error {
+func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
 			return v.s.notLeader()
@@ -56,21 +48,23 @@ func (v *service) ReadIndex(q *request, r *reply) error {
 	})
 }
 
-func (v *service) Join(q *request, r *reply) error {
-	return v.run(q, r, func(ctx context.Context) error { return v.s.joinLocal(ctx, Peer{q.PeerID, q.PeerAddr}, q.Voter) })
+func (v *service) Join(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) error {
+		return v.s.membership.joinLocal(ctx, xPeer{q.PeerID, q.PeerAddr}, q.Voter)
+	})
 }
 
-func (v *service) Remove(q *request, r *reply) error {
+func (v *service) Remove(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) error { return v.s.removeLocal(ctx, q.PeerID) })
 }
 
-func (v *service) Transfer(q *request, r *reply) error {
+func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) error { return v.s.transferLocal(ctx, q.PeerID) })
 }
 
 // Admit is the only call that a node accepts before it is admitted.
-func (v *service) Admit(q *request, r *reply) error {
-	if err := v.s.admit(admission{q.Cluster, q.Version}); err != nil {
+func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
+	if err := v.s.membership.admit(admission{q.Cluster, q.Version}); err != nil {
 		fail(r, err)
 	}
 	return nil
@@ -78,54 +72,46 @@ func (v *service) Admit(q *request, r *reply) error {
 
 // Position returns this node's log position (see detector.go), its current problem if it has one, how many
 // voters it could serve (see handover.go), and its wall-clock time.
-func (v *service) Position(_ *request, r *reply) error {
+func (v *service) Position(_ *wire.Request, r *wire.Reply) error {
 	p := v.s.position()
 	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.trouble(), v.s.reach(), v.s.cfg.Clock().UnixMilli()
 	return nil
 }
 
 // run calls f with the call's context and puts its error into the reply.
-func (v *service) run(q *request, r *reply, f func(context.Context) error) error {
+func (v *service) run(q *wire.Request, r *wire.Reply, f func(context.Context) error) error {
 	if !v.s.gate.enter() {
 		fail(r, ErrClosed)
 		return nil
 	}
 	defer v.s.gate.leave()
-	if err := v.s.checkAdmitted(); err != nil {
+	if err := v.s.membership.checkAdmitted(); err != nil {
 		fail(r, err)
 		return nil
 	}
-	ctx := v.conn
-	if q.Call != 0 { // earlier releases don't cancel calls
-		ctx = v.call(q.Call).ctx
-		defer v.end(q.Call)
-	}
-	if q.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
-		defer cancel()
-	}
-	if err := f(ctx); err != nil {
+	if err := v.handle(q, f); err != nil {
 		fail(r, err)
 	}
 	return nil
 }
 
-func (s *Store) serveRPC(conn net.Conn, _ string) {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	srv := rpc.NewServer()
-	if err := srv.RegisterName("Store", &service{s: s, conn: ctx, calls: make(map[uint64]runningCall)}); err != nil {
-		panic(err) // a method of service has the wrong signature
+func fail(r *wire.Reply, err error) {
+	if e, ok := errors.AsType[*NotLeaderError](err); ok && !errors.Is(err, ErrOutcomeUnknown) {
+		setNotLeader(r, err, xPeer{e.LeaderID, e.LeaderAddr})
+		return
 	}
-	srv.ServeConn(&rpcConn{conn, cancel})
+	setReplyError(r, err)
+}
+
+func (s *Store) serveRPC(conn net.Conn, _ string) {
+	serveCalls(conn, func(calls *session) any { return &service{s, calls} })
 }
 
 func (s *Store) hello(to string) hello {
-	m := s.dir.info()
+	m := s.storage.dir.info()
 	h := hello{
-		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: s.cfg.Profile.announced(), Applied: s.AppliedIndex(),
-		Protocol: protocolVersion, Cluster: m.Cluster, Forgot: m.standing() != member, Remembers: s.memory.of(to), Leads: s.IsLeader(),
+		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: timers(s.cfg.Profile).announced(), Applied: s.AppliedIndex(),
+		Protocol: protocolVersion, Cluster: m.Cluster, Forgot: m.standing() != member, Remembers: s.mesh.memory.of(to), Leads: s.IsLeader(),
 		ClockMs: s.cfg.Clock().UnixMilli(),
 	}
 	if len(s.cfg.Peers) > 0 {
@@ -139,4 +125,11 @@ func (s *Store) hello(to string) hello {
 	}
 	h.Empty = m.standing() == newcomer && s.raft.LastIndex() == 0
 	return h
+}
+
+// observeHello takes over another member's log time.
+func (s *Store) observeHello(h hello) {
+	if s.fsm.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.dir.info().Cluster {
+		s.fsm.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
+	}
 }

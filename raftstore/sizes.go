@@ -4,21 +4,12 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Commands may have any size up to Config.MaxCommandBytes. So timeouts grow with the amount of data, and
 // memory is limited in bytes rather than entries.
-
-const (
-	// slowest is the minimum disk throughput that timeouts allow for, in bytes per second.
-	slowest = 10 << 20
-	// writeChunk is how many bytes a connection must send within one timeout.
-	writeChunk = 64 << 10
-	// maxSharedBytes is the maximum size of an entry with more than one command.
-	maxSharedBytes = 1 << 20
-	// maxReadAhead is how much of the log raft reads for one message.
-	maxReadAhead = 64 << 20
-)
 
 // steadyConn wraps a raft connection. raft sets one deadline for a whole call, regardless of its size;
 // steadyConn applies the timeout to each chunk of the request instead, and then to the response.
@@ -40,4 +31,18 @@ func (c *steadyConn) SetWriteDeadline(time.Time) error { return nil }
 func (c *steadyConn) SetReadDeadline(t time.Time) error {
 	c.wait.Store(int64(time.Until(t) + c.store))
 	return nil
+}
+
+// steadyStream makes each connection that raft dials a steadyConn.
+type steadyStream struct {
+	raft.StreamLayer
+	store time.Duration
+}
+
+func (s steadyStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	conn, err := s.StreamLayer.Dial(addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &steadyConn{Conn: conn, limit: timeout, store: s.store}, nil
 }

@@ -86,34 +86,36 @@ func writeSnapshot(w io.Writer, machine string, meta *raft.SnapshotMeta, state i
 // non-empty, machine must match the archive's. keyFile is like
 // Config.EncryptionKeyFile and needed only for an encrypted archive. The copied state
 // is valid only if the error is nil.
-func ReadArchive(r io.Reader, state io.Writer, machine, keyFile string) (ArchiveMeta, error) {
+func ReadArchive(r io.Reader, state io.Writer, machine, keyFile string) (_ ArchiveMeta, err error) {
+	defer exportError(&err)
 	keys, err := readKeys(keyFile)
 	if err != nil {
 		return ArchiveMeta{}, err
 	}
-	return keys.readArchive(r, state, machine)
+	return readEncryptedArchive(keys, r, state, machine)
 }
 
 // DecryptArchive returns the decrypted archive, for a cluster that lacks its key. keyFile is like
 // Config.EncryptionKeyFile.
-func DecryptArchive(r io.Reader, keyFile string) (io.Reader, error) {
+func DecryptArchive(r io.Reader, keyFile string) (_ io.Reader, err error) {
+	defer exportError(&err)
 	keys, err := readKeys(keyFile)
 	if err != nil {
 		return nil, err
 	}
-	return keys.decryptArchive(r)
+	return decryptArchive(keys, r)
 }
 
-func (r *keyring) decryptArchive(in io.Reader) (io.Reader, error) {
-	plain, err := r.reader(in)
-	if err != nil && !errors.As(err, new(*KeyError)) {
+func decryptArchive(keys *keyring, in io.Reader) (io.Reader, error) {
+	plain, err := keys.reader(in)
+	if err != nil && !errors.As(err, new(*xKeyError)) {
 		err = fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
 	return plain, err
 }
 
-func (r *keyring) readArchive(in io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
-	plain, err := r.decryptArchive(in)
+func readEncryptedArchive(keys *keyring, in io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
+	plain, err := decryptArchive(keys, in)
 	if err != nil {
 		return ArchiveMeta{}, err
 	}

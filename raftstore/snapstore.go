@@ -30,7 +30,7 @@ import (
 type snapshotStore struct {
 	raft.SnapshotStore
 	dir   string
-	hooks Hooks
+	hooks diskHook
 	keys  *keyring
 	old   []string // snapshots that are not encrypted with the first key; set by check
 
@@ -42,7 +42,7 @@ type snapshotStore struct {
 	log    *slog.Logger
 }
 
-func (d *dataDir) openSnapshots(cfg Config) (*snapshotStore, error) {
+func (d *dataDir) openSnapshots(cfg diskConfig) (*snapshotStore, error) {
 	if err := d.dropPartialSnapshots(); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (d *dataDir) openSnapshots(cfg Config) (*snapshotStore, error) {
 	// raft makes snapshots world-readable. Chmod fails if another user owns the directory; then its
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.path, snapshotsDir), 0o700)
-	s := &snapshotStore{SnapshotStore: fss, dir: filepath.Join(d.path, snapshotsDir), hooks: cfg.Hooks, keys: d.keys, patience: &d.patience, retain: cfg.SnapshotRetain, log: cfg.Logger}
+	s := &snapshotStore{SnapshotStore: fss, dir: filepath.Join(d.path, snapshotsDir), hooks: cfg.Hook, keys: d.keys, patience: &d.patience, retain: cfg.SnapshotRetain, log: cfg.Logger}
 	return s, errors.Join(s.check(), syncDir(d.path))
 }
 
@@ -70,7 +70,7 @@ func (s *snapshotStore) check() error {
 			continue
 		}
 		meta, state, err := s.open(e.Name())
-		if errors.As(err, new(*KeyError)) {
+		if errors.As(err, new(*xKeyError)) {
 			return err
 		}
 		if err == nil {
@@ -93,7 +93,7 @@ func (s *snapshotStore) check() error {
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration,
 	confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	var sink raft.SnapshotSink
-	err := s.hooks.disk(DiskOp{Kind: "snapshot"}, func() (err error) {
+	err := s.hooks.disk(writeOp{Kind: "snapshot"}, func() (err error) {
 		sink, err = s.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
 		return err
 	})
@@ -188,7 +188,7 @@ func (s *snapshotStore) remove(id string) error {
 	if err = errors.Join(err, syncDir(s.dir)); err != nil {
 		return err
 	}
-	return s.hooks.disk(DiskOp{Kind: "remove"}, func() error { return os.RemoveAll(path + ".tmp") })
+	return s.hooks.disk(writeOp{Kind: "remove"}, func() error { return os.RemoveAll(path + ".tmp") })
 }
 
 func (s *snapshotStore) copy(id string) error {

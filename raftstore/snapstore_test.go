@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -17,8 +18,8 @@ func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.close()
-	cfg := Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 1}
-	cfg.Hooks.Disk = func(op DiskOp, write func() error) error {
+	cfg := diskConfig{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 1}
+	cfg.Hook = func(op writeOp, write func() error) error {
 		if op.Kind != "remove" {
 			return write()
 		}
@@ -39,14 +40,14 @@ func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := writeStream(sink, &metadata{Cluster: "c"}, writeText("state")); err != nil {
+		if err := writeStream(sink, &metadata{Cluster: "c"}, writeSomeState); err != nil {
 			t.Fatal(err)
 		}
 		if err := sink.Close(); err != nil {
 			t.Errorf("snapshot %d failed because of an old one: %v", index, err)
 		}
 	}
-	cfg.Hooks = Hooks{}
+	cfg.Hook = nil
 	if s, err = d.openSnapshots(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func TestAFailedSnapshotIsNotThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.close()
-	s, err := d.openSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 2})
+	s, err := d.openSnapshots(diskConfig{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func TestAFailedSnapshotIsNotThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writeStream(sink, &metadata{Cluster: "c"}, writeText("state")); err != nil {
+	if err := writeStream(sink, &metadata{Cluster: "c"}, writeSomeState); err != nil {
 		t.Fatal(err)
 	}
 	inTheWay := filepath.Join(d.path, snapshotsDir, sink.ID()+".tmp", descriptionSum)
@@ -94,11 +95,16 @@ func TestOnlyTheUserOfTheNodeReadsItsSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.lock.Close()
-	s, err := d.openSnapshots(Config{Logger: slog.New(slog.DiscardHandler)})
+	s, err := d.openSnapshots(diskConfig{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(s.dir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
+}
+
+func writeSomeState(w io.Writer) error {
+	_, err := io.WriteString(w, "state")
+	return err
 }

@@ -12,9 +12,11 @@ import (
 // there is no error that raft could handle.
 type patientStable struct {
 	raft.StableStore
-	*patience
-	hooks Hooks
+	disk *nodeDisk
 }
+
+// newStable returns raft's store for a node's term and vote.
+func newStable(disk *nodeDisk) raft.StableStore { return &patientStable{disk.files.votes, disk} }
 
 func (s *patientStable) Set(key, val []byte) error {
 	return s.persist(func() error { return s.StableStore.Set(key, val) })
@@ -25,7 +27,7 @@ func (s *patientStable) SetUint64(key []byte, val uint64) error {
 }
 
 func (s *patientStable) persist(write func() error) error {
-	err := s.insist("save term or vote", func() error { return s.hooks.disk(DiskOp{Kind: "stable"}, write) })
+	err := s.disk.dir.patience.insist("save term or vote", func() error { return s.disk.hooks.disk(writeOp{Kind: "stable"}, write) })
 	if err != nil {
 		runtime.Goexit()
 	}

@@ -29,14 +29,14 @@ func (s *Store) watchCommits() {
 		committed := s.raft.CommitIndex()
 		if !s.IsLeader() || committed != last || committed >= s.raft.LastIndex() {
 			last, since = committed, time.Now()
-			if s.stall.Swap(nil) != nil {
+			if s.leader.stall.Swap(nil) != nil {
 				s.log.Info("raftstore: commits are no longer stalled")
 			}
 			continue
 		}
 		if time.Since(since) > silentAfter {
 			current := stall{since, s.whyNotCommitted(committed + 1)}
-			if s.stall.Swap(&current) == nil {
+			if s.leader.stall.Swap(&current) == nil {
 				s.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
 			}
 		}
@@ -47,11 +47,11 @@ func (s *Store) watchCommits() {
 func (s *Store) whyNotCommitted(index uint64) string {
 	var lack []string
 	for _, v := range s.voters() {
-		if id := string(v.ID); id != s.cfg.NodeID && s.memory.of(id).Index < index {
+		if id := string(v.ID); id != s.cfg.NodeID && s.mesh.memory.of(id).Index < index {
 			lack = append(lack, id)
 		}
 	}
 	var l raft.Log
-	_ = s.disk.GetLog(index, &l) // on error, only the reported size is wrong
+	_ = s.storage.log.GetLog(index, &l) // on error, only the reported size is wrong
 	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
 }

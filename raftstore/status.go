@@ -75,15 +75,15 @@ func (s *Store) Status() Status {
 	st := Status{
 		NodeID: s.cfg.NodeID, Role: role(s.raft.State()), Ready: ep != nil,
 		Term: s.raft.CurrentTerm(), Commit: s.raft.CommitIndex(), Applied: s.AppliedIndex(),
-		LastIndex: s.raft.LastIndex(), SnapshotAt: number(s.raft.Stats()["last_snapshot_index"]), Restores: s.fsm.restored.Load(),
+		LastIndex: s.raft.LastIndex(), SnapshotAt: s.snapshotIndex(), Restores: s.fsm.restored.Load(),
 		LeaderID: string(id), LeaderAddr: string(addr),
 	}
 	if st.Role != Leader {
 		st.LastContact = s.raft.LastContact()
 	}
-	st.MinVersion = s.minVersion()
-	st.Cluster = s.dir.info().Cluster
-	if err := s.checkAdmitted(); err != nil {
+	st.MinVersion = s.membership.minVersion()
+	st.Cluster = s.storage.dir.info().Cluster
+	if err := s.membership.checkAdmitted(); err != nil {
 		st.Waiting = err.Error()
 	}
 	for _, srv := range s.servers() {
@@ -101,7 +101,7 @@ func (s *Store) member(srv raft.Server) Member {
 	if m.ID == s.cfg.NodeID {
 		m.LastContact, m.Version = time.Now(), s.cfg.Version
 		m.Problem = s.trouble()
-		if err := s.checkAdmitted(); err != nil {
+		if err := s.membership.checkAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
 		m.Healthy = m.Problem == ""
@@ -111,28 +111,13 @@ func (s *Store) member(srv raft.Server) Member {
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version, m.Problem, m.ClockAhead = st.contact, st.hello.Version, st.problem, st.clock.aheadOf(s.cfg.Clock())
-	m.Healthy = st.up && time.Since(st.contact) < silentAfter
-	switch c := s.fsm.metadata.Load(); {
-	case !m.Healthy:
-	case st.hello.Forgot:
-		m.Healthy, m.Problem = false, "it has lost data and stays out of the cluster until a leader admits it again"
-	case st.trouble != "":
-		m.Healthy, m.Problem = false, st.trouble
-	case st.behind > 0 && time.Since(st.late) > silentAfter:
-		m.Healthy, m.Problem = false, fmt.Sprintf("it is %d log entries behind", st.behind)
-	case !st.connects():
-		m.Problem = fmt.Sprintf("it cannot connect to %s at %s", s.cfg.NodeID, s.addrOf(s.cfg.NodeID))
-	case st.echoes.flap():
-		m.Problem = fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", s.cfg.NodeID, flapsWithin)
-	case !m.Voter && c != nil && c.votes(m.ID):
-		m.Problem = "it gets its vote once it has caught up"
-	}
+	m.LastContact, m.Version, m.ClockAhead = st.contact, st.hello.Version, st.clockAhead(s.cfg.Clock())
+	m.Healthy, m.Problem = st.health(xPeer{s.id, s.addrOf(s.id)}, !m.Voter && s.membership.shouldVote(m.ID))
 	return m
 }
 
 // MinVersion returns Status().MinVersion at a fraction of the cost.
-func (s *Store) MinVersion() uint32 { return s.minVersion() }
+func (s *Store) MinVersion() uint32 { return s.membership.minVersion() }
 
 // LeaderID returns Status().LeaderID at a fraction of the cost.
 func (s *Store) LeaderID() string {
@@ -143,14 +128,11 @@ func (s *Store) LeaderID() string {
 // trouble returns why this node can't write its log, commit what it has written or
 // take a snapshot, or "".
 func (s *Store) trouble() string {
-	if st := s.stall.Load(); st != nil {
+	if st := s.leader.stall.Load(); st != nil {
 		return fmt.Sprintf("it leads, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
 	}
-	if why := s.dir.patience.trouble.Load(); why != nil {
-		return *why
-	}
-	if err := s.disk.trouble.Load(); err != nil {
-		return "it cannot write its log: " + (*err).Error()
+	if why := s.storage.problem(); why != "" {
+		return why
 	}
 	if err := s.fsm.unsaved.Load(); err != nil {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()

@@ -12,12 +12,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// logKind is a raftstore.LogStore.
+type logKind string
+
+// The log stores, as node.json names them.
+const (
+	xWAL  logKind = "wal"
+	xBolt logKind = "bolt"
+)
+
 const (
 	votesFile   = "votes.db"
 	segmentSize = 16 << 20 // of the WAL; files are preallocated at this size
 )
 
-var logPaths = map[LogStore]string{WAL: "wal", Bolt: "log.db"}
+var logPaths = map[logKind]string{xWAL: "wal", xBolt: "log.db"}
 
 // storage is what a node keeps on disk besides its snapshots: the log, and term
 // and vote.
@@ -34,7 +43,6 @@ func (s *storage) close() error { return errors.Join(s.end(), s.votes.close()) }
 
 // check reads the whole log. raft does the same at startup, but panics on damage.
 func (s *storage) check() error {
-	s.log.damaged = func(error) {} // the error is returned instead
 	first, err := s.log.FirstIndex()
 	if err != nil {
 		return err
@@ -53,7 +61,7 @@ func (s *storage) check() error {
 
 // openChecked opens the log and the votes at startup, and makes sure that every entry is readable and
 // encrypted with the first key, and that more can be appended.
-func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error) {
+func (d *dataDir) openChecked(want logKind, log *slog.Logger) (*storage, error) {
 	s, err := d.openStorage(want, log)
 	if err != nil {
 		return nil, err
@@ -69,11 +77,11 @@ func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error)
 	default:
 		return s, nil
 	}
-	other := WAL
-	if want == WAL {
-		other = Bolt
+	other := xWAL
+	if want == xWAL {
+		other = xBolt
 	}
-	for _, kind := range []LogStore{other, want} { // a log can't be copied onto itself
+	for _, kind := range []logKind{other, want} { // a log can't be copied onto itself
 		if s, err = d.convert(s, kind, log); err != nil {
 			return nil, err
 		}
@@ -83,7 +91,7 @@ func (d *dataDir) openChecked(want LogStore, log *slog.Logger) (*storage, error)
 
 // openStorage opens the log and the votes. If one of them is missing, the node
 // has lost data, and that is recorded.
-func (d *dataDir) openStorage(want LogStore, log *slog.Logger) (*storage, error) {
+func (d *dataDir) openStorage(want logKind, log *slog.Logger) (*storage, error) {
 	if d.meta.Format == 1 {
 		return d.openFormat1(want, log)
 	}
@@ -134,11 +142,11 @@ func (d *dataDir) has(name string) bool {
 }
 
 // openLog opens a log in format 2, in which every entry has a checksum.
-func (d *dataDir) openLog(kind LogStore) (*storage, error) {
+func (d *dataDir) openLog(kind logKind) (*storage, error) {
 	path := filepath.Join(d.path, logPaths[kind])
 	crypt := &encryptedLog{keys: d.keys}
-	s := &checkedLog{LogStore: crypt, path: path, whole: true}
-	if kind == Bolt {
+	s := &checkedLog{LogStore: crypt, path: path, checksums: d.hasCluster, whole: true}
+	if kind == xBolt {
 		bolt, err := openBolt(path)
 		if err != nil {
 			return nil, err

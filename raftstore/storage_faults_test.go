@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -18,12 +17,12 @@ type faultyLog struct {
 	*storage
 	t    *testing.T
 	path string
-	kind LogStore
+	kind logKind
 	dir  *dataDir
 	disk *diskfault.Disk
 }
 
-func newFaultyLog(t *testing.T, kind LogStore) *faultyLog {
+func newFaultyLog(t *testing.T, kind logKind) *faultyLog {
 	l := &faultyLog{t: t, path: t.TempDir(), kind: kind}
 	l.disk = diskfault.Watch(t, l.path)
 	l.open()
@@ -45,8 +44,7 @@ func (l *faultyLog) open() {
 	s, err := dir.openChecked(l.kind, slog.New(slog.DiscardHandler))
 	l.must(err)
 	l.dir, l.storage = dir, s
-	l.log.checksums = new(atomic.Bool)
-	l.log.checksums.Store(true)
+	l.log.checksums = func() bool { return true }
 }
 
 func (l *faultyLog) stop() {
@@ -93,7 +91,7 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 		return
 	}
 	// each runs a test with more and more working calls before the failure, until nothing fails.
-	each := func(name string, kind LogStore, test func(l *faultyLog, calls int)) {
+	each := func(name string, kind logKind, test func(l *faultyLog, calls int)) {
 		for calls, failed := 0, true; failed; calls++ {
 			failed = false
 			t.Run(fmt.Sprint(name, "/", kind, "/", calls), func(t *testing.T) {
@@ -104,7 +102,7 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 			})
 		}
 	}
-	for _, kind := range []LogStore{WAL, Bolt} {
+	for _, kind := range []logKind{xWAL, xBolt} {
 		each("a truncation is repeated", kind, func(l *faultyLog, calls int) {
 			l.dir.patience.start(slog.New(slog.DiscardHandler), nil)
 			l.disk.Plan(working(calls, diskfault.Tears, diskfault.Fails, diskfault.Fails)...)
@@ -130,7 +128,7 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 			l.wantTerms(visible)
 		})
 	}
-	each("a segment is full", WAL, func(l *faultyLog, calls int) {
+	each("a segment is full", xWAL, func(l *faultyLog, calls int) {
 		l.dir.patience.start(slog.New(slog.DiscardHandler), nil)
 		l.disk.Plan(working(2+3*calls, diskfault.Fails, diskfault.Fails, diskfault.Fails)...)
 		l.must(l.append(1, 5, 5, segmentSize))
@@ -150,4 +148,10 @@ func TestAShorterAppendErasesAFailedOne(t *testing.T) {
 	if end, err := endOfData(f); end != 5 || err != nil {
 		t.Errorf("the data ends at offset %d (%v), want 5", end, err)
 	}
+}
+
+func extent(l raft.LogStore) logRange {
+	first, _ := l.FirstIndex()
+	last, _ := l.LastIndex()
+	return logRange{first, last}
 }

@@ -14,7 +14,7 @@ func TestAFullDiskIsNoDamage(t *testing.T) {
 	if err := os.Symlink("/dev/full", path); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*DamagedError)) {
+	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*xDamagedError)) {
 		t.Errorf("%v", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -88,7 +87,7 @@ func TestADamagedNodeFileIsNoticed(t *testing.T) {
 		if err := os.WriteFile(file, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var damaged *DamagedError
+		var damaged *xDamagedError
 		if got, err := open(); err == nil && got != want || err != nil && !errors.As(err, &damaged) {
 			t.Errorf("%s is taken for %+v, %v", bad, got, err)
 		}
@@ -113,24 +112,24 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.close()
-	open := func(kind LogStore, sealed bool) *storage {
+	open := func(kind logKind, sealed bool) *storage {
 		t.Helper()
 		s, err := d.openStorage(kind, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.log.checksums, s.log.damaged = new(atomic.Bool), func(err error) { t.Error(err) }
-		s.log.checksums.Store(sealed)
+		s.log.damaged = func(err error) { t.Error(err) }
+		s.log.checksums = func() bool { return sealed }
 		return s
 	}
-	s := open(WAL, false)
+	s := open(xWAL, false)
 	vote(t, s)
 	fill(t, s, 1, 700)
 	if err := s.log.DeleteRange(1, 400); err != nil {
 		t.Fatal(err)
 	}
 	s.close()
-	s = open(WAL, false)
+	s = open(xWAL, false)
 	holds(t, s, 401, 700)
 	s.close()
 	if d.meta.Format != 1 || d.has("wal") {
@@ -140,13 +139,13 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := uint64(700)
-	for _, kind := range []LogStore{WAL, Bolt, WAL, WAL} {
+	for _, kind := range []logKind{xWAL, xBolt, xWAL, xWAL} {
 		s = open(kind, true)
 		holds(t, s, 401, last)
 		fill(t, s, last+1, last+1)
 		last++
 		s.close()
-		if d.meta.Log != kind || d.has(format1Log) || d.has(format1Votes) || d.has(logPaths[WAL]) != (kind == WAL) || d.has(logPaths[Bolt]) != (kind == Bolt) {
+		if d.meta.Log != kind || d.has(format1Log) || d.has(format1Votes) || d.has(logPaths[xWAL]) != (kind == xWAL) || d.has(logPaths[xBolt]) != (kind == xBolt) {
 			t.Errorf("after %s: %+v", kind, d.meta)
 		}
 	}
@@ -157,7 +156,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 
 // No matter which byte of a log changes, an entry is either correct or refused.
 func TestDamagedLogsGiveNothingWrong(t *testing.T) {
-	for _, kind := range []LogStore{WAL, Bolt} {
+	for _, kind := range []logKind{xWAL, xBolt} {
 		t.Run(string(kind), func(t *testing.T) {
 			d, err := openDataDir(filepath.Join(t.TempDir(), "n1"), "n1", &keyring{})
 			if err != nil {
@@ -168,8 +167,8 @@ func TestDamagedLogsGiveNothingWrong(t *testing.T) {
 			open := func() (*storage, error) {
 				s, err := d.openStorage(kind, slog.New(slog.DiscardHandler))
 				if err == nil {
-					s.log.checksums, s.log.damaged = new(atomic.Bool), func(err error) { damage = err }
-					s.log.checksums.Store(true)
+					s.log.damaged = func(err error) { damage = err }
+					s.log.checksums = func() bool { return true }
 				}
 				return s, err
 			}
@@ -181,7 +180,7 @@ func TestDamagedLogsGiveNothingWrong(t *testing.T) {
 			fill(t, s, 1, 3)
 			s.close()
 			file := filepath.Join(d.path, logPaths[kind])
-			if kind == WAL {
+			if kind == xWAL {
 				segments, _ := filepath.Glob(filepath.Join(file, "*.wal"))
 				file = segments[0]
 			}
@@ -198,7 +197,7 @@ func TestDamagedLogsGiveNothingWrong(t *testing.T) {
 				}
 				s, err := open()
 				if err != nil {
-					var damaged *DamagedError
+					var damaged *xDamagedError
 					if !errors.As(err, &damaged) {
 						t.Errorf("byte %d: %v", i, err)
 					}

@@ -53,10 +53,10 @@ func (h *streamHead) around() int64 {
 func readStreamHead(r io.Reader) (h streamHead, err error) {
 	var fixed [streamFixed]byte
 	if _, err := io.ReadFull(r, fixed[:]); err != nil {
-		return h, fmt.Errorf("%w: short header: %w", ErrBadSnapshot, err)
+		return h, fmt.Errorf("%w: short header: %w", xErrBadSnapshot, err)
 	}
 	if [7]byte(fixed[:7]) != streamMagic || fixed[7] == 0 || fixed[7] > 2 {
-		return h, fmt.Errorf("%w: snapshot header % x", ErrWrongVersion, fixed[:8])
+		return h, fmt.Errorf("%w: snapshot header % x", xErrWrongVersion, fixed[:8])
 	}
 	h.index, h.term = binary.BigEndian.Uint64(fixed[8:]), binary.BigEndian.Uint64(fixed[16:])
 	if fixed[7] == 1 {
@@ -64,15 +64,15 @@ func readStreamHead(r io.Reader) (h streamHead, err error) {
 	}
 	var n [4]byte
 	if _, err := io.ReadFull(r, n[:]); err != nil {
-		return h, fmt.Errorf("%w: short header: %w", ErrBadSnapshot, err)
+		return h, fmt.Errorf("%w: short header: %w", xErrBadSnapshot, err)
 	}
 	size := binary.BigEndian.Uint32(n[:])
 	if size > maxMetadata {
-		return h, fmt.Errorf("%w: metadata of %d bytes", ErrBadSnapshot, size)
+		return h, fmt.Errorf("%w: metadata of %d bytes", xErrBadSnapshot, size)
 	}
 	h.raw = make([]byte, size)
 	if _, err := io.ReadFull(r, h.raw); err != nil {
-		return h, fmt.Errorf("%w: short metadata: %w", ErrBadSnapshot, err)
+		return h, fmt.Errorf("%w: short metadata: %w", xErrBadSnapshot, err)
 	}
 	h.metadata, err = decodeMetadata(h.raw)
 	return h, err
@@ -136,7 +136,7 @@ func (l *lag) pass(p []byte) []byte {
 
 func (l *lag) check() error {
 	if len(l.last) != streamSum || binary.BigEndian.Uint32(l.last) != l.sum {
-		return fmt.Errorf("%w: %w", ErrBadSnapshot, errBroken)
+		return fmt.Errorf("%w: %w", xErrBadSnapshot, errBroken)
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func (c *streamCheck) need() int {
 func (c *streamCheck) check() error {
 	switch {
 	case !c.done:
-		return fmt.Errorf("%w: short header", ErrBadSnapshot)
+		return fmt.Errorf("%w: short header", xErrBadSnapshot)
 	case c.lag != nil:
 		return c.lag.check()
 	}

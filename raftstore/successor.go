@@ -11,17 +11,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 )
 
-// successor waits up to an election timeout for a voter to have the whole log. raft v1.7.3 would wait without
+// successor waits for the voter id, or any if id is empty, to have the whole log. raft v1.7.3 would wait without
 // a limit and reject all commands meanwhile, or even forever if this node lost leadership first
 // (https://github.com/hashicorp/raft/issues/696).
-func (s *Store) successor(ctx context.Context, id string) (raft.Server, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Profile.Election)
+func successor(ctx context.Context, n *raftNode, id string, limit time.Duration, has func(id string, end logPosition) bool) (raft.Server, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	all := s.position()
-	for s.IsLeader() {
-		for _, v := range s.voters() {
-			m, _ := s.mesh.get(string(v.ID))
-			if m.up && (id == "" || id == string(v.ID)) && !s.memory.of(string(v.ID)).before(all) {
+	all := n.position()
+	for n.leads() {
+		for _, v := range n.voters() {
+			if (id == "" || id == string(v.ID)) && has(string(v.ID), all) {
 				return v, nil
 			}
 		}
@@ -29,5 +28,5 @@ func (s *Store) successor(ctx context.Context, id string) (raft.Server, error) {
 			return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(id, "every other voter"))
 		}
 	}
-	return raft.Server{}, s.notLeader()
+	return raft.Server{}, n.notLeader()
 }

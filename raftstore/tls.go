@@ -11,16 +11,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 )
 
-// tlsFiles holds the parsed files of a TLSConfig.
+// tlsPaths is a raftstore.TLSConfig.
+type tlsPaths struct{ CertFile, KeyFile, CAFile string }
+
+// tlsFiles holds the parsed contents of those files.
 type tlsFiles struct {
-	cfg TLSConfig
+	cfg tlsPaths
 	id  string // the node id that new certificates must name
 
 	mu    sync.Mutex
 	cert  *tls.Certificate
 	ca    *x509.Certificate // the CA that signed cert; nil if it isn't in CAFile
 	roots *x509.CertPool
-	err   error // see Store.CertificatesError
+	err   error // see reloadError
 
 	// Used by refresh.
 	files   filewatch.Files
@@ -29,7 +32,7 @@ type tlsFiles struct {
 
 // newTLSFiles reads the files of node id. The initial certificate may name another node, because nobody
 // checks it in a single-node cluster. A reloaded certificate must name this node.
-func newTLSFiles(cfg TLSConfig, id string) (*tlsFiles, error) {
+func newTLSFiles(cfg tlsPaths, id string) (*tlsFiles, error) {
 	f := &tlsFiles{cfg: cfg, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}}}
 	contents, err := f.files.Changed()
 	if err != nil {
@@ -60,6 +63,20 @@ func (f *tlsFiles) refresh() (renewed bool, err error) {
 		f.setError(nil)
 	}
 	return renewed, nil
+}
+
+// certificates returns this node's certificate, and the CA that signed it or nil.
+func (f *tlsFiles) certificates() (own, ca *x509.Certificate) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.cert.Leaf, f.ca
+}
+
+// reloadError returns why the files' current contents cannot be used, or nil.
+func (f *tlsFiles) reloadError() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.err
 }
 
 func (f *tlsFiles) setError(err error) {
@@ -148,10 +165,10 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) e
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUntrusted, err)
+		return fmt.Errorf("%w: %w", xErrUntrusted, err)
 	}
 	if err := checkName(leaf, target); err != nil {
-		return fmt.Errorf("%w: %w", ErrUntrusted, err)
+		return fmt.Errorf("%w: %w", xErrUntrusted, err)
 	}
 	return nil
 }

@@ -2,12 +2,10 @@ package raftstore
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"strconv"
 	"sync"
 	"time"
@@ -18,17 +16,14 @@ import (
 // maxWriters is how many writers are remembered. A node becomes a new writer each time it starts.
 const maxWriters = 1000
 
-// typedMachine is the Machine of a Replicated.
+// typedMachine holds the state of a raftstore.Replicated.
 type typedMachine[S, C, R any] struct {
-	apply      func(*S, C) (R, error)
-	states     *format[S]
-	commands   *format[C]
-	results    roundtrip.Codec[R]
-	timed      bool // C embeds Timed
-	clock      LogClock
-	log        *slog.Logger
-	afterApply func(Entry, func() error)
-	halt       func(error)
+	apply    func(*S, C) (R, error)
+	states   *format[S]
+	commands *format[C]
+	results  roundtrip.Codec[R]
+	setTime  func(*C, time.Time)
+	cfg      typedConfig
 
 	mu    sync.RWMutex
 	value *S
@@ -36,30 +31,33 @@ type typedMachine[S, C, R any] struct {
 	changed chan struct{} // closed at the next change; nil if nobody waits
 }
 
-var _ interface {
-	typedExtras
-	Stamper
-	RestorePreparer
-} = (*typedMachine[int, int, int])(nil)
-
-func newTypedMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *typedMachine[S, C, R] {
-	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
-	m := &typedMachine[S, C, R]{
-		apply: apply, states: newFormat[S]("state", cfg), commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
-		clock: LogClock{Clock: cfg.Clock}, log: cfg.Logger, afterApply: cfg.Hooks.AfterApply, halt: func(err error) { panic(err) },
-		value: new(S), bookkeeping: bookkeeping{Writers: make(map[string]*writer)},
+// typedConfig has the settings of a machine.
+type typedConfig struct {
+	Version     uint32
+	Conversions []xConversion
+	Logger      *slog.Logger
+	// Clock is a raftstore.LogClock.
+	Clock interface {
+		Now() time.Time
+		Observe(stamp time.Time)
 	}
-	m.timed, _ = usesTimed(reflect.TypeFor[C]()) // Replicate reports the error
-	return m
 }
 
-func (m *typedMachine[S, C, R]) haltWith(halt func(error)) { m.halt = halt }
+// newTypedMachine returns an empty machine. setTime passes the log time to a command; it is nil if commands need none.
+func newTypedMachine[S, C, R any](cfg typedConfig, apply func(*S, C) (R, error), setTime func(*C, time.Time)) *typedMachine[S, C, R] {
+	return &typedMachine[S, C, R]{
+		apply: apply, setTime: setTime, cfg: cfg,
+		states: newFormat[S]("state", cfg), commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
+		value: new(S), bookkeeping: bookkeeping{Writers: make(map[string]*writer)},
+	}
+}
 
-func (m *typedMachine[S, C, R]) accept(data []byte) error {
+// Accept returns an error for a command that Apply would fail to read.
+func (m *typedMachine[S, C, R]) Accept(data []byte) error {
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.commands.Shape())) {
 		return nil
 	}
-	if _, err := m.decode(data); errors.Is(err, ErrDataLoss) {
+	if _, err := m.decode(data); errors.Is(err, xErrDataLoss) {
 		return fmt.Errorf("the leader cannot read the command: %w", err)
 	}
 	return nil
@@ -67,7 +65,7 @@ func (m *typedMachine[S, C, R]) accept(data []byte) error {
 
 var errNotACommand = errors.New("this is not a command of the program")
 
-// decode returns an entry's command, ErrDataLoss or errNotACommand.
+// decode returns an entry's command, xErrDataLoss or errNotACommand.
 func (m *typedMachine[S, C, R]) decode(data []byte) (c typedEntry[C], err error) {
 	if json.Unmarshal(data, &c) == nil && c.Shape == m.commands.Shape() && c.Writer != "" {
 		return c, nil
@@ -78,7 +76,7 @@ func (m *typedMachine[S, C, R]) decode(data []byte) (c typedEntry[C], err error)
 	}
 	command, err := m.commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set, Binary: raw.Binary})
 	switch {
-	case errors.Is(err, ErrDataLoss):
+	case errors.Is(err, xErrDataLoss):
 		return c, err
 	case err != nil:
 		return c, errNotACommand
@@ -86,26 +84,23 @@ func (m *typedMachine[S, C, R]) decode(data []byte) (c typedEntry[C], err error)
 	return typedEntry[C]{raw.entryHead, *command}, nil
 }
 
-// Apply implements Machine.
-func (m *typedMachine[S, C, R]) Apply(e Entry) []byte {
+// Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
+func (m *typedMachine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isCommand bool, err error) {
 	var answer typedAnswer
-	switch c, err := m.decode(e.Data); {
-	case errors.Is(err, ErrDataLoss):
-		m.halt(fmt.Errorf("log entry %d: %w", e.Index, err))
+	switch c, err := m.decode(data); {
+	case errors.Is(err, xErrDataLoss):
+		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
 	case err != nil:
 		answer = refusal(err)
 	default:
-		answer = m.once(e.Index, c)
-		answer.Index = e.Index
-		if m.afterApply != nil {
-			m.afterApply(e, m.checkState)
-		}
+		answer, isCommand = m.once(index, c), true
+		answer.Index = index
 	}
-	out, err := json.Marshal(answer)
+	out, err = json.Marshal(answer)
 	if err != nil {
 		panic(err) // can't fail: its parts are valid
 	}
-	return out
+	return out, isCommand, nil
 }
 
 // once executes a command, unless it has been executed already.
@@ -134,10 +129,8 @@ func (m *typedMachine[S, C, R]) once(index uint64, c typedEntry[C]) typedAnswer 
 			}
 		}
 	}
-	if m.timed {
-		if t := timedOf(&c.Command); t != nil {
-			t.setLogTime(now)
-		}
+	if m.setTime != nil {
+		m.setTime(&c.Command, now)
 	}
 	answer := m.execute(index, c.Command)
 	w.Results[c.Number] = answer
@@ -150,7 +143,7 @@ func (m *typedMachine[S, C, R]) execute(index uint64, command C) typedAnswer {
 	returned := false
 	defer func() {
 		if !returned {
-			m.log.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
+			m.cfg.Logger.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
 				"until a release of the program handles this command, for example by returning an error", "index", index)
 		}
 	}()
@@ -206,13 +199,13 @@ func (m *typedMachine[S, C, R]) check(fulfilled func(*S) bool) (bool, <-chan str
 	return false, m.changed
 }
 
-// Stamp implements Stamper.
+// Stamp adds the log time to an entry.
 func (m *typedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {
-	if !m.timed || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
+	if m.setTime == nil || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
 		return data
 	}
 	data = append(data[:len(data)-1], `,"time":`...)
-	return append(strconv.AppendInt(data, m.clock.Now().UnixMilli(), 10), '}')
+	return append(strconv.AppendInt(data, m.cfg.Clock.Now().UnixMilli(), 10), '}')
 }
 
 // advance moves the log time forward to an entry's timestamp, and returns the time for its command.
@@ -222,6 +215,13 @@ func (m *typedMachine[S, C, R]) advance(stampMs int64) time.Time {
 	}
 	m.TimeMs = max(m.TimeMs, stampMs)
 	now := time.UnixMilli(m.TimeMs).UTC()
-	m.clock.Observe(now)
+	m.cfg.Clock.Observe(now)
 	return now
+}
+
+// view calls read with the state.
+func (m *typedMachine[S, C, R]) view(read func(*S)) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	read(m.value)
 }

@@ -9,33 +9,27 @@ import (
 	"slices"
 )
 
-// Snapshot implements Machine. It fails unless Restore would bring back an equivalent state.
-func (m *typedMachine[S, C, R]) Snapshot() (Snapshot, error) {
+// Snapshot encodes the state. It fails unless Restore would bring back an equivalent state.
+func (m *typedMachine[S, C, R]) Snapshot() ([]byte, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	value, notes, err := m.states.EncodeState(m.value)
 	if err != nil {
-		return nil, fmt.Errorf("%w: in the state, %w", ErrDataLoss, err)
+		return nil, fmt.Errorf("%w: in the state, %w", xErrDataLoss, err)
 	}
 	return typedSnapshot{value, m.bookkeeping, notes}.encode()
 }
 
 // encode inserts the value by hand, because encoding/json would parse it again.
-func (s typedSnapshot) encode() (Snapshot, error) {
+func (s typedSnapshot) encode() ([]byte, error) {
 	value := s.Value
 	s.Value = nil
 	rest, err := json.Marshal(s)
 	rest = bytes.TrimPrefix(rest, []byte(`{"value":null`))
-	return encoded{bytes.NewReader(slices.Concat([]byte(`{"value":`), value, rest))}, err
+	return slices.Concat([]byte(`{"value":`), value, rest), err
 }
 
-// checkState is the check function passed to Hooks.AfterApply.
-func (m *typedMachine[S, C, R]) checkState() error {
-	_, err := m.Snapshot()
-	return err
-}
-
-// Restore implements Machine.
+// Restore replaces the state with a snapshot.
 func (m *typedMachine[S, C, R]) Restore(from io.Reader) error {
 	var stored typedSnapshot
 	if err := json.NewDecoder(from).Decode(&stored); err != nil {
@@ -56,13 +50,13 @@ func (m *typedMachine[S, C, R]) Restore(from io.Reader) error {
 	return nil
 }
 
-// PrepareRestore implements RestorePreparer. It refuses the archives of other programs.
-func (m *typedMachine[S, C, R]) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
+// PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
+func (m *typedMachine[S, C, R]) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, error) {
 	var stored typedSnapshot
 	if err := json.NewDecoder(state).Decode(&stored); err != nil || stored.Value == nil || stored.Writers == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
 	}
-	if a.Cluster == cluster {
+	if sameCluster {
 		if _, err := m.states.read(stored.Value, stored.Notes); err != nil {
 			return nil, err
 		}

@@ -11,26 +11,26 @@ import (
 
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
-	m := newTypedMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
-	if out := m.Apply(Entry{Index: 1, Data: []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)}); *m.value != 0 {
+	m := newTypedMachine(typedConfig{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil }, nil)
+	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value != 0 {
 		t.Errorf("it was executed: %s", out)
 	}
 }
 
 func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 	var log bytes.Buffer
-	m := newTypedMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil })
+	m := newTypedMachine(typedConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil }, nil)
 	defer func() {
 		if why := recover(); why == nil || !strings.Contains(log.String(), "index=7") || !strings.Contains(log.String(), "returning an error") {
 			t.Errorf("the panic is %v, and the log has %q", why, log.String())
 		}
 	}()
-	m.Apply(Entry{Index: 7, Data: []byte(`{"writer":"w","number":1,"command":0}`)})
+	m.Apply(7, []byte(`{"writer":"w","number":1,"command":0}`))
 }
 
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
-	m := newTypedMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })
+	m := newTypedMachine(typedConfig{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil }, nil)
 	entry := func(writer string, number, answered, since uint64, n int) typedEntry[int] {
 		return typedEntry[int]{entryHead{Writer: writer, Number: number, Answered: answered, Since: since}, n}
 	}
@@ -41,7 +41,8 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		index++
-		return strings.Replace(string(m.Apply(Entry{Index: index, Data: data})), fmt.Sprint(`,"index":`, index), "", 1)
+		out, _, _ := m.Apply(index, data)
+		return strings.Replace(string(out), fmt.Sprint(`,"index":`, index), "", 1)
 	}
 	want := func(what, got, want string) {
 		t.Helper()
@@ -58,11 +59,7 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var stored bytes.Buffer
-	if _, err := snapshot.WriteTo(&stored); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Restore(&stored); err != nil {
+	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
 		t.Fatal(err)
 	}
 	want("again after a restore", apply(first), `{"result":5}`)

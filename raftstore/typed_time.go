@@ -32,15 +32,13 @@ var _ timed = (*Timed)(nil)
 // node has heard of a command that embeds Timed, this is just the node's clock.
 func (r *Replicated[S, C, R]) Now() time.Time { return r.machine.clock.Now().UTC() }
 
-// timedOf returns the Timed of a command, which may be a struct or a pointer to one, or nil.
-func timedOf[C any](command *C) timed {
+// setLogTime sets the Timed of a command, which may be a struct or a pointer to one.
+func setLogTime[C any](command *C, now time.Time) {
 	if t, ok := any(command).(timed); ok {
-		return t
+		t.setLogTime(now)
+	} else if t, ok := any(*command).(timed); ok && !reflect.ValueOf(t).IsNil() {
+		t.setLogTime(now)
 	}
-	if t, ok := any(*command).(timed); ok && !reflect.ValueOf(t).IsNil() {
-		return t
-	}
-	return nil
 }
 
 // usesTimed reports whether commands of type t get the log time. It returns an error if they seem
@@ -88,7 +86,3 @@ func reachesTimed(t reflect.Type) bool {
 	}
 	return t == reflect.TypeFor[Timed]()
 }
-
-func (m *typedMachine[S, C, R]) keepsTime() bool { return m.timed }
-
-func (m *typedMachine[S, C, R]) logClock() *LogClock { return &m.clock }

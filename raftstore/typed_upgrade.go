@@ -11,22 +11,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
+// xConversion reads a format of an earlier release; see raftstore.Convert.
+type xConversion struct {
+	to reflect.Type
+	// read decodes data as the old type. exact reports whether the data appears to have been written from
+	// exactly that type. convert returns a pointer to the converted value.
+	read func(data []byte, notes roundtrip.Notes) (convert func() any, exact bool, err error)
+}
+
+// xConvert implements raftstore.Convert.
+func xConvert[Old, New any](convert func(Old) New) xConversion {
+	codec := roundtrip.NewCodec[Old](0)
+	return xConversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (func() any, bool, error) {
+		old, err := codec.Decode(data, notes)
+		return func() any { return new(convert(*old)) }, err == nil && codec.Wrote(old, data, notes), err
+	}}
+}
+
 // format reads and writes the states or the commands of a program.
 type format[T any] struct {
 	roundtrip.Codec[T]
 	what        string
-	conversions []Conversion
+	conversions []xConversion
 	log         *slog.Logger
 	warned      sync.Once
 }
 
-func newFormat[T any](what string, cfg Config) *format[T] {
-	others := func(c Conversion) bool { return c.to != reflect.TypeFor[T]() }
+func newFormat[T any](what string, cfg typedConfig) *format[T] {
+	others := func(c xConversion) bool { return c.to != reflect.TypeFor[T]() }
 	return &format[T]{Codec: roundtrip.NewCodec[T](cfg.Version), what: what, log: cfg.Logger,
 		conversions: slices.DeleteFunc(slices.Clone(cfg.Conversions), others)}
 }
 
-// readWhole decodes what any release of the program has stored, or fails with ErrDataLoss.
+// readWhole decodes what any release of the program has stored, or fails with xErrDataLoss.
 func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
 	v, err := f.Decode(data, notes)
 	if err == nil && (len(f.conversions) == 0 || f.Wrote(v, data, notes)) {
@@ -51,7 +68,7 @@ func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
 		return fitting().(*T), nil
 	}
 	return nil, fmt.Errorf("%w: in the %s, %w%s. If a later release of the program wrote this, upgrade this node. "+
-		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", ErrDataLoss, f.what, err, tried)
+		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", xErrDataLoss, f.what, err, tried)
 }
 
 // read is like readWhole, but tolerates losses in data without notes. Other nodes may already have read such

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Verification is a comparison of the members' states.
@@ -102,12 +103,12 @@ func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, er
 	members := s.servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := request{Index: at.Index, Term: at.Term, Version: s.cfg.Version}
+	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.cfg.Version}
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
 		wg.Go(func() {
-			switch sum, err := s.askChecksum(ctx, Peer{m.ID, string(srv.Address)}, q); {
+			switch sum, err := s.askChecksum(ctx, xPeer{m.ID, string(srv.Address)}, q); {
 			case err != nil:
 				m.Skipped = err.Error()
 			case len(sum) == 0:
@@ -129,7 +130,7 @@ func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, er
 }
 
 // askChecksum calls checksum on a member. A large state takes long, so it waits as long as the member is alive.
-func (s *Store) askChecksum(ctx context.Context, p Peer, q request) ([]byte, error) {
+func (s *Store) askChecksum(ctx context.Context, p xPeer, q wire.Request) ([]byte, error) {
 	if p.ID == s.cfg.NodeID {
 		return s.checksum(ctx, &q)
 	}
@@ -160,14 +161,14 @@ var (
 )
 
 // Checksum returns the checksum of the state at an index, or nothing if this node has passed it.
-func (v *service) Checksum(q *request, r *reply) error {
+func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		r.Data, err = v.s.checksum(ctx, q)
 		return err
 	})
 }
 
-func (s *Store) checksum(ctx context.Context, q *request) ([]byte, error) {
+func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 	if _, ok := s.fsm.machine.(Deterministic); !ok || q.Version != s.cfg.Version {
 		return nil, errOtherRelease
 	}
@@ -205,14 +206,14 @@ func (s *Store) announce(ctx context.Context, v Verification) {
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
 		if m.ID != s.cfg.NodeID && m.Skipped == "" {
-			wg.Go(func() { _, _ = s.peers.call(ctx, Peer{m.ID, s.addrOf(m.ID)}, "Verified", request{Data: data}) })
+			wg.Go(func() { _, _ = s.peers.call(ctx, xPeer{m.ID, s.addrOf(m.ID)}, "Verified", wire.Request{Data: data}) })
 		}
 	}
 	wg.Wait()
 }
 
 // Verified receives the result of another node's comparison.
-func (v *service) Verified(q *request, r *reply) error {
+func (v *service) Verified(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(context.Context) error {
 		var result Verification
 		if err := json.Unmarshal(q.Data, &result); err != nil {
@@ -251,7 +252,7 @@ func (s *Store) verifyRegularly() {
 // handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
 func (s *Store) handOverIfDifferent(ctx context.Context) {
 	for _, id := range s.findings.betterThan(s.cfg.NodeID) {
-		if s.askAble(ctx, Peer{id, s.addrOf(id)}) == nil && s.transferLocal(ctx, id) == nil {
+		if s.askAble(ctx, xPeer{id, s.addrOf(id)}) == nil && s.transferLocal(ctx, id) == nil {
 			s.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
 			return
 		}

@@ -7,15 +7,15 @@ import (
 // minVersion returns the command version that all members support. It reads node.json rather than the
 // metadata, which a node that has just started may not have applied yet. While any member runs a release
 // without metadata, it returns the lowest version that the members report.
-func (s *Store) minVersion() uint32 {
-	info := s.dir.info()
+func (m *membership) minVersion() uint32 {
+	info := m.dir.info()
 	if info.Version > 0 || info.Cluster != "" {
 		return max(info.Version, 1)
 	}
-	lowest, early := s.cfg.Version, false
-	for _, srv := range s.servers() {
-		if id := string(srv.ID); id != s.cfg.NodeID {
-			st, _ := s.mesh.get(id)
+	lowest, early := m.cfg.Version, false
+	for _, srv := range m.servers() {
+		if id := string(srv.ID); id != m.id {
+			st, _ := m.mesh.get(id)
 			lowest, early = min(lowest, st.hello.Version), early || st.hello.Protocol < protocolVersion
 		}
 	}
@@ -25,15 +25,15 @@ func (s *Store) minVersion() uint32 {
 	return max(lowest, 1)
 }
 
-// onMetadata is called on the Apply goroutine whenever metadata is committed.
-func (s *Store) onMetadata(c *metadata) {
-	if c.Version > s.cfg.Version {
-		s.stop(fmt.Errorf("%w: it needs command version %d, but this release has %d", ErrTooOld, c.Version, s.cfg.Version))
+// adopt records committed metadata in node.json. If it fails, the node must stop.
+func (m *membership) adopt(c *metadata) error {
+	if c.Version > m.cfg.Version {
+		return fmt.Errorf("%w: it needs command version %d, but this release has %d", xErrTooOld, c.Version, m.cfg.Version)
 	}
 	// After a restart, the log may begin with metadata older than node.json.
-	if err := s.dir.update(func(m *nodeMeta) { m.Cluster, m.Version = c.Cluster, max(m.Version, c.Version) }); err != nil {
-		s.stop(err)
+	if err := m.dir.update(func(info *nodeMeta) { info.Cluster, info.Version = c.Cluster, max(info.Version, c.Version) }); err != nil {
+		return err
 	}
-	s.checksums.Store(true)
-	s.leadership.wake()
+	m.leadership.wake()
+	return nil
 }

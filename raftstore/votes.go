@@ -67,6 +67,17 @@ func (v *votes) Set(key, val []byte) error {
 	return v.write(r)
 }
 
+// resetTerm undoes what a failed attempt to bootstrap has left.
+func (v *votes) resetTerm() error { return v.SetUint64([]byte(keyTerm), 0) }
+
+// skipTerms raises the term of a stopped node, if it has one.
+func (v *votes) skipTerms(n uint64) error {
+	if v.rec.term == 0 {
+		return nil
+	}
+	return v.SetUint64([]byte(keyTerm), v.rec.term+n)
+}
+
 func (v *votes) write(r voteRecord) error {
 	r.found = true
 	if err := v.save(r); err != nil {

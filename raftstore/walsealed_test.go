@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -20,11 +19,10 @@ func openWAL(t *testing.T, path string) (s *storage, end func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err = d.openChecked(WAL, slog.New(slog.DiscardHandler)); err != nil {
+	if s, err = d.openChecked(xWAL, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	s.log.checksums = new(atomic.Bool)
-	s.log.checksums.Store(true)
+	s.log.checksums = func() bool { return true }
 	return s, func() {
 		if err := s.close(); err != nil {
 			t.Error(err)
@@ -46,7 +44,7 @@ func TestCrashAfterTheAppendThatFillsASegment(t *testing.T) {
 				}
 			}
 			path := t.TempDir()
-			dir, want := filepath.Join(path, logPaths[WAL]), []*raft.Log{entry(1, 10), entry(2, segmentSize)}
+			dir, want := filepath.Join(path, logPaths[xWAL]), []*raft.Log{entry(1, 10), entry(2, segmentSize)}
 			s, end := openWAL(t, path)
 			must(s.log.StoreLog(want[0]))
 			before, err := os.ReadFile(filepath.Join(dir, "wal-meta.db"))
