@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // Damaged archives are refused with a typed error.
 func FuzzArchive(f *testing.F) {
 	var stream, good bytes.Buffer
-	if err := writeStream(&stream, &metadata{Cluster: "c", Version: 2}, writeState); err != nil {
+	if err := format.WriteSnapshot(&stream, &format.Metadata{Cluster: "c", Version: 2}, writeState); err != nil {
 		f.Fatal(err)
 	}
 	if err := writeSnapshot(&good, "m", &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
@@ -40,7 +43,7 @@ func FuzzArchive(f *testing.F) {
 func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
 	keys := archiveKeys(t)
 	var whole bytes.Buffer
-	w, err := keys.writer(&whole)
+	w, err := keys.Writer(&whole)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,13 +72,13 @@ func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
 	}
 }
 
-func archiveKeys(t *testing.T) *keyring {
+func archiveKeys(t *testing.T) *crypt.Keyring {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	keys, err := readKeys(file)
+	keys, err := crypt.ReadKeys(file)
 	if err != nil {
 		t.Fatal(err)
 	}

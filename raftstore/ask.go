@@ -12,10 +12,10 @@ import (
 // the log, and is meant for information that only the leader has. Errors: ErrNoLeader, ErrNotLeader,
 // ErrClosed, the ctx error, or an error with the text of the one from Config.Answer.
 func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return nil, ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	if s.IsLeader() {
 		return s.respond(ctx, question)
 	}
@@ -23,7 +23,7 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.peers.call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
+	r, err := s.peers.Call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
 	return r.Data, err
 }
 
@@ -38,7 +38,7 @@ func (s *Store) respond(ctx context.Context, question []byte) ([]byte, error) {
 func (v *service) Ask(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
-			return v.s.notLeader()
+			return v.s.node.NotLeader()
 		}
 		r.Data, err = v.s.respond(ctx, q.Data)
 		return err

@@ -18,20 +18,20 @@ func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) (err error) {
 	if _, err := s.Linearize(ctx); err != nil {
 		return err
 	}
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	id, err := s.takeSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	meta, rc, err := s.storage.snaps.Open(id)
+	meta, rc, err := s.storage.Snapshots.Open(id)
 	if err != nil {
 		return fmt.Errorf("raftstore: open snapshot: %w", err)
 	}
 	defer rc.Close()
-	out, err := s.storage.dir.keys.writer(w)
+	out, err := s.storage.Dir.Keys.Writer(w)
 	if err != nil {
 		return err
 	}
@@ -44,21 +44,21 @@ func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) (err error) {
 // takeSnapshot makes raft take a snapshot and returns the id of the newest one.
 func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
 	for {
-		disturbed, applied := s.fsm.disturbed.Load(), s.fsm.applied.get()
-		err := s.await(ctx, s.raft.Snapshot())
+		disturbed, applied := s.applier.disturbed.Load(), s.applier.applied.get()
+		err := s.node.Await(ctx, s.node.Raft.Snapshot())
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}
-		if ctx.Err() != nil || s.fsm.disturbed.Load() == disturbed {
-			return "", s.fsm.whyUnsaved(err)
+		if ctx.Err() != nil || s.applier.disturbed.Load() == disturbed {
+			return "", s.applier.snapshotCause(err)
 		}
-		if s.fsm.parts.Load() != nil { // until the restore ends, every snapshot is refused
-			if err := s.fsm.applied.wait(ctx, applied+1, s.closing); err != nil {
+		if s.applier.parts.Load() != nil { // until the restore ends, every snapshot is refused
+			if err := s.applier.applied.wait(ctx, applied+1, s.node.Closing); err != nil {
 				return "", err
 			}
 		}
 	}
-	list, err := s.storage.snaps.List()
+	list, err := s.storage.Snapshots.List()
 	if err != nil {
 		return "", fmt.Errorf("raftstore: list snapshots: %w", err)
 	}

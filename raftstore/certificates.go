@@ -21,17 +21,17 @@ func (s *Store) watchCertificates() {
 	for {
 		select {
 		case <-tick.C:
-		case <-s.stopped:
+		case <-s.node.Stopped:
 			return
 		}
-		renewed, err := s.mux.tls.refresh()
+		renewed, err := s.mux.TLS.Refresh()
 		if err != nil {
 			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
 		if renewed {
-			cert, _ := s.mux.tls.certificates()
+			cert, _ := s.mux.TLS.Certificates()
 			s.log.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
-			s.mesh.renewHello()
+			s.liveness.RenewHello()
 		}
 	}
 }
@@ -39,17 +39,17 @@ func (s *Store) watchCertificates() {
 // Certificates returns the certificate that this node presents to the others, and the CA of
 // TLSConfig.CAFile that has signed it. Without TLS, both are nil.
 func (s *Store) Certificates() (own, ca *x509.Certificate) {
-	if s.mux.tls == nil {
+	if s.mux.TLS == nil {
 		return nil, nil
 	}
-	return s.mux.tls.certificates()
+	return s.mux.TLS.Certificates()
 }
 
 // CertificatesError returns why the current contents of the files of TLSConfig cannot be used, or nil. Until they
 // can, the node keeps its old certificates.
 func (s *Store) CertificatesError() error {
-	if s.mux.tls == nil {
+	if s.mux.TLS == nil {
 		return nil
 	}
-	return s.mux.tls.reloadError()
+	return s.mux.TLS.ReloadError()
 }

@@ -40,7 +40,7 @@ func (s *Store) Close(ctx context.Context) error {
 // node can be opened again.
 func (s *Store) Crash() {
 	s.exit.crashed.Store(true)
-	s.mux.cut()
+	s.mux.Close()
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
 	s.Close(done)
@@ -49,20 +49,20 @@ func (s *Store) Crash() {
 func (s *Store) shutdown(ctx context.Context) error {
 	// 1. Refuse new calls and let running ones finish: they were promised an answer,
 	// and raft is still there to give it.
-	s.gate.close()
+	s.node.Gate.Close()
 	s.waitIdle(ctx)
 
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
 	if s.IsLeader() && !s.exit.crashed.Load() && ctx.Err() == nil {
-		if err := s.transferAway(ctx, ""); err != nil && len(s.voters()) > 1 {
+		if err := s.transferAway(ctx, ""); err != nil && len(s.node.Voters()) > 1 {
 			s.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
 		}
 	}
-	close(s.closing)
+	close(s.node.Closing)
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
-	s.leadership.end()
+	s.node.Leadership.End()
 	waitFor(ctx, stuckLimit, &s.leader.tasks)
 
 	// 4. raft completes futures only while it runs, so wait for the pending ones first. This is slow only on
@@ -71,11 +71,11 @@ func (s *Store) shutdown(ctx context.Context) error {
 
 	// 5. Stop our goroutines, then raft, then what they depend on. Cut connections
 	// before waiting for raft: a call to a peer must not delay its shutdown.
-	close(s.stopped)
-	shutdown := s.raft.Shutdown()
-	s.mux.cut()
-	s.trans.CloseStreams()
-	s.peers.close()
+	close(s.node.Stopped)
+	shutdown := s.node.Raft.Shutdown()
+	s.mux.Close()
+	s.transport.CloseStreams()
+	s.peers.Close()
 	down := make(chan error, 1)
 	go func() { down <- shutdown.Error() }()
 	var err error
@@ -84,19 +84,19 @@ func (s *Store) shutdown(ctx context.Context) error {
 	case <-time.After(stuckLimit + s.cfg.DiskDeadline):
 		s.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		s.metrics.unregister()
-		go func() { _, _ = <-down, s.storage.close(stuckLimit) }()
+		go func() { _, _ = <-down, s.storage.Close(stuckLimit) }()
 		return ErrDiskStalled
 	}
-	s.mux.wait()
-	waitFor(context.Background(), stuckLimit, &s.bg)
+	s.mux.Wait()
+	waitFor(context.Background(), stuckLimit, &s.node.Background)
 	s.metrics.unregister()
-	return errors.Join(err, s.storage.close(stuckLimit))
+	return errors.Join(err, s.storage.Close(stuckLimit))
 }
 
 // waitIdle waits for running calls. A crash doesn't wait; its callers get an error.
 func (s *Store) waitIdle(ctx context.Context) {
 	select {
-	case <-s.gate.idle:
+	case <-s.node.Gate.Idle:
 	case <-ctx.Done():
 	case <-time.After(stuckLimit):
 	}
@@ -106,13 +106,13 @@ func (s *Store) waitIdle(ctx context.Context) {
 func (s *Store) drainFutures() {
 	limit := time.After(stuckLimit)
 	select {
-	case <-s.gate.idle:
+	case <-s.node.Gate.Idle:
 	case <-limit:
 		s.log.Error("raftstore: timed out waiting for running calls")
 		return
 	}
-	answered := s.closeFutures()
-	if s.Err() != nil && s.fsm.whyHalted() == nil {
+	answered := s.node.CloseFutures()
+	if s.Err() != nil && s.applier.whyHalted() == nil {
 		return // raft completes them only once it has stopped
 	}
 	select {

@@ -16,7 +16,7 @@ import (
 // its own counting.
 
 const (
-	neverByItself = math.MaxInt64 // disables raft's own SnapshotThreshold
+	noSnapshotThreshold = math.MaxInt64 // disables raft's own SnapshotThreshold
 	// maxTrailing is the maximum size of the log kept behind a snapshot, in bytes.
 	maxTrailing = 64 << 20
 	// By default, a snapshot is due after minCommands, or after one command for every bytesPerCommand of the latest
@@ -41,7 +41,7 @@ func snapshotDue(commands, bytes, threshold uint64, latest func() uint64) bool {
 
 // latestSnapshotSize returns 0 if there is no snapshot, or if it cannot be read.
 func (s *Store) latestSnapshotSize() uint64 {
-	list, err := s.storage.snaps.List()
+	list, err := s.storage.Snapshots.List()
 	if err != nil || len(list) == 0 {
 		return 0
 	}
@@ -53,13 +53,13 @@ type tally struct{ entries, commands, bytes atomic.Uint64 }
 
 // compact takes snapshots until the node stops.
 func (s *Store) compact() {
-	t := &s.fsm.tally
+	t := &s.applier.tally
 	var entries, commands, bytes uint64 // at the last snapshot
 	for {
 		wait := s.cfg.SnapshotInterval + rand.N(s.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
 		case <-time.After(wait):
-		case <-s.stopped:
+		case <-s.node.Stopped:
 			return
 		}
 		if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, s.cfg.SnapshotThreshold, s.latestSnapshotSize) {
@@ -69,9 +69,9 @@ func (s *Store) compact() {
 		if size := t.bytes.Load() - bytes; size > 0 {
 			trailing = min(trailing, maxTrailing*(t.entries.Load()-entries)/size)
 		}
-		err := s.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
+		err := s.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 		if err == nil {
-			err = s.raft.Snapshot().Error() // raft logs failures
+			err = s.node.Raft.Snapshot().Error() // raft logs failures
 		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			entries, commands, bytes = t.entries.Load(), t.commands.Load(), t.bytes.Load()

@@ -10,6 +10,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
 // Peer is a node: its id, which never changes, and its address.
@@ -42,7 +46,7 @@ func ParseProfile(name string) (Profile, error) {
 	return Profile{}, fmt.Errorf("raftstore: unknown timer profile %q, use \"lan\" or \"wan\"", name)
 }
 
-func (p Profile) String() string { return timers(p).String() }
+func (p Profile) String() string { return liveness.Timers(p).String() }
 
 // Config describes a node. NodeID, DataDir and an address are required: BindAddr,
 // AdvertiseAddr, or the node's entry in Peers. Everything else has a default.
@@ -191,15 +195,15 @@ func (c Config) withDefaults() Config {
 func (c Config) Check() error {
 	err := c.withDefaults().validate()
 	if c.TLS != nil {
-		_, tlsErr := newTLSFiles(tlsPaths(*c.TLS), c.NodeID)
+		_, tlsErr := network.NewTLSFiles(network.TLSPaths(*c.TLS), c.NodeID)
 		err = errors.Join(err, tlsErr)
 	}
-	_, keysErr := readKeys(c.EncryptionKeyFile)
+	_, keysErr := crypt.ReadKeys(c.EncryptionKeyFile)
 	return errors.Join(err, keysErr)
 }
 
 func (c Config) validate() error {
-	if !validID(c.NodeID) {
+	if !network.ValidID(c.NodeID) {
 		return fmt.Errorf("raftstore: node id %q: need 1 to 63 of [A-Za-z0-9._-]", c.NodeID)
 	}
 	if c.DataDir == "" {
@@ -224,7 +228,7 @@ func (c Config) validatePeers() error {
 	}
 	ids, addrs := map[string]bool{}, map[string]bool{}
 	for _, p := range c.Peers {
-		if !validID(p.ID) || ids[p.ID] {
+		if !network.ValidID(p.ID) || ids[p.ID] {
 			return fmt.Errorf("raftstore: peer id %q is invalid or listed twice", p.ID)
 		}
 		if addrs[p.Addr] || (p.Addr == "" && len(c.Peers) > 1) {

@@ -3,6 +3,8 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // The errors of this package, for errors.Is. Each comment says whether the
@@ -14,70 +16,70 @@ var (
 
 	// ErrNoLeader: there is no known leader, or it can't be reached. Not executed.
 	// An election takes well under a second; try again.
-	ErrNoLeader = xErrNoLeader
+	ErrNoLeader = errs.ErrNoLeader
 
 	// ErrOutcomeUnknown: the command was on its way when leadership, the connection
 	// or the caller's context ended. It may have been executed, or may still be.
 	// Retrying is safe only if the machine deduplicates.
-	ErrOutcomeUnknown = xErrOutcomeUnknown
+	ErrOutcomeUnknown = errs.ErrOutcomeUnknown
 
 	// ErrClosed: the store is closed or closing. Not executed, unless
 	// ErrOutcomeUnknown is in the same chain.
-	ErrClosed = xErrClosed
+	ErrClosed = errs.ErrClosed
 
 	// ErrTooLarge: the command exceeds Config.MaxCommandBytes. Not executed.
-	ErrTooLarge = xErrTooLarge
+	ErrTooLarge = errs.ErrTooLarge
 
 	// ErrWrongNode: the data directory belongs to another node id, or a different
 	// node answers at an address.
-	ErrWrongNode = xErrWrongNode
+	ErrWrongNode = errs.ErrWrongNode
 
 	// ErrWrongVersion: the data directory or archive has a format that this binary
 	// doesn't know.
-	ErrWrongVersion = xErrWrongVersion
+	ErrWrongVersion = errs.ErrWrongVersion
 
 	// ErrLocked: another process or store has the data directory open.
-	ErrLocked = xErrLocked
+	ErrLocked = errs.ErrLocked
 
 	// ErrAddrInUse: BindAddr is already in use.
 	ErrAddrInUse = errors.New("raftstore: address already in use")
 
 	// ErrTimersDiffer: the joining node uses a different Profile.
-	ErrTimersDiffer = xErrTimersDiffer
+	ErrTimersDiffer = errs.ErrTimersDiffer
 
 	// ErrDiskStalled: a write to the log missed Config.DiskDeadline. For a command,
 	// it comes with ErrOutcomeUnknown.
-	ErrDiskStalled = xErrDiskStalled
+	ErrDiskStalled = errs.ErrDiskStalled
 
 	// ErrBadSnapshot: an archive is damaged, truncated or from another machine.
-	ErrBadSnapshot = xErrBadSnapshot
+	ErrBadSnapshot = errs.ErrBadSnapshot
 
 	// ErrNotTransferred: the next leader did not take over in time. Nothing has
 	// changed; try again.
-	ErrNotTransferred = xErrNotTransferred
+	ErrNotTransferred = errs.ErrNotTransferred
 
 	// ErrUnknownMember: there is no member with this id.
-	ErrUnknownMember = xErrUnknownMember
+	ErrUnknownMember = errs.ErrUnknownMember
 
 	// ErrNotAdmitted: the node doesn't belong to a cluster yet, or no longer does.
-	ErrNotAdmitted = xErrNotAdmitted
+	ErrNotAdmitted = errs.ErrNotAdmitted
 
 	// ErrRemoved: the node was removed from its cluster. Not executed.
-	ErrRemoved = xErrRemoved
+	ErrRemoved = errs.ErrRemoved
 
 	// ErrRefused: the other node refuses connections from this one; the text says why.
-	ErrRefused = xErrRefused
+	ErrRefused = errs.ErrRefused
 
 	// ErrWrongCluster: the other node belongs to a different cluster, or to none
 	// where it should.
-	ErrWrongCluster = xErrWrongCluster
+	ErrWrongCluster = errs.ErrWrongCluster
 
 	// ErrTooOld: the cluster uses commands that this binary doesn't know.
-	ErrTooOld = xErrTooOld
+	ErrTooOld = errs.ErrTooOld
 
 	// ErrDataLoss: storing or reading a value of a Replicated as JSON would lose or change a part of
 	// it; the text names that part. Not executed.
-	ErrDataLoss = xErrDataLoss
+	ErrDataLoss = errs.ErrDataLoss
 
 	// ErrResultLost: the command was executed, but its result can't be stored as JSON; the text names
 	// the part. ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
@@ -86,7 +88,7 @@ var (
 
 	// ErrUntrusted: the peer's certificate is not from our CA or doesn't name the
 	// node it claims to be.
-	ErrUntrusted = xErrUntrusted
+	ErrUntrusted = errs.ErrUntrusted
 )
 
 // DamagedError reports a damaged file. The node stops before it applies, serves
@@ -98,7 +100,7 @@ type DamagedError struct {
 	Err  error
 }
 
-func (e *DamagedError) Error() string { return (*xDamagedError)(e).Error() }
+func (e *DamagedError) Error() string { return (*errs.DamagedError)(e).Error() }
 
 func (e *DamagedError) Unwrap() error { return e.Err }
 
@@ -110,7 +112,7 @@ type KeyError struct {
 	File string // Config.EncryptionKeyFile
 }
 
-func (e *KeyError) Error() string { return (*xKeyError)(e).Error() }
+func (e *KeyError) Error() string { return (*errs.KeyError)(e).Error() }
 
 // NotLeaderError is ErrNotLeader with what the node knows about the leader. The
 // hint may be empty or stale.
@@ -132,10 +134,10 @@ func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 // exportError makes errors.As find a DamagedError or KeyError in an error from the internal packages. Every
 // exported function that reads stored data defers it.
 func exportError(err *error) {
-	if e, ok := errors.AsType[*xDamagedError](*err); ok {
+	if e, ok := errors.AsType[*errs.DamagedError](*err); ok {
 		*err = withExported(*err, e, (*DamagedError)(e))
 	}
-	if e, ok := errors.AsType[*xKeyError](*err); ok {
+	if e, ok := errors.AsType[*errs.KeyError](*err); ok {
 		*err = withExported(*err, e, (*KeyError)(e))
 	}
 }

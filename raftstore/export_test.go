@@ -4,12 +4,12 @@ import "github.com/hashicorp/raft"
 
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {
-	return s.gate.running()
+	return s.node.Gate.Running()
 }
 
 // Conns returns the number of open connections of a node.
 func (s *Store) Conns() int {
-	return s.mux.connections()
+	return s.mux.Connections()
 }
 
 // Waiting returns the number of commands that are not in an entry yet.
@@ -30,29 +30,29 @@ func (s *Store) UnderWay() int {
 // AppendBarriers appends entries without waiting for them to be committed.
 func (s *Store) AppendBarriers(n int) {
 	for range n {
-		s.raft.Barrier(0)
+		s.node.Raft.Barrier(0)
 	}
 }
 
 // SendSnapshot sends the latest snapshot to a node, as the leader does if it has missed acknowledgements.
 func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
-	list, err := s.storage.snaps.List()
+	list, err := s.storage.Snapshots.List()
 	if err != nil {
 		return false, err
 	}
-	meta, data, err := s.storage.snaps.Open(list[0].ID)
+	meta, data, err := s.storage.Snapshots.Open(list[0].ID)
 	if err != nil {
 		return false, err
 	}
 	defer data.Close()
 	q := raft.InstallSnapshotRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.cfg.NodeID), Addr: []byte(s.addr)},
-		Term:      s.raft.CurrentTerm(), Leader: []byte(s.addr), SnapshotVersion: meta.Version,
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.cfg.NodeID), Addr: []byte(s.node.Addr)},
+		Term:      s.node.Raft.CurrentTerm(), Leader: []byte(s.node.Addr), SnapshotVersion: meta.Version,
 		LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
 	}
 	var r raft.InstallSnapshotResponse
-	err = s.trans.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
+	err = s.transport.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
 	return r.Success, err
 }
 
@@ -71,5 +71,5 @@ func AppendOffline(dir, command string, n int) error {
 	for i := range entries {
 		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}
 	}
-	return o.files.log.StoreLogs(entries)
+	return o.files.Log.StoreLogs(entries)
 }

@@ -4,7 +4,7 @@ import "runtime"
 
 // fail shuts this node down because of err. While raft starts, Open returns the error instead.
 func (s *Store) fail(err error) {
-	if s.raft == nil {
+	if s.node.Raft == nil {
 		return
 	}
 	s.exit.failing.Do(func() {
@@ -20,7 +20,7 @@ func (s *Store) fail(err error) {
 // stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or
 // continue with bad data. It is used for a damaged log, for example.
 func (s *Store) stop(err error) {
-	if s.raft == nil {
+	if s.node.Raft == nil {
 		panic(unreadable{err}) // for openRaft
 	}
 	s.fail(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 var followerSeeds = flag.Int("follower-seeds", 6, "how many histories the TestAFollowerSurvives tests try for each kind of disk")
@@ -108,7 +109,7 @@ func (l *simLeader) write(changeMembers bool) {
 	if _, m := l.log.state(l.log.last()); e.Index == 1 || changeMembers && m.Index <= l.commit && l.log[l.commit].Term == l.term {
 		e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(configuration([]Peer{{"f", "f:1"}, {"l", fmt.Sprintf("l%d:%d", e.Term, e.Index)}}))
 	}
-	addChecksum(&e)
+	format.AddChecksum(&e)
 	l.log = append(l.log, e)
 }
 
@@ -188,10 +189,10 @@ func (w *world) disk(op DiskOp, write func() error) error {
 }
 
 func (w *world) restart() {
-	var had logPosition
+	var had format.Position
 	if w.node != nil {
 		w.say("restart")
-		had = w.node.position()
+		had = w.node.node.Position()
 		w.node.Crash()
 	}
 	w.plan()
@@ -206,7 +207,7 @@ func (w *world) restart() {
 	node, err := Open(w.t.Context(), w.cfg, w.machine)
 	w.must(err == nil, "open: %v", err)
 	w.node = node
-	w.must(!node.position().before(had), "the log ends at %v, but it had %v", node.position(), had)
+	w.must(!node.node.Position().Before(had), "the log ends at %v, but it had %v", node.node.Position(), had)
 }
 
 func (w *world) between(low, high uint64) uint64 { return low + w.Uint64N(high-low+1) }
@@ -252,7 +253,7 @@ func (w *world) step(failing bool) {
 	case n < 70:
 		prev := w.between(0, l.log.last())
 		if w.IntN(3) > 0 {
-			prev = min(l.log.last(), []uint64{w.node.raft.LastIndex(), w.node.raft.AppliedIndex()}[w.IntN(2)])
+			prev = min(l.log.last(), []uint64{w.node.node.Raft.LastIndex(), w.node.node.Raft.AppliedIndex()}[w.IntN(2)])
 		}
 		w.sendEntries(l, prev, w.between(0, 12), w.between(l.commit/2, l.commit))
 	case n < 82 && l.commit > 0:
@@ -260,7 +261,7 @@ func (w *world) step(failing bool) {
 	case n < 82:
 		l.write(false)
 	case n < 86:
-		w.say("own snapshot: %v", w.node.raft.Snapshot().Error())
+		w.say("own snapshot: %v", w.node.node.Raft.Snapshot().Error())
 	case n < 89:
 		w.restart()
 	default:
@@ -278,7 +279,7 @@ func (w *world) sendEntries(l *simLeader, prev, count, commit uint64) (uint64, *
 		q.Entries = append(q.Entries, &e)
 	}
 	w.say("leader %d sends what follows %d.%d, up to %d.%d, commit %d", l.term, q.PrevLogTerm, prev, l.log[end].Term, end, q.LeaderCommitIndex)
-	response := w.node.inbox.call(q, nil)
+	response := w.node.inbox.Call(q, nil)
 	r, ok := response.Response.(*raft.AppendEntriesResponse)
 	w.must(ok, "no response: %v", response.Error)
 	w.answered(l, end, r.Success)
@@ -288,7 +289,7 @@ func (w *world) sendEntries(l *simLeader, prev, count, commit uint64) (uint64, *
 // snapshot returns the message with the state after an entry.
 func (l *simLeader) snapshot(index uint64) (*raft.InstallSnapshotRequest, *bytes.Reader) {
 	text, members := l.log.state(index)
-	data := append(new(streamHead).encode(), text...)
+	data := append(new(format.SnapshotHeader).Encode(), text...)
 	return &raft.InstallSnapshotRequest{
 		RPCHeader: simHeader, SnapshotVersion: 1, Term: l.term, LastLogIndex: index, LastLogTerm: l.log[index].Term,
 		Configuration: members.Data, ConfigurationIndex: members.Index, Size: int64(len(data)),
@@ -297,22 +298,22 @@ func (l *simLeader) snapshot(index uint64) (*raft.InstallSnapshotRequest, *bytes
 
 func (w *world) sendSnapshot(l *simLeader, index uint64) bool {
 	w.say("leader %d sends snapshot %d.%d", l.term, l.log[index].Term, index)
-	before := w.node.raft.AppliedIndex()
+	before := w.node.node.Raft.AppliedIndex()
 	q, rest := l.snapshot(index)
-	response := w.node.inbox.install(q, rest)
+	response := w.node.inbox.Install(q, rest)
 	r, ok := response.Response.(*raft.InstallSnapshotResponse)
 	w.must(ok && rest.Len() == 0, "%d bytes are unread: %v", rest.Len(), response.Error)
-	w.must(w.node.raft.AppliedIndex() >= before, "the node went backwards")
+	w.must(w.node.node.Raft.AppliedIndex() >= before, "the node went backwards")
 	w.answered(l, index, r.Success)
 	return r.Success
 }
 
 // answered checks that the node has all that it acknowledges.
 func (w *world) answered(l *simLeader, index uint64, accepted bool) {
-	applied := w.node.raft.AppliedIndex()
-	first, _ := w.node.storage.log.FirstIndex()
-	last, _ := w.node.storage.log.LastIndex()
-	w.say("  accepted %v, applied %d, last %d, on disk %d to %d", accepted, applied, w.node.raft.LastIndex(), first, last)
+	applied := w.node.node.Raft.AppliedIndex()
+	first, _ := w.node.storage.Log.FirstIndex()
+	last, _ := w.node.storage.Log.LastIndex()
+	w.say("  accepted %v, applied %d, last %d, on disk %d to %d", accepted, applied, w.node.node.Raft.LastIndex(), first, last)
 	for i := applied + 1; accepted && i <= index; i++ {
 		w.must(w.onDisk(i).Term == l.log[i].Term, "the node acknowledged an entry that it lacks: %d", i)
 	}
@@ -320,21 +321,21 @@ func (w *world) answered(l *simLeader, index uint64, accepted bool) {
 
 // onDisk returns an entry, or a zero one if it is missing. It reads beneath the layer that stops the node at a gap.
 func (w *world) onDisk(index uint64) (e raft.Log) {
-	if w.node.storage.files.crypt.GetLog(index, &e) != nil {
+	if w.node.storage.Files.Unchecked.GetLog(index, &e) != nil {
 		return raft.Log{}
 	}
 	return e
 }
 
 func (w *world) check() {
-	applied := w.node.raft.AppliedIndex()
+	applied := w.node.node.Raft.AppliedIndex()
 	w.must(applied <= w.committed.last(), "an entry was applied but not committed: %d", applied)
-	w.must(w.node.fsm.applied.wait(w.t.Context(), applied, w.node.Failed()) == nil, "the node stopped: %v", w.node.Err())
+	w.must(w.node.applier.applied.wait(w.t.Context(), applied, w.node.Failed()) == nil, "the node stopped: %v", w.node.Err())
 	text, members := w.committed.state(applied)
 	w.must(bytes.Equal(w.machine.text, text), "wrong state: %q, want %q", w.machine.text, text)
 
 	current := members // the configuration in force: the latest in the log
-	for i := uint64(1); i <= w.node.raft.LastIndex(); i++ {
+	for i := uint64(1); i <= w.node.node.Raft.LastIndex(); i++ {
 		switch e := w.onDisk(i); {
 		case e.Index == 0:
 		case i <= applied:
@@ -343,7 +344,7 @@ func (w *world) check() {
 			current = e
 		}
 	}
-	got := raft.EncodeConfiguration(w.node.raft.GetConfiguration().Configuration())
+	got := raft.EncodeConfiguration(w.node.node.Raft.GetConfiguration().Configuration())
 	w.must(members.Index == 0 || bytes.Equal(got, current.Data), "wrong members: %v", raft.DecodeConfiguration(got))
 }
 
@@ -357,7 +358,7 @@ func (w *world) catchUp() {
 	snapshot, next := w.between(0, l.commit-1), w.between(1, l.commit+1)
 	oldest := w.between(0, snapshot) // the leader can send what follows this entry
 	w.say("catch up")
-	for tries := 0; w.node.raft.AppliedIndex() < l.commit; tries++ {
+	for tries := 0; w.node.node.Raft.AppliedIndex() < l.commit; tries++ {
 		w.must(tries < 20+4*len(l.log), "the node is stuck")
 		if next <= oldest {
 			if w.sendSnapshot(l, snapshot) {

@@ -8,7 +8,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // ErrNoneAble means that no other node is able to lead.
@@ -22,11 +25,11 @@ const ableLimit = 5 * time.Second
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
 	if !s.IsLeader() {
-		return s.notLeader()
+		return s.node.NotLeader()
 	}
 	var why []error
-	for _, srv := range s.voters() {
-		p := peerOf(srv)
+	for _, srv := range s.node.Voters() {
+		p := raftnode.PeerOf(srv)
 		if p.ID == s.cfg.NodeID {
 			continue
 		}
@@ -42,10 +45,10 @@ func (s *Store) HandOver(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(why...))
 }
 
-func (s *Store) askAble(ctx context.Context, p xPeer) error {
+func (s *Store) askAble(ctx context.Context, p raftnode.Peer) error {
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	_, err := s.peers.call(ctx, p, "Able", wire.Request{})
+	_, err := s.peers.Call(ctx, p, "Able", wire.Request{})
 	return err
 }
 
@@ -66,11 +69,11 @@ func (s *Store) able(ctx context.Context) error {
 // connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
 // such handover raises the leader's count, so leadership can't go around in circles.
 
-// reach returns how many voters this node could serve as the leader.
-func (s *Store) reach() int {
+// reachableVoters returns how many voters this node could serve as the leader.
+func (s *Store) reachableVoters() int {
 	n := 0
-	for _, srv := range s.voters() {
-		if st, _ := s.mesh.get(string(srv.ID)); string(srv.ID) == s.cfg.NodeID || st.up && st.connects() {
+	for _, srv := range s.node.Voters() {
+		if st, _ := s.liveness.Member(string(srv.ID)); string(srv.ID) == s.cfg.NodeID || st.Up && st.Connects() {
 			n++
 		}
 	}
@@ -80,19 +83,19 @@ func (s *Store) reach() int {
 // couldServeMore reports whether the voter that sent this reply could lead, and would serve more nodes than
 // this one.
 func (s *Store) couldServeMore(id string, r wire.Reply) bool {
-	return r.Reach > s.reach() && r.Reach > len(s.voters())/2 && r.Detail == "" && s.isVoter(id)
+	return r.Reach > s.reachableVoters() && r.Reach > len(s.node.Voters())/2 && r.Detail == "" && s.node.IsVoter(id)
 }
 
 // yield transfers leadership to p, unless only this node is able to lead.
-func (s *Store) yield(p xPeer) {
+func (s *Store) yield(p raftnode.Peer) {
 	if !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
 		return
 	}
 	defer s.leader.restoring.Unlock()
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*ableLimit)
 	defer cancel()
 	err := s.askAble(ctx, p)
@@ -111,13 +114,13 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 
 func (s *Store) transferLocal(ctx context.Context, toID string) error {
 	if !s.IsLeader() {
-		return s.notLeader()
+		return s.node.NotLeader()
 	}
 	if toID == s.cfg.NodeID {
 		return nil
 	}
 	if toID != "" {
-		if srv, ok := s.server(toID); !ok {
+		if srv, ok := s.node.Server(toID); !ok {
 			return fmt.Errorf("%w: %q", ErrUnknownMember, toID)
 		} else if srv.Suffrage != raft.Voter {
 			return fmt.Errorf("raftstore: %q has no vote and cannot lead", toID)
@@ -128,12 +131,12 @@ func (s *Store) transferLocal(ctx context.Context, toID string) error {
 
 // transferAway hands leadership over to a voter, or to any of them if toID is empty.
 func (s *Store) transferAway(ctx context.Context, toID string) error {
-	if len(s.voters()) < 2 {
+	if len(s.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := successor(ctx, s.raftNode, toID, s.cfg.Profile.Election, s.mesh.hasLog)
+	to, err := workaround.AwaitSuccessor(ctx, s.node, toID, s.cfg.Profile.Election, s.liveness.HasLog)
 	if err == nil {
-		err = s.await(ctx, s.raft.LeadershipTransferToServer(to.ID, to.Address))
+		err = s.node.Await(ctx, s.node.Raft.LeadershipTransferToServer(to.ID, to.Address))
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
@@ -148,37 +151,37 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 func (s *Store) diskFailed(err error) {
 	led := s.IsLeader()
 	s.log.Error("raftstore: write to the raft log failed", "leader", led, "error", err)
-	if !led || !s.gate.enter() {
+	if !led || !s.node.Gate.Enter() {
 		return
 	}
-	s.bg.Go(func() {
-		defer s.gate.leave()
+	s.node.Background.Go(func() {
+		defer s.node.Gate.Leave()
 		var best string
-		var at logPosition
-		for id, pos := range s.mesh.positions("") {
-			if best == "" || at.before(pos) {
+		var at format.Position
+		for id, pos := range s.liveness.Positions("") {
+			if best == "" || at.Before(pos) {
 				best, at = id, pos
 			}
 		}
-		if addr := s.addrOf(best); addr != "" {
-			if err := s.timeoutNow(xPeer{best, addr}); err != nil {
+		if addr := s.node.AddrOf(best); addr != "" {
+			if err := s.timeoutNow(raftnode.Peer{ID: best, Addr: addr}); err != nil {
 				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
 			}
 		}
 	})
 }
 
-func (s *Store) timeoutNow(p xPeer) error {
+func (s *Store) timeoutNow(p raftnode.Peer) error {
 	q := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
 		ID:              []byte(s.cfg.NodeID),
-		Addr:            []byte(s.addr),
+		Addr:            []byte(s.node.Addr),
 	}}
-	return s.trans.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), &q, &raft.TimeoutNowResponse{})
+	return s.transport.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), &q, &raft.TimeoutNowResponse{})
 }
 
 // campaign makes this node stand for election now, as if its timer had fired.
 func (s *Store) campaign() error {
 	s.metrics.takeovers.Inc()
-	return s.timeoutNow(xPeer{s.id, s.addr})
+	return s.timeoutNow(raftnode.Peer{ID: s.node.ID, Addr: s.node.Addr})
 }

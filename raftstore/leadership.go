@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // leaderState is what a node keeps for the times when it leads.
@@ -24,9 +27,9 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 	leads := false
 	for {
 		select {
-		case leads = <-s.raft.LeaderCh():
+		case leads = <-s.node.Raft.LeaderCh():
 			if !leads {
-				s.leadership.stop()
+				s.node.Leadership.Stop()
 				continue
 			}
 			// true after true means that leadership was lost and regained in between.
@@ -37,18 +40,18 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 				s.beginEpoch()
 			}
 		case <-events:
-			s.leadership.wake()
-			s.mesh.nudge()
-		case <-s.stopped:
-			s.leadership.end()
+			s.node.Leadership.Wake()
+			s.liveness.Refresh()
+		case <-s.node.Stopped:
+			s.node.Leadership.End()
 			return
 		}
 	}
 }
 
 func (s *Store) beginEpoch() {
-	if ep := s.leadership.begin(); ep != nil {
-		s.bg.Go(func() { s.confirmLeadership(ep) })
+	if ep := s.node.Leadership.Begin(); ep != nil {
+		s.node.Background.Go(func() { s.confirmLeadership(ep) })
 	}
 }
 
@@ -56,14 +59,14 @@ func (s *Store) beginEpoch() {
 // everything that any earlier leader acknowledged. It retries for as long as this
 // node leads, because giving up would leave a leader that serves nothing. In a
 // new cluster, it then waits until the founders have their votes.
-func (s *Store) confirmLeadership(ep *epoch) {
-	for ep.ctx.Err() == nil {
-		term, err := s.tick(ep.ctx)
+func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
+	for ep.Ctx.Err() == nil {
+		term, err := s.tick(ep.Ctx)
 		if err == nil {
-			s.bg.Go(func() { s.membership.maintainMembers(ep) })
-			if s.membership.awaitFounders(ep.ctx) {
+			s.node.Background.Go(func() { s.membership.MaintainMembers(ep) })
+			if s.membership.AwaitFounders(ep.Ctx) {
 				s.log.Info("raftstore: leading", "term", term)
-				s.leadership.confirm(ep, term)
+				s.node.Leadership.Confirm(ep, term)
 			}
 			return
 		}
@@ -71,7 +74,7 @@ func (s *Store) confirmLeadership(ep *epoch) {
 			return
 		}
 		select {
-		case <-ep.ctx.Done():
+		case <-ep.Ctx.Done():
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
@@ -79,7 +82,7 @@ func (s *Store) confirmLeadership(ep *epoch) {
 
 // tick commits an empty entry and returns its term.
 func (s *Store) tick(ctx context.Context) (uint64, error) {
-	result, err := s.commit(ctx, raft.Log{Extensions: []byte{entryTick}})
+	result, err := s.node.Commit(ctx, raft.Log{Extensions: []byte{format.EntryTick}})
 	term, _ := result.(uint64)
 	return term, err
 }
@@ -87,22 +90,22 @@ func (s *Store) tick(ctx context.Context) (uint64, error) {
 // Leader returns the leader known to this node, and this node's term. It may be
 // outdated; ok is false if no leader is known.
 func (s *Store) Leader() (m Member, term uint64, ok bool) {
-	leader := s.knownLeader()
+	leader := s.node.Leader()
 	if leader.ID == "" {
-		return Member{}, s.raft.CurrentTerm(), false
+		return Member{}, s.node.Raft.CurrentTerm(), false
 	}
-	return Member{ID: leader.ID, Addr: leader.Addr, Voter: true}, s.raft.CurrentTerm(), true
+	return Member{ID: leader.ID, Addr: leader.Addr, Voter: true}, s.node.Raft.CurrentTerm(), true
 }
 
 // WaitLeader waits until this node knows a leader. If that is this node, it also
 // waits until it is ready to serve.
 func (s *Store) WaitLeader(ctx context.Context) error {
 	for {
-		ep, _, changed := s.leadership.watch()
+		ep, _, changed := s.node.Leadership.Watch()
 		if m, _, ok := s.Leader(); ok && (m.ID != s.cfg.NodeID || ep != nil) {
 			return nil
 		}
-		if err := s.waitChange(ctx, changed); err != nil {
+		if err := s.node.WaitChange(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -112,12 +115,12 @@ func (s *Store) WaitLeader(ctx context.Context) error {
 // at some moment during the call. Otherwise it returns ErrNotLeader, ErrClosed or
 // the ctx error.
 func (s *Store) VerifyLeader(ctx context.Context) error {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	if !s.IsLeader() {
-		return s.notLeader()
+		return s.node.NotLeader()
 	}
 	_, err := s.reads.join(ctx, s, true)
 	return err
@@ -136,23 +139,23 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 // RunWhileLeader returns the ctx error when ctx ends, or ErrClosed when the store
 // closes, after lead has returned.
 func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Context, term uint64) error) error {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
 	s.leader.tasks.Add(1)
-	s.gate.leave()
+	s.node.Gate.Leave()
 	defer s.leader.tasks.Done()
 	backoff := 100 * time.Millisecond
 	for {
-		ep, term, changed := s.leadership.watch()
-		if ep == nil || !s.leadership.enter(ep) {
-			if err := s.waitChange(ctx, changed); err != nil {
+		ep, term, changed := s.node.Leadership.Watch()
+		if ep == nil || !s.node.Leadership.Enter(ep) {
+			if err := s.node.WaitChange(ctx, changed); err != nil {
 				return err
 			}
 			continue
 		}
 		done := s.runEpoch(ctx, ep, term, lead)
-		ep.tasks.Done()
+		ep.Tasks.Done()
 		if done {
 			backoff = 100 * time.Millisecond
 		} else {
@@ -166,11 +169,11 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 }
 
 // runEpoch calls lead and waits for the epoch to end. It returns false if lead fails before that.
-func (s *Store) runEpoch(ctx context.Context, ep *epoch, term uint64, lead func(context.Context, uint64) error) bool {
+func (s *Store) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(ep.ctx, cancel)()
-	if err := lead(ctx, term); err != nil && ctx.Err() == nil && ep.ctx.Err() == nil {
+	defer context.AfterFunc(ep.Ctx, cancel)()
+	if err := lead(ctx, term); err != nil && ctx.Err() == nil && ep.Ctx.Err() == nil {
 		s.log.Error("raftstore: leader task failed; giving up leadership", "term", term, "error", err)
 		return false
 	}
@@ -179,14 +182,14 @@ func (s *Store) runEpoch(ctx context.Context, ep *epoch, term uint64, lead func(
 }
 
 // passOn transfers leadership. If no other node takes over, it backs off before returning.
-func (s *Store) passOn(ctx context.Context, ep *epoch, backoff time.Duration) {
+func (s *Store) passOn(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
 	if ctx.Err() == nil && s.transferAway(ctx, "") == nil {
 		return
 	}
 	select {
 	case <-time.After(backoff):
-	case <-ep.ctx.Done():
+	case <-ep.Ctx.Done():
 	case <-ctx.Done():
-	case <-s.closing:
+	case <-s.node.Closing:
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -22,10 +24,10 @@ import (
 // ErrNotLeader, ErrNoLeader, the ctx error; ErrOutcomeUnknown if leadership was
 // lost meanwhile. Retrying is safe.
 func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
-	if !validID(p.ID) || p.Addr == "" {
+	if !network.ValidID(p.ID) || p.Addr == "" {
 		return fmt.Errorf("raftstore: join %q at %q: need an id of [A-Za-z0-9._-] and an address", p.ID, p.Addr)
 	}
-	return s.onLeader(ctx, "Join", wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}, func() error { return s.membership.joinLocal(ctx, xPeer(p), voter) })
+	return s.onLeader(ctx, "Join", wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}, func() error { return s.membership.Join(ctx, raftnode.Peer(p), voter) })
 }
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
@@ -55,10 +57,10 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 
 // onLeader runs local if this node leads, or else calls method on the leader.
 func (s *Store) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	if s.IsLeader() {
 		return local()
 	}
@@ -66,19 +68,19 @@ func (s *Store) onLeader(ctx context.Context, method string, q wire.Request, loc
 	if err != nil {
 		return err
 	}
-	_, err = s.peers.call(ctx, leader, method, q)
+	_, err = s.peers.Call(ctx, leader, method, q)
 	return err
 }
 
 func (s *Store) removeLocal(ctx context.Context, id string) error {
-	if _, _, err := s.waitConfirmed(ctx); err != nil {
+	if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	srv, ok := s.server(id)
+	srv, ok := s.node.Server(id)
 	if !ok {
 		return fmt.Errorf("%w: %q", ErrUnknownMember, id)
 	}
-	if voters := s.voters(); srv.Suffrage == raft.Voter && len(voters) == 1 {
+	if voters := s.node.Voters(); srv.Suffrage == raft.Voter && len(voters) == 1 {
 		return fmt.Errorf("raftstore: %s is the only voter; removing it would end the cluster", id)
 	}
 	if id == s.cfg.NodeID {
@@ -91,5 +93,5 @@ func (s *Store) removeLocal(ctx context.Context, id string) error {
 		}
 		return s.Remove(ctx, id)
 	}
-	return s.membership.remove(ctx, id)
+	return s.membership.Remove(ctx, id)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
 // metrics holds the metrics of one store. They exist even without a Registerer.
@@ -77,7 +79,7 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 			return nil, fmt.Errorf("raftstore: register metrics: %w", err)
 		}
 	}
-	if err := showRaftMetrics(cfg.Registerer); err != nil {
+	if err := telemetry.RegisterRaftMetrics(cfg.Registerer); err != nil {
 		unregisterAll(cfg.Registerer, all)
 		return nil, err
 	}

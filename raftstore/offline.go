@@ -7,6 +7,9 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // Info describes the data directory of a stopped node.
@@ -28,27 +31,27 @@ type Info struct {
 
 // offline is the open data directory of a stopped node.
 type offline struct {
-	dir   *dataDir
-	files *storage
-	snaps *snapshotStore
+	dir   *storage.Dir
+	files *storage.LogFiles
+	snaps *storage.SnapshotStore
 }
 
 func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error) {
 	logger = cmp.Or(logger, slog.Default())
-	keys, err := readKeys(keyFile)
+	keys, err := crypt.ReadKeys(keyFile)
 	if err != nil {
 		return nil, err
 	}
-	d, err := openDataDir(dataDir, "", keys)
+	d, err := storage.OpenDir(dataDir, "", keys)
 	if err != nil {
 		return nil, err
 	}
 	o := &offline{dir: d}
-	if o.files, err = d.openStorage(cmp.Or(d.info().Log, xWAL), logger); err != nil {
-		d.close()
+	if o.files, err = d.OpenLogFiles(cmp.Or(d.Info().Log, storage.WAL), logger); err != nil {
+		d.Close()
 		return nil, err
 	}
-	if o.snaps, err = d.openSnapshots(diskConfig{Logger: logger, SnapshotRetain: 2}); err != nil {
+	if o.snaps, err = d.OpenSnapshots(storage.Config{Logger: logger, SnapshotRetain: 2}); err != nil {
 		o.close()
 		return nil, err
 	}
@@ -56,14 +59,14 @@ func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error)
 }
 
 func (o *offline) close() {
-	o.files.close()
-	o.dir.close()
+	o.files.Close()
+	o.dir.Close()
 }
 
 // logIsReplaced reports whether the node would empty its log when it starts. Errors are left to the readers, which
 // may not need the damaged entry.
 func (o *offline) logIsReplaced() bool {
-	replaced, _ := isReplaced(o.files.log, o.snaps)
+	replaced, _ := storage.IsReplaced(o.files.Log, o.snaps)
 	return replaced
 }
 
@@ -80,11 +83,11 @@ func Inspect(dataDir, keyFile string) (_ Info, err error) {
 }
 
 func (o *offline) inspect() (info Info, err error) {
-	info = Info{NodeID: o.dir.info().NodeID, Cluster: o.dir.info().Cluster, Version: o.dir.info().Version}
-	if info.FirstIndex, err = o.files.log.FirstIndex(); err != nil {
+	info = Info{NodeID: o.dir.Info().NodeID, Cluster: o.dir.Info().Cluster, Version: o.dir.Info().Version}
+	if info.FirstIndex, err = o.files.Log.FirstIndex(); err != nil {
 		return info, err
 	}
-	if info.LastIndex, err = o.files.log.LastIndex(); err != nil {
+	if info.LastIndex, err = o.files.Log.LastIndex(); err != nil {
 		return info, err
 	}
 	if o.logIsReplaced() {
@@ -95,7 +98,7 @@ func (o *offline) inspect() (info Info, err error) {
 	}
 	if info.LastTerm = info.SnapshotTerm; info.LastIndex > 0 {
 		var last raft.Log
-		if err := o.files.log.GetLog(info.LastIndex, &last); err != nil {
+		if err := o.files.Log.GetLog(info.LastIndex, &last); err != nil {
 			return info, fmt.Errorf("raftstore: log entry %d: %w", info.LastIndex, err)
 		}
 		info.LastTerm = last.Term
@@ -120,7 +123,7 @@ func (o *offline) fillSnapshot(info *Info) error {
 func (o *offline) fillMembers(info *Info) error {
 	for i := info.LastIndex; i > 0 && i >= info.FirstIndex && i > info.SnapshotIndex; i-- {
 		var l raft.Log
-		if err := o.files.log.GetLog(i, &l); err != nil {
+		if err := o.files.Log.GetLog(i, &l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
@@ -149,7 +152,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 		return err
 	}
 	defer o.close()
-	out, err := o.dir.keys.writer(w)
+	out, err := o.dir.Keys.Writer(w)
 	if err != nil {
 		return err
 	}
@@ -160,8 +163,8 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 }
 
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
+	f := newApplier(m, Hooks{}, func() {})
+	f.log = o.files.Log
 	meta, err := o.replay(f)
 	if err != nil {
 		return err
@@ -194,7 +197,7 @@ func writeCounted(w io.Writer, out ArchiveMeta, first Snapshot, again func() (Sn
 }
 
 // replay applies the newest snapshot and the whole log to f.
-func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
+func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 	list, err := o.snaps.List()
 	if err != nil {
 		return meta, err
@@ -209,13 +212,13 @@ func (o *offline) replay(f *fsm) (meta raft.SnapshotMeta, err error) {
 		}
 		meta.Index, meta.Term = m.Index, m.Term
 	}
-	last, err := o.files.log.LastIndex()
+	last, err := o.files.Log.LastIndex()
 	if err != nil || o.logIsReplaced() {
 		return meta, err
 	}
 	for i := meta.Index + 1; i <= last; i++ {
 		var l raft.Log
-		if err := o.files.log.GetLog(i, &l); err != nil {
+		if err := o.files.Log.GetLog(i, &l); err != nil {
 			return meta, fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogCommand {

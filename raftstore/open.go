@@ -11,6 +11,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Open starts a node and returns once it is running. Use WaitLeader to wait until
@@ -28,7 +39,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	keys, err := readKeys(cfg.EncryptionKeyFile)
+	keys, err := crypt.ReadKeys(cfg.EncryptionKeyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -54,19 +65,19 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err = s.openNetwork(); err != nil {
 		return nil, err
 	}
-	undo = append(undo, func() { s.mux.cut(); s.mux.wait() })
-	if s.storage, err = openDisk(s.storageConfig(keys)); err != nil {
+	undo = append(undo, func() { s.mux.Close(); s.mux.Wait() })
+	if s.storage, err = storage.Open(s.storageConfig(keys)); err != nil {
 		return nil, err
 	}
-	undo = append(undo, func() { s.storage.close(time.Second) })
+	undo = append(undo, func() { s.storage.Close(time.Second) })
 	s.connectParts()
-	undo = append(undo, func() { s.trans.Close() })
+	undo = append(undo, func() { s.transport.Close() })
 	if err = s.openRaft(); err != nil {
 		return nil, err
 	}
 	s.start()
 	undo = nil
-	if err := s.membership.enter(ctx); err != nil {
+	if err := s.membership.Start(ctx); err != nil {
 		s.Crash()
 		return nil, err
 	}
@@ -80,14 +91,14 @@ func newStore(cfg Config, m Machine) *Store {
 		leader: leaderState{leadAgain: make(chan struct{}, 1)},
 		exit:   exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
-	s.raftNode = newRaftNode(cfg.NodeID, s.log, func(leader xPeer) error { return &NotLeaderError{leader.ID, leader.Addr} })
-	s.fsm = newFSM(m, cfg.Hooks, func() {
-		s.mesh.nudge()
-		s.leadership.wake()
+	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
+	s.applier = newApplier(m, cfg.Hooks, func() {
+		s.liveness.Refresh()
+		s.node.Leadership.Wake()
 	})
-	s.fsm.stopping, s.fsm.onHalt = s.closing, s.fail
-	s.fsm.onMetadata = func(c *metadata) {
-		if err := s.membership.adopt(c); err != nil {
+	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.fail
+	s.applier.onMetadata = func(c *format.Metadata) {
+		if err := s.membership.Adopt(c); err != nil {
 			s.stop(err)
 		}
 	}
@@ -101,9 +112,9 @@ func newIncarnation() string {
 }
 
 func (s *Store) openNetwork() (err error) {
-	var files *tlsFiles
+	var files *network.TLSFiles
 	if s.cfg.TLS != nil {
-		if files, err = newTLSFiles(tlsPaths(*s.cfg.TLS), s.cfg.NodeID); err != nil {
+		if files, err = network.NewTLSFiles(network.TLSPaths(*s.cfg.TLS), s.cfg.NodeID); err != nil {
 			return err
 		}
 	}
@@ -111,80 +122,80 @@ func (s *Store) openNetwork() (err error) {
 	if err != nil {
 		return fmt.Errorf("raftstore: listen on %s: %w", s.cfg.BindAddr, err)
 	}
-	s.mux = newMux(muxConfig{
+	s.mux = network.NewMux(network.Config{
 		NodeID: s.cfg.NodeID, Listener: ln, AdvertiseAddr: s.cfg.AdvertiseAddr, Dial: s.cfg.Transport.Dial, TLS: files, Logger: s.cfg.Logger,
 	})
-	s.addr = s.mux.advertise
+	s.node.Addr = s.mux.Addr
 	if s.cfg.TLS == nil && !onlyLocal(s.cfg) {
 		s.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", s.cfg.BindAddr)
 	}
 	return nil
 }
 
-func (s *Store) storageConfig(keys *keyring) diskConfig {
-	c := diskConfig{
-		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: logKind(s.cfg.LogStore),
+func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
+	c := storage.Config{
+		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: storage.LogKind(s.cfg.LogStore),
 		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, Logger: s.log,
 		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
 		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop,
 	}
 	if hook := s.cfg.Hooks.Disk; hook != nil {
-		c.Hook = func(op writeOp, write func() error) error { return hook(DiskOp(op), write) }
+		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
 	}
 	return c
 }
 
 // connectParts creates the parts that need the port or the files.
 func (s *Store) connectParts() {
-	profile := timers(s.cfg.Profile)
-	s.peers = newPeerClients(s.raftNode, s.mux, profile.Heartbeat)
+	profile := liveness.Timers(s.cfg.Profile)
+	s.peers = peerrpc.NewClient(s.node, s.mux, profile.Heartbeat)
 
-	watch := meshConfig{Profile: profile, Hello: s.hello, OnHello: s.observeHello, CouldServeMore: s.couldServeMore, Yield: s.yield}
+	watch := liveness.Config{Profile: profile, Hello: s.hello, OnHello: s.observeHello, CouldServeMore: s.couldServeMore, Yield: s.yield}
 	if !s.cfg.DisableCrashDetector {
 		watch.Campaign = s.campaign
 	}
-	s.mesh = newMesh(s.raftNode, s.mux, s.peers, watch)
+	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
 
-	members := membershipConfig{
-		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.fsm.metadata.Load, Applied: s.AppliedIndex,
+	members := membership.Config{
+		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
 	}
 	for _, p := range s.cfg.Peers {
-		members.Peers = append(members.Peers, xPeer{p.ID, cmp.Or(p.Addr, s.addr)}) // only a single node may omit its address
+		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, s.node.Addr)}) // only a single node may omit its address
 	}
-	s.membership = newMembership(s.raftNode, s.storage, s.mux, s.peers, s.mesh, members)
+	s.membership = membership.NewManager(s.node, s.storage, s.mux, s.peers, s.liveness, members)
 
-	s.mux.handle(handlers{
-		Calls: s.serveRPC, Liveness: s.mesh.serveLiveness,
-		MemberAt: s.memberAt, Authorize: s.membership.mayCall, Removed: s.membership.noteRemoval,
-		Self: func() (string, logPosition) { return s.storage.dir.info().Cluster, s.position() },
+	s.mux.Handle(network.Handlers{
+		Calls: s.serveRPC, Liveness: s.liveness.Serve,
+		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
+		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.node.Position() },
 	})
 	timeout := max(10*profile.Heartbeat, 2*time.Second)
-	s.trans = newTransport(s.raftNode, s.mux.streamLayer(), timeout, s.cfg.MaxCommandBytes, s.mesh.memory.note)
-	s.fsm.log = s.storage.log
+	s.transport = workaround.NewTransport(s.node, s.mux.StreamLayer(), timeout, s.cfg.MaxCommandBytes, s.liveness.Logs.Record)
+	s.applier.log = s.storage.Log
 }
 
 func (s *Store) openRaft() (err error) {
-	s.storage.dir.patience.start(s.log, s.stopped)
-	log := newRaftLog(s.raftNode, s.storage, s.stop)
+	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped)
+	log := workaround.NewLog(s.node, s.storage, s.stop)
 	conf := raftConfig(s.cfg, s.log)
-	conf.HeartbeatTimeout, conf.ElectionTimeout = neverTimeout, neverTimeout // until it is admitted
+	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
 	defer func() {
 		why := recover()
 		cause, _ := why.(error)
 		switch u, ok := why.(unreadable); {
 		case ok:
 			err = u.error
-		case errors.Is(cause, raft.ErrLogNotFound) && s.fsm.unread != nil: // raft has fallen back on an older snapshot
-			err = fmt.Errorf("raftstore: restore the latest snapshot: %w", s.fsm.unread)
+		case errors.Is(cause, raft.ErrLogNotFound) && s.applier.restoreErr != nil: // raft has fallen back on an older snapshot
+			err = fmt.Errorf("raftstore: restore the latest snapshot: %w", s.applier.restoreErr)
 		case why != nil:
 			panic(why)
 		}
 	}()
-	s.raft, err = raft.NewRaft(conf, s.fsm, log, newStable(s.storage), s.storage.snaps, s.trans)
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, workaround.NewVotes(s.storage), s.storage.Snapshots, s.transport)
 	if err != nil {
-		return cmp.Or(s.fsm.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.fsm.unread)))
+		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
-	s.inbox = newInbox(s.trans, log, s.storage.snaps, logPosition{s.fsm.appliedTerm.get(), s.fsm.applied.get()})
+	s.inbox = workaround.NewInbox(s.transport, log, s.storage.Snapshots, format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()})
 	return nil
 }
 
@@ -203,33 +214,33 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
 	c.ShutdownOnRemove = false
-	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, neverByItself // see compact.go
+	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, noSnapshotThreshold // see compact.go
 	c.NoLegacyTelemetry = true
-	c.Logger = newHclog(log)
+	c.Logger = telemetry.RaftLogger(log)
 	return c
 }
 
 // start begins to serve. Nothing can fail from here on.
 func (s *Store) start() {
 	events := make(chan raft.Observation, 16)
-	s.raft.RegisterObserver(raft.NewObserver(events, false, func(o *raft.Observation) bool {
+	s.node.Raft.RegisterObserver(raft.NewObserver(events, false, func(o *raft.Observation) bool {
 		switch d := o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
 		case raft.RequestVoteRequest:
-			s.mesh.sawVoteRequest(d.Term)
+			s.liveness.SawVoteRequest(d.Term)
 		}
 		return false
 	}))
-	s.bg.Go(s.inbox.run)
-	s.bg.Go(s.awaitFutures)
-	s.bg.Go(s.compact)
-	s.bg.Go(s.verifyRegularly)
-	s.bg.Go(s.watchCommits)
-	s.bg.Go(func() { s.watchLeadership(events) })
-	s.bg.Go(s.mesh.run)
-	if s.mux.tls != nil {
-		s.bg.Go(s.watchCertificates)
+	s.node.Background.Go(s.inbox.Run)
+	s.node.Background.Go(s.node.AwaitFutures)
+	s.node.Background.Go(s.compact)
+	s.node.Background.Go(s.verifyRegularly)
+	s.node.Background.Go(s.watchCommits)
+	s.node.Background.Go(func() { s.watchLeadership(events) })
+	s.node.Background.Go(s.liveness.Run)
+	if s.mux.TLS != nil {
+		s.node.Background.Go(s.watchCertificates)
 	}
-	s.mux.start()
+	s.mux.Start()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -31,10 +32,10 @@ func (s *Store) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 }
 
 func (s *Store) propose(ctx context.Context, data []byte, forward bool) ([]byte, error) {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return nil, ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	if len(data) > s.cfg.MaxCommandBytes {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), s.cfg.MaxCommandBytes)
 	}
@@ -52,7 +53,7 @@ func (s *Store) propose(ctx context.Context, data []byte, forward bool) ([]byte,
 		way = "forwarded"
 		res, err = s.forward(ctx, data)
 	default:
-		return nil, s.notLeader()
+		return nil, s.node.NotLeader()
 	}
 	s.metrics.proposeTime.Observe(time.Since(start).Seconds())
 	s.metrics.proposals.WithLabelValues(outcome(err), way).Inc()
@@ -75,7 +76,7 @@ func (s *Store) forward(ctx context.Context, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := s.peers.call(ctx, leader, "Propose", wire.Request{Data: bytes.Clone(data)}) // it may be sent after the call has given up
+	reply, err := s.peers.Call(ctx, leader, "Propose", wire.Request{Data: bytes.Clone(data)}) // it may be sent after the call has given up
 	if err != nil {
 		return nil, s.leaderStops(err)
 	}
@@ -86,7 +87,7 @@ func (s *Store) forward(ctx context.Context, data []byte) ([]byte, error) {
 // running, and another leader will follow soon.
 func (s *Store) leaderStops(err error) error {
 	select {
-	case <-s.closing:
+	case <-s.node.Closing:
 		return err
 	default:
 	}
@@ -98,21 +99,21 @@ func (s *Store) leaderStops(err error) error {
 
 // otherLeader returns the leader to forward to. It fails if the leader is unknown
 // or this node.
-func (s *Store) otherLeader() (xPeer, error) {
+func (s *Store) otherLeader() (raftnode.Peer, error) {
 	m, _, ok := s.Leader()
 	if !ok {
-		err := s.membership.checkAdmitted()
+		err := s.membership.CheckAdmitted()
 		switch {
 		case err == nil:
 			err = ErrNoLeader
 		case errors.Is(err, ErrNotAdmitted): // there may be one soon
 			err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 		}
-		return xPeer{}, err
+		return raftnode.Peer{}, err
 	}
 	if m.ID == s.cfg.NodeID {
 		// raft has only just changed its mind about this node.
-		return xPeer{}, &NotLeaderError{}
+		return raftnode.Peer{}, &NotLeaderError{}
 	}
-	return xPeer{m.ID, m.Addr}, nil
+	return raftnode.Peer{ID: m.ID, Addr: m.Addr}, nil
 }

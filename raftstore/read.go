@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -17,19 +18,19 @@ import (
 //
 // Errors: ErrNotLeader or ErrNoLeader (try again), ErrClosed, the ctx error.
 func (s *Store) Linearize(ctx context.Context) (uint64, error) {
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return 0, ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	at, err := s.reads.join(ctx, s, false)
 	if err != nil {
 		return 0, err
 	}
 	// The index alone is not enough: after RecoverPeers, this node may have reached it with other entries.
-	if err := s.fsm.appliedTerm.wait(ctx, at.Term, s.closing); err != nil {
+	if err := s.applier.appliedTerm.wait(ctx, at.Term, s.node.Closing); err != nil {
 		return at.Index, err
 	}
-	return at.Index, s.fsm.applied.wait(ctx, at.Index, s.closing)
+	return at.Index, s.applier.applied.wait(ctx, at.Index, s.node.Closing)
 }
 
 // readRounds lets concurrent readers share a round. A reader may only join a
@@ -44,12 +45,12 @@ type readRounds struct {
 type readRound struct {
 	local bool // this node must be the leader
 	done  chan struct{}
-	at    logPosition
+	at    format.Position
 	err   error
 }
 
 // join waits for a complete round that began after the call.
-func (r *readRounds) join(ctx context.Context, s *Store, local bool) (logPosition, error) {
+func (r *readRounds) join(ctx context.Context, s *Store, local bool) (format.Position, error) {
 	r.mu.Lock()
 	if r.next == nil {
 		r.next = &readRound{done: make(chan struct{})}
@@ -59,26 +60,26 @@ func (r *readRounds) join(ctx context.Context, s *Store, local bool) (logPositio
 	if !r.running {
 		r.running = true
 		// Rounds run inside the gate, so that raft outlives them.
-		if !s.gate.enter() {
+		if !s.node.Gate.Enter() {
 			r.running, r.next = false, nil
 			r.mu.Unlock()
-			return logPosition{}, ErrClosed
+			return format.Position{}, ErrClosed
 		}
-		s.bg.Go(func() { r.run(s) })
+		s.node.Background.Go(func() { r.run(s) })
 	}
 	r.mu.Unlock()
 	select {
 	case <-round.done:
 		return round.at, round.err
 	case <-ctx.Done():
-		return logPosition{}, ctx.Err()
-	case <-s.closing:
-		return logPosition{}, ErrClosed
+		return format.Position{}, ctx.Err()
+	case <-s.node.Closing:
+		return format.Position{}, ErrClosed
 	}
 }
 
 func (r *readRounds) run(s *Store) {
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	for {
 		r.mu.Lock()
 		round := r.next
@@ -96,7 +97,7 @@ func (r *readRounds) run(s *Store) {
 }
 
 // readIndex does one round, on this node if it leads or else on the leader.
-func (s *Store) readIndex(local bool) (logPosition, error) {
+func (s *Store) readIndex(local bool) (format.Position, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*s.cfg.Profile.Election)
 	defer cancel()
 	if local || s.IsLeader() {
@@ -104,32 +105,32 @@ func (s *Store) readIndex(local bool) (logPosition, error) {
 	}
 	leader, err := s.otherLeader()
 	if err != nil {
-		return logPosition{}, err
+		return format.Position{}, err
 	}
-	reply, err := s.peers.call(ctx, leader, "ReadIndex", wire.Request{})
+	reply, err := s.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
 	if errors.Is(err, ErrOutcomeUnknown) {
 		// A read has no side effects, so its outcome doesn't matter.
-		return logPosition{}, ErrNoLeader
+		return format.Position{}, ErrNoLeader
 	}
-	return logPosition{reply.Term, reply.Index}, s.leaderStops(err)
+	return format.Position{Term: reply.Term, Index: reply.Index}, s.leaderStops(err)
 }
 
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
 // confirm that this node is still the leader.
-func (s *Store) localReadIndex(ctx context.Context) (logPosition, error) {
-	_, term, err := s.waitConfirmed(ctx)
+func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
+	_, term, err := s.node.WaitConfirmed(ctx)
 	if err != nil {
-		return logPosition{}, err
+		return format.Position{}, err
 	}
-	index := s.raft.CommitIndex()
-	if err := s.raft.VerifyLeader().Error(); err != nil {
+	index := s.node.Raft.CommitIndex()
+	if err := s.node.Raft.VerifyLeader().Error(); err != nil {
 		if errors.Is(err, raft.ErrRaftShutdown) {
-			return logPosition{}, ErrClosed
+			return format.Position{}, ErrClosed
 		}
-		return logPosition{}, s.notLeader()
+		return format.Position{}, s.node.NotLeader()
 	}
-	if s.raft.CurrentTerm() != term {
-		return logPosition{}, s.notLeader()
+	if s.node.Raft.CurrentTerm() != term {
+		return format.Position{}, s.node.NotLeader()
 	}
-	return logPosition{term, index}, nil
+	return format.Position{Term: term, Index: index}, nil
 }

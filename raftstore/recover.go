@@ -7,6 +7,9 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
@@ -49,14 +52,14 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	defer o.close()
-	cfg := Config{NodeID: o.dir.info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
+	cfg := Config{NodeID: o.dir.Info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return err
 	}
-	if err := o.files.check(); err != nil {
+	if err := o.files.Check(); err != nil {
 		return err
 	}
-	if err := dropReplaced(o.files.log, o.snaps); err != nil {
+	if err := storage.DropReplaced(o.files.Log, o.snaps); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	repeated, err := o.recoveredWith(peers)
@@ -64,14 +67,14 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	if len(peers) > 1 {
-		if err := o.files.votes.skipTerms(recoveryTerms); err != nil {
+		if err := o.files.Votes.SkipTerms(recoveryTerms); err != nil {
 			return fmt.Errorf("raftstore: recover: %w", err)
 		}
 	}
-	f := newFSM(m, Hooks{}, func() {})
-	f.log = o.files.log
+	f := newApplier(m, Hooks{}, func() {})
+	f.log = o.files.Log
 	id := ""
-	f.onMetadata = func(c *metadata) {
+	f.onMetadata = func(c *format.Metadata) {
 		next := *c
 		if !repeated {
 			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
@@ -81,13 +84,13 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.log, o.files.votes, o.snaps, trans, configuration(peers))
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.Log, o.files.Votes, o.snaps, trans, configuration(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.whyUnsaved(err)))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.snapshotCause(err)))
 	}
-	return o.dir.update(func(m *nodeMeta) {
+	return o.dir.Update(func(m *storage.NodeInfo) {
 		m.Cluster = id
-		m.join()
+		m.Join()
 	})
 }
 

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // Replicated is a node with a replicated value of type S. Commands of type C change it, and have
@@ -20,7 +22,7 @@ type Replicated[S, C, R any] struct {
 	*Store
 	machine *replicatedMachine[S, C, R]
 	writer  string // identifies this Replicated in the log
-	numbers numbers
+	numbers typed.Numbers
 	latest  atomic.Uint64 // a log index at or after every command that Do has completed
 }
 
@@ -69,8 +71,8 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 		}
 	}
 	for i, c := range conversions {
-		if c.typed.to != state && c.typed.to != command {
-			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.to, state, command)
+		if c.typed.To != state && c.typed.To != command {
+			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.To, state, command)
 		}
 	}
 	_, err := usesTimed(command)
@@ -90,7 +92,7 @@ func (e *CommandError) Error() string { return e.Text }
 // Is reports whether target has the text of the error, or of one that it wrapped. The command may
 // have run on another node, which has only sent the texts.
 func (e *CommandError) Is(target error) bool {
-	text := validText(target.Error())
+	text := typed.ValidText(target.Error())
 	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
 }
 
@@ -111,11 +113,11 @@ func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnk
 // never will be.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 	var result R
-	data, err := r.machine.commands.EncodeMessage(command)
+	data, err := r.machine.Commands.EncodeMessage(command)
 	if err != nil {
 		return result, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
-	notes := r.machine.commands.Notes(&command)
+	notes := r.machine.Commands.Notes(&command)
 	a, repeated, err := r.send(ctx, data, notes)
 	if err == nil && a.Forgotten && !repeated {
 		// This node was too far behind to prove that the command is new. Now it knows a later index.
@@ -125,7 +127,7 @@ func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 	case err != nil:
 		return result, r.explain(ctx, err)
 	case a.Forgotten:
-		return result, unknown(errors.New("the cluster has forgotten this node's latest commands"))
+		return result, errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
 	case a.Lost != "":
 		return result, lostResult(a.Lost)
 	case a.Error != nil && a.Causes != nil:
@@ -141,11 +143,11 @@ func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 
 // send proposes a command under a new number, and retries until it gets a result. repeated reports whether an
 // earlier attempt may be in the log too.
-func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes) (a typedAnswer, repeated bool, err error) {
-	head := entryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.Load())}
-	head.Number, head.Answered = r.numbers.next()
-	defer r.numbers.end(head.Number)
-	entry := encodeEntry(head, notes, command)
+func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes) (a typed.Answer, repeated bool, err error) {
+	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.Load())}
+	head.Number, head.Answered = r.numbers.Next()
+	defer r.numbers.End(head.Number)
+	entry := typed.EncodeEntry(head, notes, command)
 	var out []byte
 	err = Retry(ctx, r.Store, func() (err error) {
 		out, err = r.Propose(ctx, entry)
@@ -156,7 +158,7 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 		return a, repeated, err
 	}
 	if err := json.Unmarshal(out, &a); err != nil {
-		return a, repeated, unknown(err)
+		return a, repeated, errs.Unknown(err)
 	}
 	if a.Index == 0 { // the leader's release doesn't report the index; the result is valid even if this fails
 		_ = Retry(ctx, r.Store, func() error {
@@ -175,13 +177,13 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 func (r *Replicated[S, C, R]) explain(ctx context.Context, err error) error {
 	if failure := r.Err(); failure != nil {
 		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
-			return unknown(failure)
+			return errs.Unknown(failure)
 		}
 		return failure
 	}
 	causes := []error{ctx.Err()}
 	select {
-	case <-r.closing:
+	case <-r.node.Closing:
 		causes = append(causes, ErrClosed)
 	default:
 	}
@@ -201,7 +203,7 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	if err != nil {
 		return r.explain(ctx, err)
 	}
-	r.machine.view(read)
+	r.machine.View(read)
 	return nil
 }
 
@@ -210,13 +212,13 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 // must neither change nor keep the state, and must not call Do, Read or Wait. Errors: ErrClosed, the
 // ctx error.
 func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
-	err := r.fsm.applied.wait(ctx, r.latest.Load(), r.closing)
+	err := r.applier.applied.wait(ctx, r.latest.Load(), r.node.Closing)
 	for err == nil {
-		yes, changed := r.machine.check(fulfilled)
+		yes, changed := r.machine.Check(fulfilled)
 		if yes {
 			return nil
 		}
-		err = r.waitChange(ctx, changed)
+		err = r.node.WaitChange(ctx, changed)
 	}
 	if failure := r.Err(); failure != nil {
 		return fmt.Errorf("%w: %w", err, failure)

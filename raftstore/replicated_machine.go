@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"reflect"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // MachineOf returns the empty Machine of a Replicated with this apply function and these
@@ -27,7 +29,7 @@ type typedExtras interface {
 
 // replicatedMachine is the Machine of a Replicated.
 type replicatedMachine[S, C, R any] struct {
-	*typedMachine[S, C, R]
+	*typed.Machine[S, C, R]
 	timed      bool // C embeds Timed
 	clock      LogClock
 	afterApply func(Entry, func() error)
@@ -42,7 +44,7 @@ var _ interface {
 
 func newReplicatedMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *replicatedMachine[S, C, R] {
 	m := &replicatedMachine[S, C, R]{clock: LogClock{Clock: cfg.Clock}, afterApply: cfg.Hooks.AfterApply, halt: func(err error) { panic(err) }}
-	inner := typedConfig{Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock}
+	inner := typed.Config{Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock}
 	for _, c := range cfg.Conversions {
 		inner.Conversions = append(inner.Conversions, c.typed)
 	}
@@ -50,7 +52,7 @@ func newReplicatedMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error))
 	if m.timed, _ = usesTimed(reflect.TypeFor[C]()); m.timed { // Replicate reports the error
 		setTime = setLogTime[C]
 	}
-	m.typedMachine = newTypedMachine(inner, apply, setTime)
+	m.Machine = typed.NewMachine(inner, apply, setTime)
 	return m
 }
 
@@ -59,7 +61,7 @@ func (m *replicatedMachine[S, C, R]) keepsTime() bool           { return m.timed
 func (m *replicatedMachine[S, C, R]) logClock() *LogClock       { return &m.clock }
 
 func (m *replicatedMachine[S, C, R]) Apply(e Entry) []byte {
-	answer, isCommand, err := m.typedMachine.Apply(e.Index, e.Data)
+	answer, isCommand, err := m.Machine.Apply(e.Index, e.Data)
 	if err != nil {
 		m.halt(err)
 	}
@@ -70,11 +72,11 @@ func (m *replicatedMachine[S, C, R]) Apply(e Entry) []byte {
 }
 
 func (m *replicatedMachine[S, C, R]) Snapshot() (Snapshot, error) {
-	return snapshotOf(m.typedMachine.Snapshot())
+	return snapshotOf(m.Machine.Snapshot())
 }
 
 func (m *replicatedMachine[S, C, R]) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
-	return snapshotOf(m.typedMachine.PrepareRestore(a.Cluster == cluster, state))
+	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, state))
 }
 
 func snapshotOf(data []byte, err error) (Snapshot, error) {

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // Dropped is the type of a field that a state or command no longer has. Whatever is stored under
@@ -16,7 +17,7 @@ type Dropped struct{ dropped }
 type dropped = roundtrip.Dropped
 
 // Conversion reads a format of an earlier release; see Convert.
-type Conversion struct{ typed xConversion }
+type Conversion struct{ typed typed.Conversion }
 
 // Convert returns a conversion for Config.Conversions. New is the state or command type of the
 // Replicated, and Old is what that type was in an earlier release.
@@ -26,5 +27,5 @@ type Conversion struct{ typed xConversion }
 // New, so a field whose meaning changes needs a new name. convert must be deterministic, and apply
 // must do with the new command what it did with the old.
 func Convert[Old, New any](convert func(Old) New) Conversion {
-	return Conversion{xConvert(convert)}
+	return Conversion{typed.Convert(convert)}
 }

@@ -10,6 +10,12 @@ import (
 	"os"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
 // A restore goes through the log like everything else: the leader appends the state in parts, and then an
@@ -30,10 +36,10 @@ const partSize = 256 << 10
 // errors (nothing has changed; try again), ErrOutcomeUnknown.
 func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) (err error) {
 	defer exportError(&err)
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.gate.leave()
+	defer s.node.Gate.Leave()
 	archive, meta, err := s.receive(r)
 	if err != nil {
 		return err
@@ -48,7 +54,7 @@ func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
-	c := s.fsm.metadata.Load()
+	c := s.applier.metadata.Load()
 	if c == nil || c.Version < s.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
@@ -61,11 +67,11 @@ func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) (err error) {
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, ep *epoch, term uint64, state io.WriterTo) error {
+func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint64, state io.WriterTo) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore. Stop the current
 	// epoch, not just ep: if ep has ended, a part may have been committed in a later one.
 	defer func() {
-		s.leadership.stop()
+		s.node.Leadership.Stop()
 		select {
 		case s.leader.leadAgain <- struct{}{}:
 		default:
@@ -78,20 +84,20 @@ func (s *Store) replaceState(ctx context.Context, ep *epoch, term uint64, state 
 	if err := parts.flush(); err != nil {
 		return err
 	}
-	s.leadership.revoke(ep)
+	s.node.Leadership.Revoke(ep)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	result, err := s.commit(ctx, raft.Log{Extensions: []byte{entryRestore}})
+	result, err := s.node.Commit(ctx, raft.Log{Extensions: []byte{format.EntryRestore}})
 	switch refused, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
-		return unknown(ctx.Err())
+		return errs.Unknown(ctx.Err())
 	case err != nil:
-		return s.proposeError(err)
+		return s.node.ProposeError(err)
 	case errors.Is(refused, errNoParts):
-		return s.notLeader()
+		return s.node.NotLeader()
 	default:
 		return refused
 	}
@@ -99,32 +105,32 @@ func (s *Store) replaceState(ctx context.Context, ep *epoch, term uint64, state 
 
 // receive checks an archive and returns its state. Until it is closed, the state is in
 // a temporary file in the data directory.
-func (s *Store) receive(r io.Reader) (_ *openedFile, meta ArchiveMeta, err error) {
-	f, err := os.CreateTemp(s.storage.dir.path, restoreFiles)
+func (s *Store) receive(r io.Reader) (_ *crypt.File, meta ArchiveMeta, err error) {
+	f, err := os.CreateTemp(s.storage.Dir.Path, storage.RestoreFiles)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
 	}
 	defer f.Close()
 	defer os.Remove(f.Name()) // the open file remains
-	w, err := s.storage.dir.keys.writer(f)
+	w, err := s.storage.Dir.Keys.Writer(f)
 	if err != nil {
 		return nil, meta, err
 	}
-	if meta, err = readEncryptedArchive(s.storage.dir.keys, r, w, s.cfg.MachineName); err != nil {
+	if meta, err = readEncryptedArchive(s.storage.Dir.Keys, r, w, s.cfg.MachineName); err != nil {
 		return nil, meta, err
 	}
 	if err := w.Close(); err != nil {
 		return nil, meta, err
 	}
-	opened, err := s.storage.dir.keys.open(f.Name())
+	opened, err := s.storage.Dir.Keys.Open(f.Name())
 	return opened, meta, err
 }
 
 // lead makes this node the leader. Another node may win the election that follows
 // a handover, so it tries again until ctx ends.
-func (s *Store) lead(ctx context.Context) (*epoch, uint64, error) {
+func (s *Store) lead(ctx context.Context) (*raftnode.Epoch, uint64, error) {
 	for {
-		ep, term, err := s.waitConfirmed(ctx)
+		ep, term, err := s.node.WaitConfirmed(ctx)
 		if !errors.Is(err, ErrNotLeader) {
 			return ep, term, err
 		}
@@ -140,8 +146,8 @@ func (s *Store) lead(ctx context.Context) (*epoch, uint64, error) {
 
 // prepare returns the state to restore, and a function that releases it. A machine that is a RestorePreparer
 // converts the archive's state first.
-func (s *Store) prepare(archive *openedFile, meta ArchiveMeta, cluster string) (io.WriterTo, func(), error) {
-	p, ok := s.fsm.machine.(RestorePreparer)
+func (s *Store) prepare(archive *crypt.File, meta ArchiveMeta, cluster string) (io.WriterTo, func(), error) {
+	p, ok := s.applier.machine.(RestorePreparer)
 	if !ok {
 		return bufio.NewReader(archive), func() {}, nil
 	}
@@ -175,12 +181,12 @@ func (w *partWriter) Write(p []byte) (int, error) {
 
 // flush appends the buffer as a part. If it fails, the restore has no effect.
 func (w *partWriter) flush() error {
-	term, err := w.s.commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{entryPart}})
+	term, err := w.s.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryPart}})
 	w.buf = nil // the log cache keeps it
 	switch {
 	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost),
 		errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return w.s.notLeader()
+		return w.s.node.NotLeader()
 	case err == nil, errors.Is(err, ErrClosed), w.ctx.Err() != nil:
 		return err
 	}
@@ -196,7 +202,7 @@ type parts struct {
 var errNoParts = errors.New("raftstore: the parts of the restore are gone")
 
 // collect remembers a part. Only one restore at a time is under way in a term.
-func (f *fsm) collect(l *raft.Log) {
+func (f *applier) collect(l *raft.Log) {
 	p := f.parts.Load()
 	if p == nil || p.term != l.Term {
 		p = &parts{term: l.Term}
@@ -206,7 +212,7 @@ func (f *fsm) collect(l *raft.Log) {
 
 // replace replaces the state with the parts, which are read from the log again. It
 // returns nil, or why the state is unchanged.
-func (f *fsm) replace(l *raft.Log) error {
+func (f *applier) replace(l *raft.Log) error {
 	p := f.parts.Swap(nil)
 	if p == nil || p.term != l.Term {
 		return errNoParts

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // Member is a member of the cluster as this node sees it.
@@ -70,23 +72,23 @@ type Status struct {
 
 // Status describes this node and what it knows about the others.
 func (s *Store) Status() Status {
-	addr, id := s.raft.LeaderWithID()
-	ep, _, _ := s.leadership.watch()
+	addr, id := s.node.Raft.LeaderWithID()
+	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID: s.cfg.NodeID, Role: role(s.raft.State()), Ready: ep != nil,
-		Term: s.raft.CurrentTerm(), Commit: s.raft.CommitIndex(), Applied: s.AppliedIndex(),
-		LastIndex: s.raft.LastIndex(), SnapshotAt: s.snapshotIndex(), Restores: s.fsm.restored.Load(),
+		NodeID: s.cfg.NodeID, Role: role(s.node.Raft.State()), Ready: ep != nil,
+		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.AppliedIndex(),
+		LastIndex: s.node.Raft.LastIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: string(id), LeaderAddr: string(addr),
 	}
 	if st.Role != Leader {
-		st.LastContact = s.raft.LastContact()
+		st.LastContact = s.node.Raft.LastContact()
 	}
-	st.MinVersion = s.membership.minVersion()
-	st.Cluster = s.storage.dir.info().Cluster
-	if err := s.membership.checkAdmitted(); err != nil {
+	st.MinVersion = s.membership.MinVersion()
+	st.Cluster = s.storage.Dir.Info().Cluster
+	if err := s.membership.CheckAdmitted(); err != nil {
 		st.Waiting = err.Error()
 	}
-	for _, srv := range s.servers() {
+	for _, srv := range s.node.Servers() {
 		m := s.member(srv)
 		if finding := s.findings.of(m.ID); finding != "" {
 			m.Differs, m.Problem = true, strings.TrimPrefix(m.Problem+"; "+finding, "; ")
@@ -100,41 +102,41 @@ func (s *Store) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == s.cfg.NodeID {
 		m.LastContact, m.Version = time.Now(), s.cfg.Version
-		m.Problem = s.trouble()
-		if err := s.membership.checkAdmitted(); err != nil {
+		m.Problem = s.problem()
+		if err := s.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
 		m.Healthy = m.Problem == ""
 		return m
 	}
-	st, ok := s.mesh.get(m.ID)
+	st, ok := s.liveness.Member(m.ID)
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version, m.ClockAhead = st.contact, st.hello.Version, st.clockAhead(s.cfg.Clock())
-	m.Healthy, m.Problem = st.health(xPeer{s.id, s.addrOf(s.id)}, !m.Voter && s.membership.shouldVote(m.ID))
+	m.LastContact, m.Version, m.ClockAhead = st.Contact, st.Hello.Version, st.ClockAhead(s.cfg.Clock())
+	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: s.node.ID, Addr: s.node.AddrOf(s.node.ID)}, !m.Voter && s.membership.ShouldVote(m.ID))
 	return m
 }
 
 // MinVersion returns Status().MinVersion at a fraction of the cost.
-func (s *Store) MinVersion() uint32 { return s.membership.minVersion() }
+func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
 
 // LeaderID returns Status().LeaderID at a fraction of the cost.
 func (s *Store) LeaderID() string {
-	_, id := s.raft.LeaderWithID()
+	_, id := s.node.Raft.LeaderWithID()
 	return string(id)
 }
 
-// trouble returns why this node can't write its log, commit what it has written or
+// problem returns why this node can't write its log, commit what it has written or
 // take a snapshot, or "".
-func (s *Store) trouble() string {
+func (s *Store) problem() string {
 	if st := s.leader.stall.Load(); st != nil {
 		return fmt.Sprintf("it leads, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
 	}
-	if why := s.storage.problem(); why != "" {
+	if why := s.storage.Problem(); why != "" {
 		return why
 	}
-	if err := s.fsm.unsaved.Load(); err != nil {
+	if err := s.applier.snapshotErr.Load(); err != nil {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""

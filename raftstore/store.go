@@ -2,6 +2,14 @@ package raftstore
 
 import (
 	"log/slog"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Store is one node of a replicated machine. All methods are safe for concurrent use.
@@ -11,15 +19,15 @@ type Store struct {
 	metrics     *metrics
 	incarnation string // new with every Open; distinguishes a restarted process from the one that died
 
-	*raftNode               // raft, its leader, and the goroutines around it
-	storage    *nodeDisk    // the log, the votes and the snapshots
-	mux        *mux         // the port and its connections
-	trans      transport    // raft's outgoing messages
-	inbox      *inbox       // raft's incoming messages
-	peers      *peerClients // calls to other nodes
-	mesh       *mesh        // which nodes are up
-	membership *membership  // which nodes belong to the cluster
-	fsm        *fsm         // applies the log to the machine
+	node       *raftnode.Node       // raft, its leader, and the goroutines around it
+	storage    *storage.Storage     // the log, the votes and the snapshots
+	mux        *network.Mux         // the port and its connections
+	transport  workaround.Transport // raft's outgoing messages
+	inbox      *workaround.Inbox    // raft's incoming messages
+	peers      *peerrpc.Client      // calls to other nodes
+	liveness   *liveness.Monitor    // which nodes are up
+	membership *membership.Manager  // which nodes belong to the cluster
+	applier    *applier             // applies the log to the machine
 
 	commands commands    // waiting for a log entry
 	reads    readRounds  // waiting for a majority
@@ -30,12 +38,12 @@ type Store struct {
 
 // AppliedIndex returns the index of the last log entry applied to the machine.
 func (s *Store) AppliedIndex() uint64 {
-	return s.fsm.applied.get()
+	return s.applier.applied.get()
 }
 
 // Address returns the address that other nodes dial to reach this one.
-func (s *Store) Address() string { return s.addr }
+func (s *Store) Address() string { return s.node.Addr }
 
 // IsLeader reports whether this node believes that it leads. Only VerifyLeader
 // can confirm it.
-func (s *Store) IsLeader() bool { return s.leads() }
+func (s *Store) IsLeader() bool { return s.node.IsLeader() }

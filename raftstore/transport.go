@@ -1,32 +1,128 @@
 package raftstore
 
 import (
-	"time"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"syscall"
 
-	"github.com/hashicorp/raft"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
-// transport is raft's network transport with the workarounds for its messages.
-type transport struct {
-	*raft.NetworkTransport
-	node   *raftNode
-	stored func(id string, end logPosition)
-	inbox  chan raft.RPC // see inbox.go
+// Transport connects the nodes. Addresses mean whatever the Transport defines. If
+// nobody listens on a port, and only then, Dial must return an error for which
+// errors.Is(err, syscall.ECONNREFUSED) holds: the crash detector takes that as
+// proof. All methods are safe for concurrent use.
+type Transport interface {
+	Listen(addr string) (net.Listener, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// newTransport returns a node's transport. It calls stored whenever a follower acknowledges entries.
-func newTransport(node *raftNode, stream raft.StreamLayer, timeout time.Duration, maxCommandBytes int, stored func(id string, end logPosition)) transport {
-	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: steadyStream{stream, timeFor(max(appendBytes, maxCommandBytes))}, MaxPool: 3, Timeout: timeout,
-		Logger: newHclog(node.log), MsgpackUseNewTimeFormat: true,
-	})
-	return transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC)}
+// TCP is the Transport for production.
+type TCP struct{}
+
+// Listen opens a TCP port.
+func (TCP) Listen(addr string) (net.Listener, error) {
+	ln, err := network.ListenTCP(addr)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("%w: %s: stop the other process or choose another port", ErrAddrInUse, addr)
+	}
+	return ln, err
 }
 
-func (t transport) Consumer() <-chan raft.RPC { return t.inbox }
+// Dial connects to a TCP port.
+func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return network.DialTCP(ctx, addr)
+}
 
-func (t transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) {
-	if n := len(q.Entries); n > 0 && r.Success {
-		t.stored(string(id), logPosition{q.Entries[n-1].Term, q.Entries[n-1].Index})
+// MemNetwork is a Transport within one process, for tests and examples. All nodes
+// of a cluster share one. The zero value is ready to use.
+type MemNetwork struct {
+	mu        sync.Mutex
+	listeners map[string]*memListener
+}
+
+// Listen accepts any non-empty string as an address.
+func (n *MemNetwork) Listen(addr string) (net.Listener, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.listeners == nil {
+		n.listeners = map[string]*memListener{}
+	}
+	if n.listeners[addr] != nil {
+		return nil, fmt.Errorf("%w: %s", ErrAddrInUse, addr)
+	}
+	l := &memListener{net: n, addr: memAddr(addr), conns: make(chan net.Conn), closed: make(chan struct{})}
+	n.listeners[addr] = l
+	return l, nil
+}
+
+// Dial connects to a listener of the same MemNetwork.
+func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	n.mu.Lock()
+	l := n.listeners[addr]
+	n.mu.Unlock()
+	refused := &net.OpError{Op: "dial", Net: "mem", Addr: memAddr(addr), Err: syscall.ECONNREFUSED}
+	if l == nil {
+		return nil, refused
+	}
+	here, there := newMemPipe(memAddr("client"), memAddr(addr))
+	select {
+	case l.conns <- there:
+		return here, nil
+	case <-l.closed:
+		return nil, refused
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 }
+
+type memAddr string
+
+func (memAddr) Network() string  { return "mem" }
+func (a memAddr) String() string { return string(a) }
+
+type memListener struct {
+	net    *MemNetwork
+	addr   memAddr
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (l *memListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *memListener) Close() error {
+	l.once.Do(func() {
+		l.net.mu.Lock()
+		delete(l.net.listeners, string(l.addr))
+		l.net.mu.Unlock()
+		close(l.closed)
+	})
+	return nil
+}
+
+func (l *memListener) Addr() net.Addr { return l.addr }
+
+// memConn names the ends of a net.Pipe.
+type memConn struct {
+	net.Conn
+	local, remote memAddr
+}
+
+func newMemPipe(client, server memAddr) (net.Conn, net.Conn) {
+	a, b := net.Pipe()
+	return &memConn{a, client, server}, &memConn{b, server, client}
+}
+
+func (c *memConn) LocalAddr() net.Addr  { return c.local }
+func (c *memConn) RemoteAddr() net.Addr { return c.remote }

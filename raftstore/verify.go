@@ -14,6 +14,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -61,14 +64,14 @@ var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement 
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic, and those of Linearize.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
-	if _, ok := s.fsm.machine.(Deterministic); !ok {
+	if _, ok := s.applier.machine.(Deterministic); !ok {
 		return Verification{}, errNotDeterministic
 	}
-	if !s.gate.enter() {
+	if !s.node.Gate.Enter() {
 		return Verification{}, ErrClosed
 	}
-	defer s.gate.leave()
-	ctx, cancel := s.gate.whileOpen(ctx)
+	defer s.node.Gate.Leave()
+	ctx, cancel := s.node.Gate.WhileOpen(ctx)
 	defer cancel()
 	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
 	for ahead := uint64(0); ctx.Err() == nil; {
@@ -76,7 +79,7 @@ func (s *Store) Verify(ctx context.Context) (Verification, error) {
 		if err != nil && ctx.Err() == nil {
 			return Verification{}, err
 		}
-		v, err := s.compareAt(ctx, logPosition{at.Term, at.Index + ahead})
+		v, err := s.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead})
 		switch {
 		case err == nil:
 			v.judge()
@@ -97,10 +100,10 @@ var (
 )
 
 // compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
-func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, error) {
+func (s *Store) compareAt(ctx context.Context, at format.Position) (Verification, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	members := s.servers()
+	members := s.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.cfg.Version}
@@ -108,7 +111,7 @@ func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, er
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
 		wg.Go(func() {
-			switch sum, err := s.askChecksum(ctx, xPeer{m.ID, string(srv.Address)}, q); {
+			switch sum, err := s.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, q); {
 			case err != nil:
 				m.Skipped = err.Error()
 			case len(sum) == 0:
@@ -118,7 +121,7 @@ func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, er
 			}
 		})
 	}
-	s.bg.Go(func() {
+	s.node.Background.Go(func() {
 		if retry.Sleep(ctx, quietLimit) { // ask the leader, because this node may lag
 			if committed, err := s.reads.join(ctx, s, false); err == nil && committed.Index < at.Index {
 				abort(errQuiet)
@@ -130,20 +133,20 @@ func (s *Store) compareAt(ctx context.Context, at logPosition) (Verification, er
 }
 
 // askChecksum calls checksum on a member. A large state takes long, so it waits as long as the member is alive.
-func (s *Store) askChecksum(ctx context.Context, p xPeer, q wire.Request) ([]byte, error) {
+func (s *Store) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request) ([]byte, error) {
 	if p.ID == s.cfg.NodeID {
 		return s.checksum(ctx, &q)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s.bg.Go(func() {
-		for retry.Sleep(ctx, echoEvery) {
-			if m, _ := s.mesh.get(p.ID); time.Since(m.contact) > silentAfter {
+	s.node.Background.Go(func() {
+		for retry.Sleep(ctx, liveness.EchoEvery) {
+			if m, _ := s.liveness.Member(p.ID); time.Since(m.Contact) > liveness.SilentAfter {
 				cancel()
 			}
 		}
 	})
-	r, err := s.peers.call(ctx, p, "Checksum", q)
+	r, err := s.peers.Call(ctx, p, "Checksum", q)
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // it lacks the method
 		return nil, errOtherRelease
@@ -169,17 +172,17 @@ func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 }
 
 func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
-	if _, ok := s.fsm.machine.(Deterministic); !ok || q.Version != s.cfg.Version {
+	if _, ok := s.applier.machine.(Deterministic); !ok || q.Version != s.cfg.Version {
 		return nil, errOtherRelease
 	}
-	ctx, cancel := s.gate.whileOpen(ctx)
+	ctx, cancel := s.node.Gate.WhileOpen(ctx)
 	defer cancel()
 	reaching, cancel := context.WithTimeout(ctx, reachLimit)
 	defer cancel()
 	var state Snapshot
-	err := s.fsm.appliedTerm.wait(reaching, q.Term, s.closing) // as in Linearize
+	err := s.applier.appliedTerm.wait(reaching, q.Term, s.node.Closing) // as in Linearize
 	if err == nil {
-		state, err = s.fsm.captureAt(reaching, q.Index)
+		state, err = s.applier.captureAt(reaching, q.Index)
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -201,12 +204,14 @@ func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 func (s *Store) announce(ctx context.Context, v Verification) {
 	s.findings.record(v, s.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
-	ctx, cancel := context.WithTimeout(ctx, silentAfter)
+	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
 		if m.ID != s.cfg.NodeID && m.Skipped == "" {
-			wg.Go(func() { _, _ = s.peers.call(ctx, xPeer{m.ID, s.addrOf(m.ID)}, "Verified", wire.Request{Data: data}) })
+			wg.Go(func() {
+				_, _ = s.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: s.node.AddrOf(m.ID)}, "Verified", wire.Request{Data: data})
+			})
 		}
 	}
 	wg.Wait()
@@ -226,10 +231,10 @@ func (v *service) Verified(q *wire.Request, r *wire.Reply) error {
 
 // verifyRegularly compares the states whenever this node leads.
 func (s *Store) verifyRegularly() {
-	if _, ok := s.fsm.machine.(Deterministic); !ok || s.cfg.VerifyInterval < 0 {
+	if _, ok := s.applier.machine.(Deterministic); !ok || s.cfg.VerifyInterval < 0 {
 		return
 	}
-	_ = s.RunWhileLeader(s.gate.open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
+	_ = s.RunWhileLeader(s.node.Gate.Open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
 		var last time.Time
 		var took time.Duration
 		for retry.Sleep(ctx, min(s.cfg.VerifyInterval, time.Second)) {
@@ -252,7 +257,7 @@ func (s *Store) verifyRegularly() {
 // handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
 func (s *Store) handOverIfDifferent(ctx context.Context) {
 	for _, id := range s.findings.betterThan(s.cfg.NodeID) {
-		if s.askAble(ctx, xPeer{id, s.addrOf(id)}) == nil && s.transferLocal(ctx, id) == nil {
+		if s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}) == nil && s.transferLocal(ctx, id) == nil {
 			s.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
 			return
 		}

@@ -1,0 +1,168 @@
+package raftstore
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// An archive is a portable snapshot: magic number, length and JSON of
+// ArchiveMeta, the state as the machine wrote it, and the SHA-256 of everything
+// before. If the node has keys, all of it is encrypted.
+var archiveMagic = [8]byte{'R', 'S', 'A', 'R', 'C', 'H', 0, 1}
+
+const maxArchiveMeta = 64 << 10
+
+// ArchiveMeta describes an archive.
+type ArchiveMeta struct {
+	Machine string `json:"machine,omitempty"` // Config.MachineName
+	Index   uint64 `json:"index"`             // last entry included in the state
+	Term    uint64 `json:"term"`
+	Size    int64  `json:"size"` // bytes of state
+	// Cluster is the id of the cluster it was taken from, or empty if that had none.
+	Cluster string `json:"cluster,omitempty"`
+	// Version is the lowest Config.Version that supports everything in the state; 0
+	// means 1.
+	Version uint32 `json:"version,omitempty"`
+}
+
+// WriteArchive writes an archive of a state that was created elsewhere, so that
+// RestoreSnapshot can load it into a cluster. meta.Size must be the number of
+// bytes that state writes.
+func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
+	return writeArchive(w, meta, func(w io.Writer) error {
+		n, err := state.WriteTo(w)
+		if err == nil && n != meta.Size {
+			err = fmt.Errorf("%d bytes of state, expected %d", n, meta.Size)
+		}
+		return err
+	})
+}
+
+func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) error {
+	b, err := json.Marshal(meta)
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	out := io.MultiWriter(w, sum)
+	head := binary.BigEndian.AppendUint32(archiveMagic[:], uint32(len(b)))
+	if _, err := out.Write(append(head, b...)); err != nil {
+		return err
+	}
+	if err := state(out); err != nil {
+		return fmt.Errorf("raftstore: save snapshot: %w", err)
+	}
+	_, err = w.Write(sum.Sum(nil))
+	return err
+}
+
+// writeSnapshot writes one of raft's snapshots as an archive.
+func writeSnapshot(w io.Writer, machine string, meta *raft.SnapshotMeta, state io.Reader) error {
+	h, state, err := format.OpenSnapshot(state)
+	if err != nil {
+		return err
+	}
+	out := ArchiveMeta{Machine: machine, Index: meta.Index, Term: meta.Term, Size: meta.Size - h.Overhead()}
+	if h.Metadata != nil {
+		out.Cluster, out.Version = h.Metadata.Cluster, h.Metadata.Version
+	}
+	return writeArchive(w, out, func(w io.Writer) error {
+		n, err := io.Copy(w, state)
+		if err == nil && n != out.Size {
+			err = fmt.Errorf("%w: %d bytes of state instead of %d", ErrBadSnapshot, n, out.Size)
+		}
+		return err
+	})
+}
+
+// ReadArchive verifies an archive and copies its state to state. If both are
+// non-empty, machine must match the archive's. keyFile is like
+// Config.EncryptionKeyFile and needed only for an encrypted archive. The copied state
+// is valid only if the error is nil.
+func ReadArchive(r io.Reader, state io.Writer, machine, keyFile string) (_ ArchiveMeta, err error) {
+	defer exportError(&err)
+	keys, err := crypt.ReadKeys(keyFile)
+	if err != nil {
+		return ArchiveMeta{}, err
+	}
+	return readEncryptedArchive(keys, r, state, machine)
+}
+
+// DecryptArchive returns the decrypted archive, for a cluster that lacks its key. keyFile is like
+// Config.EncryptionKeyFile.
+func DecryptArchive(r io.Reader, keyFile string) (_ io.Reader, err error) {
+	defer exportError(&err)
+	keys, err := crypt.ReadKeys(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	return decryptArchive(keys, r)
+}
+
+func decryptArchive(keys *crypt.Keyring, in io.Reader) (io.Reader, error) {
+	plain, err := keys.Reader(in)
+	if err != nil && !errors.As(err, new(*errs.KeyError)) {
+		err = fmt.Errorf("%w: %w", ErrBadSnapshot, err)
+	}
+	return plain, err
+}
+
+func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
+	plain, err := decryptArchive(keys, in)
+	if err != nil {
+		return ArchiveMeta{}, err
+	}
+	return readArchive(plain, state, machine)
+}
+
+func readArchive(r io.Reader, state io.Writer, machine string) (meta ArchiveMeta, err error) {
+	sum := sha256.New()
+	in := io.TeeReader(r, sum)
+	var head [12]byte
+	if _, err := io.ReadFull(in, head[:]); err != nil {
+		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
+	}
+	if [8]byte(head[:8]) != archiveMagic {
+		return meta, fmt.Errorf("%w: not an archive of this version", ErrWrongVersion)
+	}
+	n := binary.BigEndian.Uint32(head[8:])
+	if n > maxArchiveMeta {
+		return meta, fmt.Errorf("%w: description of %d bytes", ErrBadSnapshot, n)
+	}
+	b := make([]byte, n)
+	if _, err := io.ReadFull(in, b); err != nil {
+		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
+	}
+	if err := json.Unmarshal(b, &meta); err != nil || meta.Size < 0 {
+		return meta, fmt.Errorf("%w: description unreadable", ErrBadSnapshot)
+	}
+	if machine != "" && meta.Machine != "" && machine != meta.Machine {
+		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
+	}
+	if _, err := io.CopyN(state, in, meta.Size); err != nil {
+		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
+	}
+	return meta, checkSum(r, sum)
+}
+
+func checkSum(r io.Reader, sum hash.Hash) error {
+	var want [sha256.Size]byte
+	if _, err := io.ReadFull(r, want[:]); err != nil {
+		return fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
+	}
+	if [sha256.Size]byte(sum.Sum(nil)) != want {
+		return fmt.Errorf("%w: wrong checksum; the file is damaged", ErrBadSnapshot)
+	}
+	return nil
+}

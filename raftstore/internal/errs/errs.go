@@ -1,0 +1,63 @@
+package errs
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+)
+
+// The errors that package raftstore exports, and documents, under the same names.
+var (
+	ErrNoLeader       = errors.New("raftstore: no leader known; try again shortly")
+	ErrOutcomeUnknown = errors.New("raftstore: outcome unknown; the command may or may not be executed")
+	ErrClosed         = errors.New("raftstore: store is closed")
+	ErrTooLarge       = errors.New("raftstore: command too large")
+	ErrWrongNode      = errors.New("raftstore: belongs to another node")
+	ErrWrongVersion   = errors.New("raftstore: unknown format version")
+	ErrLocked         = errors.New("raftstore: data directory is in use by another process")
+	ErrTimersDiffer   = errors.New("raftstore: timer profiles differ between nodes")
+	ErrDiskStalled    = errors.New("raftstore: disk stalled")
+	ErrBadSnapshot    = errors.New("raftstore: snapshot archive refused")
+	ErrNotTransferred = errors.New("raftstore: leadership was not handed over")
+	ErrUnknownMember  = errors.New("raftstore: no such member")
+	ErrNotAdmitted    = errors.New("raftstore: this node is not admitted to a cluster")
+	ErrRemoved        = errors.New("raftstore: removed from the cluster")
+	ErrRefused        = errors.New("raftstore: refused by the other node")
+	ErrWrongCluster   = errors.New("raftstore: another cluster")
+	ErrTooOld         = errors.New("raftstore: this release is too old for the cluster")
+	ErrDataLoss       = errors.New("raftstore: data would be lost")
+	ErrUntrusted      = errors.New("raftstore: peer not trusted")
+)
+
+// ErrChecksum means that data does not match its checksum.
+var ErrChecksum = errors.New("wrong checksum")
+
+// Unknown wraps err in ErrOutcomeUnknown.
+func Unknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }
+
+// ErrNewLeader answers the heartbeats of a leader that this node does not follow yet.
+var ErrNewLeader = errors.New("this node does not follow the leader yet; the next log message makes it")
+
+// DamagedError reports a damaged file. Callers of raftstore get it as a raftstore.DamagedError.
+type DamagedError struct {
+	Path string
+	What string
+	Err  error
+}
+
+func (e *DamagedError) Error() string {
+	return fmt.Sprintf("raftstore: %s in %s is damaged: %v", e.What, e.Path, e.Err)
+}
+
+func (e *DamagedError) Unwrap() error { return e.Err }
+
+// KeyError reports a missing encryption key. Callers of raftstore get it as a raftstore.KeyError.
+type KeyError struct{ Path, Key, File string }
+
+func (e *KeyError) Error() string {
+	what := cmp.Or(e.Path, "the archive")
+	if e.File == "" {
+		return fmt.Sprintf("raftstore: %s is encrypted with the key %s, and no file of keys was given", what, e.Key)
+	}
+	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
+}

@@ -1,0 +1,64 @@
+package format
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// The kind of an entry is the first byte of raft's Log.Extensions. The numbers
+// are part of the log format. An entry without extensions is a command.
+const (
+	EntryCommand byte = iota // a command for the machine, or one of raft's own entries
+	// EntryTick is an empty entry that a new leader commits to learn that everything
+	// before it is applied. raft's own no-op and barrier entries won't do: they
+	// never reach the state machine, so they would leave gaps in its position.
+	EntryTick
+	EntryMetadata // see metadata.go
+	EntryShared   // several commands; see propose_batch.go
+	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
+	EntryEncrypted
+	EntryPart    // a part of a state to restore; see restore.go
+	EntryRestore // replaces the state with the parts before it
+)
+
+// The kind is followed by a checksum of everything that matters in the entry. The
+// leader adds it, and it is checked whenever the entry is stored or read from disk.
+const ChecksumLen = 1 + 4
+
+var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func EntryKind(l *raft.Log) byte {
+	if len(l.Extensions) == 0 {
+		return EntryCommand
+	}
+	return l.Extensions[0]
+}
+
+func AddChecksum(l *raft.Log) {
+	kind := EntryKind(l)
+	l.Extensions = binary.BigEndian.AppendUint32([]byte{kind}, checksum(l, kind))
+}
+
+func checksum(l *raft.Log, kind byte) uint32 {
+	return crc32.Update(crc32.Checksum(EntryHeader(l, kind), Castagnoli), Castagnoli, l.Data)
+}
+
+// EntryHeader returns the fields of an entry, other than its data, that checksums and encryption protect.
+func EntryHeader(l *raft.Log, kind byte) []byte {
+	b := make([]byte, 0, 18)
+	b = binary.BigEndian.AppendUint64(b, l.Index)
+	b = binary.BigEndian.AppendUint64(b, l.Term)
+	return append(b, byte(l.Type), kind)
+}
+
+// VerifyChecksum returns nil for an entry without a checksum.
+func VerifyChecksum(l *raft.Log) error {
+	if len(l.Extensions) == ChecksumLen && binary.BigEndian.Uint32(l.Extensions[1:]) != checksum(l, l.Extensions[0]) {
+		return errs.ErrChecksum
+	}
+	return nil
+}

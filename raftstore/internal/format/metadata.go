@@ -1,0 +1,70 @@
+package format
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// Metadata is what the nodes have agreed on about the cluster itself. It is
+// replicated like the machine's state: a log entry of its own kind replaces all
+// of it, and every snapshot starts with it. A cluster founded by a release
+// without metadata gets it once all members run a later release.
+type Metadata struct {
+	// Cluster is a random id. Nodes of different clusters refuse each other.
+	Cluster string `json:"cluster"`
+	// Version is the command version that all members have supported at some point.
+	// It never decreases. A node with an older version stops, because it wouldn't
+	// know all commands.
+	Version uint32 `json:"version"`
+	// Founders is the number of founding nodes, or 0 once they are voters. No command is accepted before
+	// that.
+	Founders int `json:"founders,omitempty"`
+	// Voteless lists, sorted, the members that joined as non-voters. All others are promoted as soon as they
+	// have caught up.
+	Voteless []string `json:"voteless,omitempty"`
+}
+
+func (c *Metadata) Equal(o *Metadata) bool {
+	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && slices.Equal(c.Voteless, o.Voteless)
+}
+
+// WithVote returns the metadata with id as a voter, or as a non-voter.
+func (c *Metadata) WithVote(id string, votes bool) *Metadata {
+	next := *c
+	next.Voteless = slices.DeleteFunc(slices.Clone(c.Voteless), func(o string) bool { return o == id })
+	if !votes {
+		next.Voteless = append(next.Voteless, id)
+		slices.Sort(next.Voteless)
+	}
+	return &next
+}
+
+func (c *Metadata) Votes(id string) bool { return !slices.Contains(c.Voteless, id) }
+
+func NewClusterID() string { return rand.Text() }
+
+// Entry returns the log entry for the metadata.
+func (c *Metadata) Entry() raft.Log {
+	data, err := json.Marshal(c)
+	if err != nil {
+		panic(err) // can't fail: strings and numbers
+	}
+	return raft.Log{Data: data, Extensions: []byte{EntryMetadata}}
+}
+
+// maxMetadata is the maximum size of encoded metadata, in bytes.
+const maxMetadata = 1 << 20
+
+func DecodeMetadata(data []byte) (*Metadata, error) {
+	c := new(Metadata)
+	if err := json.Unmarshal(data, c); err != nil || c.Cluster == "" {
+		return nil, fmt.Errorf("%w: unreadable metadata: %w", errs.ErrBadSnapshot, err)
+	}
+	return c, nil
+}

@@ -1,0 +1,11 @@
+package format
+
+// Position is the end of a log, ordered as in raft's voting rule.
+type Position struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+func (p Position) Before(q Position) bool {
+	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
+}

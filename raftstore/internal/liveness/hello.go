@@ -1,0 +1,167 @@
+package liveness
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+)
+
+// Hello is a node's description of itself, sent when a liveness connection opens.
+type Hello struct {
+	ID          string `json:"id"`
+	Incarnation string `json:"incarnation"`
+	Version     uint32 `json:"version"`
+	Profile     Timers `json:"profile"`
+	Applied     uint64 `json:"applied"`
+
+	// Sent since protocol 2.
+	Protocol  byte            `json:"protocol,omitempty"`
+	Cluster   string          `json:"cluster,omitempty"`
+	LostData  bool            `json:"forgot,omitempty"`   // it is not admitted; see membership/admission.go
+	Empty     bool            `json:"empty,omitempty"`    // it has never had any data
+	Founder   string          `json:"founder,omitempty"`  // the first node in its Config.Peers
+	CallerLog format.Position `json:"remembers,omitzero"` // the latest known log position of the calling node
+	Members   []string        `json:"members,omitempty"`
+	Leads     bool            `json:"leads,omitempty"`
+	ClockMs   int64           `json:"clock,omitempty"`   // Unix time
+	LogTimeMs int64           `json:"logTime,omitempty"` // of a Replicated; the log lacks the time since its latest command
+}
+
+const maxHello = 4096
+
+// helloValidity tracks whether the last hello is still valid. When it changes, the
+// connections on which it was sent are closed, so that the other nodes ask again.
+type helloValidity struct {
+	mu     sync.Mutex
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func (g *helloValidity) valid() context.Context {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.ctx == nil {
+		g.ctx, g.cancel = context.WithCancel(context.Background())
+	}
+	return g.ctx
+}
+
+func (g *helloValidity) expire() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.ctx != nil {
+		g.cancel()
+		g.ctx = nil
+	}
+}
+
+// RenewHello makes the other nodes reconnect, and thereby get this node's current hello and certificate.
+func (m *Monitor) RenewHello() { m.validity.expire() }
+
+// Serve sends hello and then echoes every byte.
+func (m *Monitor) Serve(conn net.Conn, from string) {
+	valid := m.validity.valid()
+	b, err := json.Marshal(m.cfg.Hello(from))
+	if err != nil {
+		return
+	}
+	if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)); err != nil {
+		return
+	}
+	defer context.AfterFunc(valid, func() { conn.Close() })()
+	var echo [1]byte
+	for {
+		m.recordIncoming(from)
+		if _, err := io.ReadFull(conn, echo[:]); err != nil {
+			return
+		}
+		if _, err := conn.Write(echo[:]); err != nil {
+			return
+		}
+	}
+}
+
+// connect opens a liveness connection.
+func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello, error) {
+	var h Hello
+	conn, err := m.mux.Dial(ctx, network.KindLiveness, p.Addr, p.ID)
+	if err != nil {
+		return nil, h, err
+	}
+	deadline := time.Now().Add(network.HandshakeTimeout)
+	if d, ok := ctx.Deadline(); ok {
+		deadline = d
+	}
+	conn.SetReadDeadline(deadline)
+	var n [2]byte
+	if _, err = io.ReadFull(conn, n[:]); err == nil {
+		b := make([]byte, binary.BigEndian.Uint16(n[:]))
+		if len(b) > maxHello {
+			err = errors.New("hello too long")
+		} else if _, err = io.ReadFull(conn, b); err == nil {
+			err = json.Unmarshal(b, &h)
+		}
+	}
+	if err == nil && p.ID != "" && h.ID != p.ID {
+		err = fmt.Errorf("%w: %s answers at %s, expected %s", errs.ErrWrongNode, h.ID, p.Addr, p.ID)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, h, err
+	}
+	conn.SetReadDeadline(time.Time{})
+	m.cfg.OnHello(h)
+	return conn, h, nil
+}
+
+func (m *Monitor) Probe(ctx context.Context, p raftnode.Peer) (Hello, error) {
+	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
+	defer cancel()
+	conn, h, err := m.connect(ctx, p)
+	if err == nil {
+		conn.Close()
+	}
+	return h, err
+}
+
+// ProbeAll queries the other members concurrently and yields each hello with its node id. Nodes that don't
+// respond before ctx is done are skipped.
+func (m *Monitor) ProbeAll(ctx context.Context, members []raft.Server) iter.Seq2[string, Hello] {
+	return func(yield func(string, Hello) bool) {
+		answers := make(chan *Hello, len(members))
+		asked := 0
+		for _, srv := range members {
+			if string(srv.ID) == m.node.ID {
+				continue
+			}
+			asked++
+			m.node.Background.Go(func() {
+				h, err := m.Probe(ctx, raftnode.PeerOf(srv))
+				if err != nil {
+					answers <- nil
+					return
+				}
+				answers <- &h
+			})
+		}
+		for range asked {
+			if h := <-answers; h != nil && !yield(h.ID, *h) {
+				return
+			}
+		}
+	}
+}

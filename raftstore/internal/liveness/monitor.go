@@ -1,0 +1,249 @@
+package liveness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+const (
+	// EchoEvery is the interval between echoes.
+	EchoEvery = time.Second
+	// SilentAfter is how long a member may be silent before it counts as unhealthy and its connection is
+	// reopened. Silence never triggers an election.
+	SilentAfter = 4 * time.Second
+)
+
+// Monitor maintains the liveness connections as the membership changes.
+type Monitor struct {
+	node  *raftnode.Node
+	mux   *network.Mux
+	peers *peerrpc.Client
+	cfg   Config
+
+	detector detector
+	Logs     LogPositions
+	validity helloValidity
+	changed  chan struct{}
+
+	mu      sync.Mutex
+	members map[string]*Member
+}
+
+// Config connects a Monitor to the rest of the node.
+type Config struct {
+	Profile Timers
+	Hello   func(to string) Hello // describes this node
+	OnHello func(Hello)           // receives each description of another node
+
+	// CouldServeMore reports whether a member would be a better leader than this one. If it stays so, Yield is called.
+	CouldServeMore func(id string, r wire.Reply) bool
+	Yield          func(to raftnode.Peer)
+
+	// Campaign starts an election once the leader's process is dead. nil disables the crash detector.
+	Campaign func() error
+}
+
+// NewMonitor returns a monitor that does nothing until Run.
+func NewMonitor(node *raftnode.Node, port *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
+	m := &Monitor{node: node, mux: port, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
+	m.detector.monitor = m
+	return m
+}
+
+// Refresh triggers a check of the membership. It never blocks.
+func (m *Monitor) Refresh() {
+	select {
+	case m.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Monitor) Run() {
+	var wg sync.WaitGroup
+	ctx, cancel := context.WithCancel(context.Background())
+	defer func() {
+		cancel()
+		wg.Wait()
+	}()
+	m.Refresh()
+	for {
+		select {
+		case <-m.changed:
+			m.reconcile(ctx, &wg)
+		case <-m.node.Stopped:
+			return
+		}
+	}
+}
+
+func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
+	want := map[string]raftnode.Peer{}
+	for _, srv := range m.node.Servers() {
+		if string(srv.ID) != m.node.ID {
+			want[string(srv.ID)] = raftnode.PeerOf(srv)
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, st := range m.members {
+		if want[id] != st.peer {
+			st.cancel()
+			delete(m.members, id)
+		}
+	}
+	for id, p := range want {
+		if m.members[id] != nil {
+			continue
+		}
+		cctx, cancel := context.WithCancel(ctx)
+		st := &Member{peer: p, cancel: cancel}
+		m.members[id] = st
+		wg.Go(func() { m.stayConnected(cctx, st) })
+	}
+}
+
+// stayConnected maintains a connection to one member until ctx ends.
+func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
+	backoff := time.Millisecond
+	for ctx.Err() == nil {
+		term := m.detector.term(st.peer) // read before dialing, so that the result refers to this leader
+		dctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
+		conn, h, err := m.connect(dctx, st.peer)
+		cancel()
+		if ctx.Err() != nil {
+			if conn != nil {
+				conn.Close()
+			}
+			return
+		}
+		m.recordDial(st, term, h, err)
+		if err == nil {
+			backoff = time.Millisecond
+			m.peers.Connect(ctx, st.peer) // for the calls after a crash
+			m.sendEchoes(ctx, st, conn)
+			continue // redial at once to find out whether the process is still alive
+		}
+		retry.Sleep(ctx, backoff)
+		backoff = min(2*backoff, time.Second)
+	}
+}
+
+// recordDial records the result of a dial. term is the term in which the member led
+// when the dial began, or 0.
+func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
+	m.mu.Lock()
+	known, process := st.Hello, st.process
+	st.problem = ""
+	if err != nil {
+		st.Up, st.problem = false, err.Error()
+	} else {
+		st.Up, st.Contact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
+		st.clock = readClock(h.ClockMs, st.Contact)
+		if !h.Profile.Matches(m.cfg.Profile) {
+			st.problem = fmt.Sprintf("%v: here %v, there %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
+		}
+	}
+	problem, was := st.problem, st.down
+	st.down = err != nil
+	m.mu.Unlock()
+	switch {
+	case err != nil && !was:
+		m.node.Log.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
+	case err == nil && was:
+		m.node.Log.Info("raftstore: a member can be reached again", "member", st.peer.ID)
+	}
+	if err == nil && problem != "" {
+		m.node.Log.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
+	}
+	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData) {
+		m.node.Leadership.Wake() // it may have lost data, or run a different release
+	}
+	replaced := err == nil && h.Incarnation != process && !h.Leads
+	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(st.peer.ID)
+	if process != "" && (replaced || refused) && m.detector.died(st.peer, term) && refused {
+		m.mu.Lock()
+		st.process = "" // a process dies only once, no matter what refuses our dials later
+		m.mu.Unlock()
+	}
+}
+
+// sendEchoes sends periodic echoes until the connection breaks.
+func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) {
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	quit := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		tick := time.NewTicker(EchoEvery)
+		defer tick.Stop()
+		committed := uint64(0)
+		for {
+			select {
+			case <-quit:
+				return
+			case <-tick.C:
+				m.mu.Lock()
+				st.echoes.sent()
+				m.mu.Unlock()
+				conn.SetWriteDeadline(time.Now().Add(SilentAfter))
+				if _, err := conn.Write([]byte{0}); err != nil {
+					conn.Close()
+					return
+				}
+				m.notePosition(ctx, st, committed)
+				committed = m.node.Raft.CommitIndex()
+			}
+		}
+	})
+	var b [1]byte
+	for {
+		conn.SetReadDeadline(time.Now().Add(SilentAfter))
+		if _, err := io.ReadFull(conn, b[:]); err != nil {
+			break
+		}
+		m.mu.Lock()
+		st.Contact = time.Now()
+		st.echoes.end(false)
+		m.mu.Unlock()
+	}
+	m.mu.Lock()
+	st.Up = false
+	st.echoes.end(true)
+	m.mu.Unlock()
+	close(quit)
+	conn.Close()
+	wg.Wait()
+}
+
+// recordIncoming records that a member can connect to this node.
+func (m *Monitor) recordIncoming(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if st := m.members[id]; st != nil {
+		st.heard = time.Now()
+	}
+}
+
+// Member returns a copy of what is known about a member.
+func (m *Monitor) Member(id string) (Member, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	st := m.members[id]
+	if st == nil {
+		return Member{}, false
+	}
+	return *st, true
+}

@@ -1,0 +1,105 @@
+package liveness
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// LogPositions records the latest known log position of each other node.
+type LogPositions struct {
+	mu   sync.Mutex
+	logs map[string]format.Position
+}
+
+func (l *LogPositions) Record(id string, p format.Position) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logs == nil {
+		l.logs = make(map[string]format.Position)
+	}
+	if l.logs[id].Before(p) {
+		l.logs[id] = p
+	}
+}
+
+func (l *LogPositions) Of(id string) format.Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logs[id]
+}
+
+// Positions returns the log positions of all voters other than this node and except.
+func (m *Monitor) Positions(except string) map[string]format.Position {
+	ctx, cancel := context.WithTimeout(context.Background(), positionTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	out := map[string]format.Position{}
+	for _, srv := range m.node.Servers() {
+		p := raftnode.PeerOf(srv)
+		if p.ID == m.node.ID || p.ID == except || srv.Suffrage != raft.Voter {
+			continue
+		}
+		wg.Go(func() {
+			r, err := m.peers.Call(ctx, p, "Position", wire.Request{})
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			out[p.ID] = format.Position{Term: r.Term, Index: r.Index}
+			mu.Unlock()
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+// betterBeats is for how many consecutive beats another node's count must be higher, because nodes don't all
+// notice a failure at the same time.
+const betterBeats = 3
+
+// notePosition records the member's log position, so that data loss is detected if it comes back with a
+// shorter log, and compares the position with the commit index of the previous beat.
+func (m *Monitor) notePosition(ctx context.Context, st *Member, committed uint64) {
+	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
+	defer cancel()
+	asked := time.Now()
+	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{})
+	if err != nil {
+		return
+	}
+	answered := time.Now()
+	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
+	better := m.node.IsLeader() && m.cfg.CouldServeMore(st.peer.ID, r)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	st.reported = r.Detail
+	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
+	if st.better++; !better {
+		st.better = 0
+	} else if st.better%betterBeats == 0 {
+		m.node.Background.Go(func() { m.cfg.Yield(st.peer) })
+	}
+	switch {
+	case r.Index >= committed:
+		st.behind, st.late = 0, time.Time{}
+	case st.late.IsZero():
+		st.late = time.Now()
+		fallthrough
+	default:
+		st.behind = committed - r.Index
+	}
+}
+
+// HasLog reports whether a member is up, and is known to have the log up to end.
+func (m *Monitor) HasLog(id string, end format.Position) bool {
+	st, _ := m.Member(id)
+	return st.Up && !m.Logs.Of(id).Before(end)
+}

@@ -1,0 +1,28 @@
+package liveness
+
+import (
+	"fmt"
+	"time"
+)
+
+// Timers is a raftstore.Profile.
+type Timers struct {
+	Name                       string
+	Heartbeat, Election, Lease time.Duration
+}
+
+func (p Timers) String() string {
+	return fmt.Sprintf("%s(%s/%s)", p.Name, p.Heartbeat, p.Election)
+}
+
+// Matches compares two profiles, ignoring the lease, which only affects the leader itself.
+func (p Timers) Matches(q Timers) bool {
+	return p.Heartbeat == q.Heartbeat && p.Election == q.Election
+}
+
+// Announced returns p with the lease that earlier releases expect for LAN and WAN. They compare leases, and
+// would otherwise report a mismatch with every upgraded node.
+func (p Timers) Announced() Timers {
+	p.Lease = p.Heartbeat / 2
+	return p
+}

@@ -1,0 +1,121 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// A node that may have lost acknowledged data must not vote: it could help elect a leader that lacks
+// committed entries. A node with an empty directory may be new or may have lost its disk, and there is no way
+// to tell which. So it stays out of the cluster, refusing raft's connections and keeping its timers off,
+// until a leader has committed it as a non-voter and tells it so. The node then catches up and is promoted
+// like any new member.
+//
+// Such a node doesn't bootstrap a cluster on its own either: see bootstrap.go.
+
+// DisabledTimeout is the raft timeout of a node that is not admitted. It is too long to ever fire.
+const DisabledTimeout = 1000 * time.Hour
+
+// Admission is what a leader tells a node that it admits.
+type Admission struct {
+	Cluster string
+	Version uint32
+}
+
+// CheckAdmitted returns nil if this node is admitted to a cluster, or else the reason why not.
+func (m *Manager) CheckAdmitted() error {
+	info := m.dir.Info()
+	switch now := info.Status(); {
+	case now == storage.Member:
+		return m.removal()
+	case now == storage.DataLost:
+		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
+	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
+		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
+	}
+	if missing := m.bootstrapErr.Load(); missing != nil && *missing != nil {
+		return fmt.Errorf("%w: it will found one once all nodes are up: %w", errs.ErrNotAdmitted, *missing)
+	}
+	return fmt.Errorf("%w: its data directory is empty; it is waiting to be joined to a cluster", errs.ErrNotAdmitted)
+}
+
+// Admit handles the Admit call, which a leader makes once it has committed this node as a non-voter.
+func (m *Manager) Admit(a Admission) error {
+	info := m.dir.Info()
+	switch {
+	case info.Cluster != "" && info.Cluster != a.Cluster:
+		return fmt.Errorf("%w: %s belongs to cluster %s and not to %s; give it an empty data directory",
+			errs.ErrWrongCluster, m.node.ID, info.Cluster, a.Cluster)
+	case a.Version > m.cfg.Version:
+		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, a.Version, m.cfg.Version)
+	case info.Status() == storage.Member:
+		return nil
+	}
+	err := m.dir.Update(func(info *storage.NodeInfo) {
+		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
+		info.Join()
+	})
+	if err != nil {
+		return err
+	}
+	m.node.Log.Info("raftstore: admitted to the cluster", "cluster", a.Cluster)
+	m.participate()
+	return nil
+}
+
+// participate starts raft's timers and lets other nodes' raft connect.
+func (m *Manager) participate() {
+	m.participating.Store(true)
+	m.monitor.RenewHello()
+	err := m.node.Reconfigure(func(c *raft.ReloadableConfig) {
+		c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.Profile.Heartbeat, m.cfg.Profile.Election
+	})
+	if err != nil {
+		m.node.Log.Error("raftstore: could not set the timers; restart this node", "error", err)
+	}
+	m.node.Leadership.Wake()
+}
+
+// probeTimeout bounds how long to wait for the other nodes to report what they remember.
+const probeTimeout = time.Second
+
+// detectRollback asks the other members whether this node once had a longer log. That
+// happens when an old copy of its disk is restored.
+func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for id, h := range m.monitor.ProbeAll(ctx, members) {
+		if mine.Before(h.CallerLog) {
+			return m.dir.RecordDataLoss(m.node.Log, fmt.Sprintf("its log ends at entry %d of term %d, and %s remembers entry %d of term %d",
+				mine.Index, mine.Term, id, h.CallerLog.Index, h.CallerLog.Term))
+		}
+	}
+	return nil
+}
+
+// Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
+// this node is the first of the peers.
+func (m *Manager) Start(ctx context.Context) error {
+	if m.dir.Info().Status() == storage.Member {
+		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
+			return err
+		}
+		m.monitor.RenewHello()
+	}
+	switch m.dir.Info().Status() {
+	case storage.Member:
+		m.participate()
+	case storage.Empty, storage.Bootstrapping:
+		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
+			m.node.Background.Go(m.bootstrapWhenReady)
+		}
+	}
+	return nil
+}

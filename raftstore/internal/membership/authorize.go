@@ -1,0 +1,78 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+)
+
+// Authorize returns nil if the caller may open a connection of this kind.
+func (m *Manager) Authorize(c network.Caller) error {
+	if !m.participating.Load() {
+		// This node has no member list, or an outdated one. All that other nodes can do is admit it.
+		if c.Kind != network.KindRaft {
+			return nil
+		}
+		if err := m.CheckAdmitted(); err != nil {
+			return err
+		}
+		// If it acknowledged entries now, the others would remember them, and it would
+		// then conclude that it has lost data.
+		return fmt.Errorf("%w: it is starting", errs.ErrNotAdmitted)
+	}
+	own := m.dir.Info().Cluster
+	if c.Protocol < network.ProtocolVersion && own != "" {
+		return fmt.Errorf("%w: %s", errs.ErrTooOld, c.ID)
+	}
+	members := m.node.Servers()
+	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
+	switch same := own != "" && c.Cluster == own; {
+	case known, len(members) == 0 && c.Cluster == own: // just admitted: the member list arrives with the log
+		return nil
+	case same && m.node.Position().Before(c.Log):
+		if m.othersKnow(c.ID) { // it joined while this node was down
+			return nil
+		}
+	case same && c.Log != format.Position{}:
+		return fmt.Errorf("%w: %s is no longer a member", errs.ErrRemoved, c.ID)
+	}
+	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)
+}
+
+// othersKnow reports whether any other member lists id as a member.
+func (m *Manager) othersKnow(id string) bool {
+	if !m.node.Gate.Enter() {
+		return false
+	}
+	defer m.node.Gate.Leave()
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	for _, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
+		if slices.Contains(h.Members, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// NoteRemoval is called when a member has refused this node as a non-member. The
+// node counts as removed until its log grows, since only members receive entries.
+func (m *Manager) NoteRemoval() {
+	if m.removed.Swap(new(m.node.Position())) == nil {
+		m.node.Log.Error("raftstore: this node is no longer part of the cluster", "error", m.removal())
+	}
+}
+
+// removal returns errs.ErrRemoved with advice if this node was removed, or else nil.
+func (m *Manager) removal() error {
+	if at := m.removed.Load(); at == nil || *at != m.node.Position() {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is no longer a member; %s", errs.ErrRemoved, m.node.ID, m.cfg.JoinHelp)
+}

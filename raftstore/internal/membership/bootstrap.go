@@ -1,0 +1,148 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// A cluster is founded once, by the first node in Config.Peers, after every other
+// node has reported that its directory is empty too: a node that doesn't answer
+// may hold the data. The founder starts alone, with all others as members without
+// a vote, and then admits them like any other node; see admission.go.
+//
+// A first start may fail at any point. Until the first entry is in the log, the
+// founder starts over; after that, it continues from the log.
+
+const bootstrapEvery = 100 * time.Millisecond
+
+// bootstrapWhenReady founds the cluster as soon as possible. It also returns once this node is
+// admitted to an existing one.
+func (m *Manager) bootstrapWhenReady() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		select {
+		case <-m.node.Stopped:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	for ctx.Err() == nil {
+		if m.dir.Info().Status() == storage.Member {
+			return
+		}
+		missing := m.othersEmpty(ctx)
+		if missing == nil {
+			missing = m.bootstrap(ctx)
+		}
+		said := m.bootstrapErr.Swap(&missing)
+		if missing != nil && ctx.Err() == nil && (said == nil || *said == nil || (*said).Error() != missing.Error()) {
+			m.node.Log.Warn("raftstore: cannot found a cluster yet", "why", missing)
+		}
+		retry.Sleep(ctx, bootstrapEvery)
+	}
+}
+
+// othersEmpty returns nil if all other nodes in the list are empty too.
+func (m *Manager) othersEmpty(ctx context.Context) error {
+	for _, p := range m.cfg.Peers {
+		if p.ID == m.node.ID {
+			continue
+		}
+		h, err := m.monitor.Probe(ctx, p)
+		switch {
+		case errors.Is(err, errs.ErrRefused):
+			return fmt.Errorf("%s refuses this node, which may have to be joined to its cluster: %w", p.ID, err)
+		case err != nil:
+			return fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
+		case !h.Empty:
+			return fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
+		case h.Founder != m.node.ID:
+			return fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
+		}
+	}
+	return nil
+}
+
+func (m *Manager) bootstrap(ctx context.Context) error {
+	err := m.dir.Update(func(info *storage.NodeInfo) {
+		info.Founding, info.Version = true, m.cfg.Version
+		if info.Cluster == "" {
+			info.Cluster = format.NewClusterID()
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if m.node.Raft.LastIndex() == 0 {
+		// raft refuses to bootstrap if an attempt that failed has left its term behind.
+		if err := m.votes.ResetTerm(); err != nil {
+			return err
+		}
+		if err := m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers)).Error(); err != nil {
+			return err
+		}
+	}
+	if err := m.dir.Update((*storage.NodeInfo).Join); err != nil {
+		return err
+	}
+	m.node.Log.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
+	// The others are recorded as non-voters on the founder's disk, which is the only one that counts so far.
+	// Admit them now; the leader admits any that miss this call.
+	var told sync.WaitGroup
+	for _, p := range m.cfg.Peers {
+		if p.ID != m.node.ID {
+			told.Go(func() {
+				_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1})
+			})
+		}
+	}
+	told.Wait()
+	m.participate()
+	return nil
+}
+
+// firstMembers returns the configuration in which only the founder votes.
+func firstMembers(founder string, peers []raftnode.Peer) (c raft.Configuration) {
+	for _, p := range peers {
+		srv := raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)}
+		if p.ID != founder {
+			srv.Suffrage = raft.Nonvoter
+		}
+		c.Servers = append(c.Servers, srv)
+	}
+	return c
+}
+
+// AwaitFounders waits until enough founders of a new cluster have a vote.
+func (m *Manager) AwaitFounders(ctx context.Context) bool {
+	for {
+		_, _, changed := m.node.Leadership.Watch()
+		if !m.Bootstrapping() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// Bootstrapping reports whether this may be a new cluster in which not enough founders have a vote.
+func (m *Manager) Bootstrapping() bool {
+	c := m.cfg.Metadata()
+	return c == nil && m.dir.Info().Cluster != "" || c != nil && c.Founders > 0
+}

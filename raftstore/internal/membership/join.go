@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+)
+
+// Join records in the metadata whether the node should have a vote, and adds
+// it as a non-voter. MaintainMembers does the rest, as for every member.
+func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
+	if _, _, err := m.node.WaitConfirmed(ctx); err != nil {
+		return err
+	}
+	if p.ID != m.node.ID {
+		if err := m.checkJoiner(ctx, p); err != nil {
+			return err
+		}
+	}
+	if m.cfg.Metadata() == nil {
+		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", errs.ErrTooOld)
+	}
+	err := m.changeMembers(ctx, func(ctx context.Context) error {
+		c := m.cfg.Metadata()
+		if next := c.WithVote(p.ID, voter); !next.Equal(c) {
+			if _, err := m.node.Commit(ctx, next.Entry()); err != nil {
+				return m.node.ProposeError(err)
+			}
+		}
+		addr := raft.ServerAddress(p.Addr)
+		if srv, known := m.node.Server(p.ID); known && srv.Address == addr {
+			return nil
+		}
+		return m.node.Await(ctx, m.node.Raft.AddNonvoter(raft.ServerID(p.ID), addr, 0, m.node.ChangeLimit(ctx))) // keeps the vote of an existing member
+	})
+	if err != nil {
+		return err
+	}
+	return m.awaitSuffrage(ctx, p.ID, voter)
+}
+
+// changeMembers runs a change to the metadata or the membership. Changes are serialized, because each builds
+// on the previous state, and a change continues even if ctx is canceled.
+func (m *Manager) changeMembers(ctx context.Context, change func(context.Context) error) error {
+	ep, _, err := m.node.WaitConfirmed(ctx)
+	if err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	m.node.Background.Go(func() {
+		m.changing.Lock()
+		defer m.changing.Unlock()
+		done <- change(ep.Ctx)
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return errs.Unknown(ctx.Err())
+	}
+}
+
+// awaitSuffrage waits until a member has gained or lost its vote.
+func (m *Manager) awaitSuffrage(ctx context.Context, id string, voter bool) error {
+	for {
+		_, _, changed := m.node.Leadership.Watch()
+		srv, known := m.node.Server(id)
+		switch {
+		case !m.node.IsLeader():
+			return m.node.NotLeader()
+		case !known:
+			return fmt.Errorf("%w: %s was removed while it joined", errs.ErrUnknownMember, id)
+		case (srv.Suffrage == raft.Voter) == voter:
+			return nil
+		}
+		if err := m.node.WaitChange(ctx, changed); err != nil {
+			return fmt.Errorf("raftstore: %s has not caught up yet; it gets its vote once it has: %w", id, err)
+		}
+	}
+}
+
+// checkJoiner asks the node itself whether it has the right id, the same timers
+// and no other cluster.
+func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) error {
+	h, err := m.monitor.Probe(ctx, p)
+	if errors.Is(err, errs.ErrWrongCluster) {
+		return err
+	}
+	if errors.Is(err, network.ErrNoAnswer) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("%w: %s closed the connection, as earlier releases do; upgrade it", errs.ErrTooOld, p.ID)
+	}
+	if err != nil {
+		return fmt.Errorf("raftstore: %s does not answer as a node at %s: %w", p.ID, p.Addr, err)
+	}
+	own := m.dir.Info().Cluster
+	switch {
+	case h.Protocol < network.ProtocolVersion || h.Version < m.MinVersion():
+		return fmt.Errorf("%w: %s runs an earlier release than this cluster", errs.ErrTooOld, p.ID)
+	case h.Cluster != own && (h.Cluster != "" || !h.LostData):
+		return fmt.Errorf("%w: %s already belongs to one", errs.ErrWrongCluster, p.ID)
+	}
+	if !h.Profile.Matches(m.cfg.Profile) {
+		return fmt.Errorf("%w: %s has %v, the cluster %v", errs.ErrTimersDiffer, p.ID, h.Profile, m.cfg.Profile)
+	}
+	return nil
+}
+
+// Remove takes another node out of the cluster. This node must be the leader.
+func (m *Manager) Remove(ctx context.Context, id string) error {
+	return m.changeMembers(ctx, func(ctx context.Context) error {
+		return m.node.Await(ctx, m.node.Raft.RemoveServer(raft.ServerID(id), 0, m.node.ChangeLimit(ctx)))
+	})
+}
+
+// ShouldVote reports whether a member gets a vote once it has caught up.
+func (m *Manager) ShouldVote(id string) bool {
+	c := m.cfg.Metadata()
+	return c != nil && c.Votes(id)
+}

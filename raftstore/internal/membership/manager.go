@@ -1,0 +1,46 @@
+package membership
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// Config has the settings of raftstore.Config that concern the membership, and access to the applied state.
+type Config struct {
+	Peers    []raftnode.Peer
+	Profile  liveness.Timers
+	Version  uint32
+	JoinHelp string
+
+	Metadata func() *format.Metadata // the latest that this node has applied, or nil
+	Applied  func() uint64
+}
+
+// Manager tracks whether this node belongs to a cluster and, on the leader, who else does.
+type Manager struct {
+	node    *raftnode.Node
+	dir     *storage.Dir
+	votes   *storage.Votes
+	mux     *network.Mux
+	peers   *peerrpc.Client
+	monitor *liveness.Monitor
+	cfg     Config
+
+	changing      sync.Mutex            // held while the metadata or the members change
+	participating atomic.Bool           // raft's timers run, and its connections are accepted
+	bootstrapErr  atomic.Pointer[error] // why this node can't found a cluster yet
+	// removed is this node's log position when a member last rejected it as a non-member.
+	removed atomic.Pointer[format.Position]
+}
+
+// NewManager returns a manager that keeps the node out of the cluster until Start.
+func NewManager(node *raftnode.Node, disk *storage.Storage, port *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
+	return &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, mux: port, peers: peers, monitor: monitor, cfg: cfg}
+}

@@ -1,0 +1,301 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+)
+
+// The first byte of a connection says what it is for. The values are part of the
+// wire protocol; never reuse them.
+const (
+	KindRaft     byte = 'R' // hashicorp/raft's network transport
+	KindRPC      byte = 'C' // calls between stores, net/rpc
+	KindLiveness byte = 'L' // hello, then echo; see liveness/monitor.go
+)
+
+const (
+	// ProtocolVersion is the version of the preamble. Releases that speak version 1 don't support metadata.
+	// They may connect, and are dialed with version 1, until the cluster has metadata.
+	ProtocolVersion  = 2
+	HandshakeTimeout = 5 * time.Second
+	maxConns         = 1024 // far more than any reasonable cluster needs
+	maxUnidentified  = maxConns / 2
+)
+
+// Mux owns the node's only port and every connection to and from it, so that
+// closing it leaves nothing behind.
+type Mux struct {
+	id        string
+	Addr      string
+	connect   func(ctx context.Context, addr string) (net.Conn, error)
+	TLS       *TLSFiles
+	log       *slog.Logger
+	ln        net.Listener
+	raftConns chan net.Conn
+	serve     map[byte]func(conn net.Conn, from string)
+	node      Handlers
+
+	refused telemetry.RecentMessages // callers that were refused, with the reason
+
+	old sync.Map // address → time.Time until which its node is assumed to speak version 1
+
+	life           context.Context // canceled by cut; aborts hanging dials
+	end            context.CancelFunc
+	closed         <-chan struct{} // life.Done()
+	wg             sync.WaitGroup
+	mu             sync.Mutex
+	conns          map[net.Conn]string // the id of the node that opened each; "" if this node did, or not known yet
+	raftConnCounts map[string]int      // number of raft connections from each node
+	// unidentified are connections whose callers have not identified themselves yet, oldest first.
+	unidentified []net.Conn
+}
+
+// Config describes a node's port.
+type Config struct {
+	NodeID        string
+	Listener      net.Listener
+	AdvertiseAddr string // default: the listener's address
+	Dial          func(ctx context.Context, addr string) (net.Conn, error)
+	TLS           *TLSFiles // nil for plain connections
+	Logger        *slog.Logger
+}
+
+// Handlers connects a mux to the rest of the node.
+type Handlers struct {
+	Calls, Liveness func(conn net.Conn, from string) // serve a connection of that kind
+
+	MemberAt  func(addr string) string // id of the member at an address, or ""
+	Authorize func(Caller) error       // nil if the caller may connect
+	Removed   func()                   // called when a member rejects this node as a non-member
+	// Self returns this node's cluster id and log position.
+	Self func() (cluster string, log format.Position)
+}
+
+// NewMux takes over the listener. Call Handle, and then Start.
+func NewMux(cfg Config) *Mux {
+	life, end := context.WithCancel(context.Background())
+	m := &Mux{
+		id: cfg.NodeID, Addr: cfg.AdvertiseAddr, connect: cfg.Dial, TLS: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
+		raftConns: make(chan net.Conn), life: life, end: end, closed: life.Done(),
+		conns: map[net.Conn]string{}, raftConnCounts: map[string]int{},
+	}
+	if m.Addr == "" {
+		m.Addr = m.ln.Addr().String()
+	}
+	return m
+}
+
+// Handle sets the handlers, before any connection is opened.
+func (m *Mux) Handle(h Handlers) {
+	m.node = h
+	m.serve = map[byte]func(net.Conn, string){KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness}
+}
+
+// Start begins to accept connections.
+func (m *Mux) Start() {
+	m.wg.Go(m.acceptLoop)
+}
+
+func (m *Mux) acceptLoop() {
+	delay := time.Duration(0)
+	for {
+		conn, err := m.ln.Accept()
+		if err == nil {
+			delay = 0
+			if m.Connections() >= maxConns {
+				conn.Close()
+				continue
+			}
+			if !m.track(conn) {
+				conn.Close()
+				return
+			}
+			m.addUnidentified(conn)
+			m.wg.Go(func() { m.accepted(conn) })
+			continue
+		}
+		select {
+		case <-m.closed:
+			return
+		default:
+		}
+		// Probably out of file descriptors: back off instead of spinning.
+		delay = min(max(2*delay, 5*time.Millisecond), time.Second)
+		m.log.Error("raftstore: accept failed", "error", err)
+		select {
+		case <-m.closed:
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+func (m *Mux) accepted(raw net.Conn) {
+	defer m.untrack(raw)
+	raw.SetDeadline(time.Now().Add(HandshakeTimeout))
+	conn, kind, from, err := m.readPreamble(raw)
+	m.removeUnidentified(raw)
+	if err != nil {
+		raw.Close()
+		level := slog.LevelWarn
+		host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
+		if m.refused.SeenRecently(host+withoutPorts(err)) || errors.Is(err, io.EOF) || errors.Is(err, errs.ErrNotAdmitted) || errors.Is(err, errs.ErrRemoved) { // Status reports these, and the other nodes keep trying
+			level = slog.LevelDebug
+		}
+		m.log.Log(context.Background(), level, "raftstore: connection refused", "remote", raw.RemoteAddr().String(), "error", err)
+		return
+	}
+	raw.SetDeadline(time.Time{})
+	tc := &muxConn{Conn: conn, done: make(chan struct{})}
+	m.serve[kind](tc, from)
+	tc.Close()
+}
+
+// withoutPorts returns an error's text without addresses, so that it is the same for every connection.
+func withoutPorts(err error) string {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		err = op.Err
+	}
+	return err.Error()
+}
+
+// ErrNoAnswer is what a caller gets from a node that speaks version 1.
+var ErrNoAnswer = errors.New("the connection ended without an answer")
+
+// oldFor is how long a node is assumed to speak version 1.
+const oldFor = 5 * time.Second
+
+// Dial connects to addr for one purpose. target is the id of the node expected there.
+func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
+	until, old := m.old.Load(addr)
+	if !old || time.Now().After(until.(time.Time)) {
+		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
+		if cluster, _ := m.node.Self(); !errors.Is(err, ErrNoAnswer) || cluster != "" {
+			return conn, err
+		}
+		m.old.Store(addr, time.Now().Add(oldFor))
+	}
+	return m.dialVersion(ctx, 1, kind, addr, target)
+}
+
+func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target string) (net.Conn, error) {
+	raw, err := m.connect(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if !m.track(raw) {
+		raw.Close()
+		return nil, errs.ErrClosed
+	}
+	conn, err := m.sendPreamble(ctx, raw, version, kind, target)
+	if err != nil {
+		raw.Close()
+		m.untrack(raw)
+		return nil, err
+	}
+	return &muxConn{Conn: conn, done: make(chan struct{}), onClose: func() { m.untrack(raw) }}, nil
+}
+
+func (m *Mux) track(c net.Conn) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.conns == nil {
+		return false
+	}
+	m.conns[c] = ""
+	return true
+}
+
+func (m *Mux) name(c net.Conn, from string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, open := m.conns[c]; open {
+		m.conns[c] = from
+	}
+}
+
+// Disconnect closes the connections of callers that may no longer connect.
+func (m *Mux) Disconnect(stranger func(id string) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for c, from := range m.conns {
+		if from != "" && stranger(from) {
+			c.Close()
+		}
+	}
+}
+
+// addUnidentified registers a connection whose caller has not identified itself yet. If there are too many, it closes
+// the oldest, so that nobody can lock other nodes out just by opening connections.
+func (m *Mux) addUnidentified(c net.Conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.unidentified = append(m.unidentified, c); len(m.unidentified) > maxUnidentified {
+		m.unidentified[0].Close()
+		m.unidentified = m.unidentified[1:]
+	}
+}
+
+// removeUnidentified unregisters a connection passed to await.
+func (m *Mux) removeUnidentified(c net.Conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unidentified = slices.DeleteFunc(m.unidentified, func(other net.Conn) bool { return other == c })
+}
+
+// Connections returns the number of open connections.
+func (m *Mux) Connections() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.conns)
+}
+
+func (m *Mux) untrack(c net.Conn) {
+	m.mu.Lock()
+	delete(m.conns, c)
+	m.mu.Unlock()
+}
+
+// Close closes the port and all connections at once.
+func (m *Mux) Close() {
+	m.mu.Lock()
+	conns := m.conns
+	m.conns = nil
+	m.mu.Unlock()
+	m.end()
+	m.ln.Close()
+	for c := range conns {
+		c.Close()
+	}
+}
+
+func (m *Mux) Wait() { m.wg.Wait() }
+
+// muxConn signals when it is closed.
+type muxConn struct {
+	net.Conn
+	once    sync.Once
+	done    chan struct{}
+	onClose func()
+}
+
+func (c *muxConn) Close() error {
+	err := c.Conn.Close()
+	c.once.Do(func() {
+		close(c.done)
+		if c.onClose != nil {
+			c.onClose()
+		}
+	})
+	return err
+}

@@ -1,0 +1,36 @@
+package network
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// keepAlive makes the kernel drop a peer that has been silent for about 10 s.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Second, Interval: 2 * time.Second, Count: 3}
+
+// ListenTCP opens a TCP port.
+func ListenTCP(addr string) (net.Listener, error) {
+	ln, err := listenTCP(net.ListenConfig{KeepAliveConfig: keepAlive}, addr)
+	if err != nil {
+		return nil, err
+	}
+	return tcpListener{ln.(*net.TCPListener)}, nil
+}
+
+// DialTCP connects to a TCP port.
+func DialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{KeepAliveConfig: keepAlive}
+	return d.DialContext(ctx, "tcp", addr)
+}
+
+// tcpListener releases its port when it is closed. On Linux, it does so even if a
+// child process that is just being started still holds a copy of the socket.
+type tcpListener struct{ *net.TCPListener }
+
+func (l tcpListener) Close() error {
+	if raw, err := l.SyscallConn(); err == nil {
+		_ = raw.Control(stopListening)
+	}
+	return l.TCPListener.Close()
+}

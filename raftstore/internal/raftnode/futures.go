@@ -1,0 +1,115 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// enqueueLimit bounds how long a command waits for raft to accept it.
+const enqueueLimit = 10 * time.Second
+
+// pending is an entry that raft has accepted.
+type pending struct {
+	future raft.ApplyFuture
+	then   func(result any, err error)
+}
+
+// Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
+// must be inside the gate, or be such a callback itself.
+func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
+	n.futures <- pending{n.Raft.ApplyLog(l, enqueueLimit), then}
+}
+
+// AwaitFutures waits for raft's futures, which can't be selected on together with
+// a context. They complete in log order, so one goroutine is enough.
+func (n *Node) AwaitFutures() {
+	defer close(n.answered)
+	for p := range n.futures {
+		if err := p.future.Error(); err != nil {
+			p.then(nil, err)
+		} else if _, halted := p.future.Response().(NotApplied); halted {
+			p.then(nil, raft.ErrRaftShutdown)
+		} else {
+			p.then(p.future.Response(), nil)
+		}
+	}
+}
+
+// Commit appends one of this package's own entries to the log and returns what
+// Apply returned for it.
+func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
+	if !n.Gate.Enter() {
+		return nil, errs.ErrClosed
+	}
+	defer n.Gate.Leave()
+	type outcome struct {
+		result any
+		err    error
+	}
+	done := make(chan outcome, 1)
+	n.Enqueue(l, func(result any, err error) { done <- outcome{result, err} })
+	select {
+	case o := <-done:
+		return o.result, o.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// ProposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
+func (n *Node) ProposeError(err error) error {
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return n.NotLeader()
+	case errors.Is(err, raft.ErrEnqueueTimeout):
+		return fmt.Errorf("%w: the leader is not accepting commands; not executed", errs.ErrNoLeader)
+	case errors.Is(err, raft.ErrRaftShutdown):
+		return errs.Unknown(errs.ErrClosed)
+	}
+	// ErrLeadershipLost and disk errors: some disk may already have the entry.
+	return errs.Unknown(err)
+}
+
+// NotApplied is the result of each entry once the node has halted.
+type NotApplied struct{}
+
+// Await waits for a raft future, which completes as long as raft runs.
+func (n *Node) Await(ctx context.Context, f raft.Future) error {
+	done := make(chan error, 1)
+	n.Background.Go(func() { done <- f.Error() })
+	select {
+	case err := <-done:
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, raft.ErrNotLeader):
+			return n.NotLeader()
+		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
+			return errs.Unknown(err)
+		}
+		return fmt.Errorf("raftstore: %w", err)
+	case <-ctx.Done():
+		return errs.Unknown(ctx.Err())
+	case <-n.Closing:
+		return errs.Unknown(errs.ErrClosed)
+	}
+}
+
+func (n *Node) ChangeLimit(ctx context.Context) time.Duration {
+	if d, ok := ctx.Deadline(); ok {
+		return max(time.Until(d), time.Millisecond)
+	}
+	return enqueueLimit
+}
+
+// CloseFutures makes AwaitFutures end, and returns a channel that is closed when it has. The gate must be idle.
+func (n *Node) CloseFutures() <-chan struct{} {
+	close(n.futures)
+	return n.answered
+}

@@ -1,0 +1,70 @@
+package raftnode
+
+import (
+	"log/slog"
+	"strconv"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// Node is one node's instance of raft, with the goroutines and calls that depend on it.
+type Node struct {
+	ID, Addr   string
+	Log        *slog.Logger
+	Raft       *raft.Raft // nil until the node has opened its files
+	Leadership Leadership
+	// RedirectTo returns a raftstore.NotLeaderError.
+	RedirectTo func(leader Peer) error
+
+	Gate       Gate           // running calls; closed first
+	Closing    chan struct{}  // when closed, waiting callers give up
+	Stopped    chan struct{}  // when closed, background goroutines end
+	Background sync.WaitGroup // those goroutines
+
+	futures       chan pending  // read by AwaitFutures
+	answered      chan struct{} // closed when AwaitFutures has ended
+	reconfiguring sync.Mutex
+}
+
+// New returns a node whose address and raft are still to be set.
+func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node {
+	n := &Node{
+		ID: id, Log: log, RedirectTo: redirectTo,
+		Closing: make(chan struct{}), Stopped: make(chan struct{}),
+		futures: make(chan pending, 1024), answered: make(chan struct{}),
+	}
+	n.Gate.init()
+	n.Leadership.init()
+	return n
+}
+
+// SnapshotIndex returns the index of the latest snapshot.
+func (n *Node) SnapshotIndex() uint64 { return number(n.Raft.Stats()["last_snapshot_index"]) }
+
+// Position returns the end of this node's log, or its snapshot if that is later.
+func (n *Node) Position() format.Position {
+	st := n.Raft.Stats() // one call, so that the numbers are consistent
+	log := format.Position{Term: number(st["last_log_term"]), Index: number(st["last_log_index"])}
+	snap := format.Position{Term: number(st["last_snapshot_term"]), Index: number(st["last_snapshot_index"])}
+	if log.Before(snap) {
+		return snap
+	}
+	return log
+}
+
+// number parses one of raft's statistics, which are strings.
+func number(text string) uint64 {
+	n, _ := strconv.ParseUint(text, 10, 64)
+	return n
+}
+
+func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
+	n.reconfiguring.Lock()
+	defer n.reconfiguring.Unlock()
+	c := n.Raft.ReloadableConfig()
+	change(&c)
+	return n.Raft.ReloadConfig(c)
+}

@@ -1,0 +1,296 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+const (
+	formatVersion = 2
+	metaFile      = "node.json"
+	lockFile      = "LOCK"
+	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
+)
+
+// NodeInfo is what a node must know about itself before it reads its log.
+type NodeInfo struct {
+	Format int     `json:"format"`
+	NodeID string  `json:"node_id"`
+	Log    LogKind `json:"log,omitempty"`
+	// Cluster is the id of the node's cluster. It is empty if the node doesn't
+	// belong to one yet, or if the cluster has no id yet.
+	Cluster string `json:"cluster,omitempty"`
+	// Version is the highest version seen in the cluster's metadata.
+	Version uint32 `json:"version,omitempty"`
+	// LostData means that the node may have lost acknowledged data, or never had any.
+	// It stays out of the cluster until a leader admits it; see membership/admission.go.
+	LostData bool `json:"forgot,omitempty"`
+	// Founding means that this node is founding a cluster, and may have to start over.
+	Founding bool `json:"founding,omitempty"`
+}
+
+// Status says whether a node may take part in a cluster. Only a member may.
+type Status int
+
+const (
+	Empty         Status = iota // has never had any data, as far as it knows
+	Bootstrapping               // is founding a cluster
+	DataLost                    // belongs to a cluster, but may have lost acknowledged data
+	Member
+)
+
+func (m NodeInfo) Status() Status {
+	switch {
+	case !m.LostData:
+		return Member
+	case m.Founding:
+		return Bootstrapping
+	case m.Cluster != "":
+		return DataLost
+	}
+	return Empty
+}
+
+// Join makes the node a member.
+func (m *NodeInfo) Join() { m.LostData, m.Founding = false, false }
+
+// Dir is a locked data directory.
+type Dir struct {
+	Path    string
+	lock    *os.File
+	Keys    *crypt.Keyring
+	Retrier Retrier
+
+	updating sync.Mutex // held while node.json is written, so that readers don't wait for the disk
+	mu       sync.Mutex // guards meta once the node runs
+	meta     NodeInfo
+}
+
+// Update changes node.json. The change is durable when it returns.
+func (d *Dir) Update(change func(*NodeInfo)) error {
+	d.updating.Lock()
+	defer d.updating.Unlock()
+	was := d.Info()
+	next := was
+	if change(&next); next == was {
+		return nil
+	}
+	b, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if err := writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b)); err != nil {
+		return fmt.Errorf("raftstore: %w", err)
+	}
+	d.mu.Lock()
+	d.meta = next
+	d.mu.Unlock()
+	return nil
+}
+
+// metaSum starts the last field of node.json: a checksum of everything before it.
+const metaSum = `,"sum":"`
+
+func withChecksum(object []byte) []byte {
+	object = object[:len(object)-1] // without the closing brace
+	return fmt.Appendf(object, "%s%08x\"}\n", metaSum, crc32.Checksum(object, format.Castagnoli))
+}
+
+// checkMetaSum detects damage that leaves valid JSON. Files without a checksum
+// come from earlier releases.
+func checkMetaSum(b []byte) error {
+	at := bytes.LastIndex(b, []byte(metaSum))
+	if at < 0 || bytes.Equal(withChecksum(append(b[:at:at], '}')), b) {
+		return nil
+	}
+	return errors.New("wrong checksum")
+}
+
+func (d *Dir) Info() NodeInfo {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.meta
+}
+
+// RecordDataLoss records that the node may have lost acknowledged data.
+func (d *Dir) RecordDataLoss(log *slog.Logger, why string) error {
+	if d.Info().Status() != Member {
+		return nil
+	}
+	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again", "why", why, "data_dir", d.Path)
+	return d.Update(func(m *NodeInfo) { m.LostData = true })
+}
+
+// OpenDir opens the directory of node id, or creates it. With id "", any
+// owner is accepted but the directory must exist.
+func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
+	if id != "" {
+		if err := os.Mkdir(path, 0o700); err == nil {
+			if err := syncDir(filepath.Dir(path)); err != nil {
+				return nil, err
+			}
+		} else if !errors.Is(err, fs.ErrExist) {
+			return nil, fmt.Errorf("raftstore: data directory: %w", err)
+		}
+	}
+	lock, err := lockDir(path)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{Path: path, lock: lock, Keys: keys}
+	// An interrupted restore leaves a copy of the whole state behind, secrets included.
+	left, _ := filepath.Glob(filepath.Join(path, RestoreFiles))
+	for _, file := range left {
+		_ = os.Remove(file) // harmless if it stays
+	}
+	if err := d.checkMeta(id); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+func lockDir(path string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("raftstore: data directory: %w", err)
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("%w: %s", errs.ErrLocked, path)
+	}
+	return f, nil
+}
+
+func (d *Dir) checkMeta(id string) error {
+	b, err := os.ReadFile(filepath.Join(d.Path, metaFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return d.initMeta(id)
+	case err != nil:
+		return fmt.Errorf("raftstore: %w", err)
+	}
+	var meta NodeInfo
+	if err = checkMetaSum(b); err == nil {
+		err = json.Unmarshal(b, &meta)
+	}
+	if err != nil {
+		return damage(filepath.Join(d.Path, metaFile), "the file", err)
+	}
+	d.meta = meta
+	if d.meta.Format < 1 || d.meta.Format > formatVersion {
+		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, formatVersion)
+	}
+	if id != "" && d.meta.NodeID != id {
+		return fmt.Errorf("%w: %s holds the data of node %q, not %q", errs.ErrWrongNode, d.Path, d.meta.NodeID, id)
+	}
+	return nil
+}
+
+func (d *Dir) initMeta(id string) error {
+	if id == "" {
+		return fmt.Errorf("%w: %s is not a data directory", errs.ErrWrongNode, d.Path)
+	}
+	if d.has(format1Log) || d.has(votesFile) {
+		return &errs.DamagedError{Path: filepath.Join(d.Path, metaFile), What: "the file", Err: errors.New("missing, but there is a log")}
+	}
+	return d.Update(func(m *NodeInfo) { *m = NodeInfo{Format: formatVersion, NodeID: id, LostData: true} })
+}
+
+// writeFileDurably replaces a file atomically: after a power failure it has
+// either the old or the new content. The new content is durable when it returns.
+func writeFileDurably(name string, b []byte) error {
+	tmp := name + ".tmp"
+	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(tmp, name)
+	}
+	if err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(name))
+}
+
+func syncDir(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return d.Sync()
+}
+
+// dropPartialSnapshots removes unfinished snapshots that a crash left behind.
+func (d *Dir) dropPartialSnapshots() error {
+	entries, err := os.ReadDir(filepath.Join(d.Path, snapshotsDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.IsDir() && strings.HasSuffix(e.Name(), ".tmp") {
+			if err := os.RemoveAll(filepath.Join(d.Path, snapshotsDir, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Close unlocks explicitly: a child process that is just being started holds a
+// copy of the descriptor until it calls exec, and would keep the lock.
+func (d *Dir) Close() {
+	_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
+	d.lock.Close()
+}
+
+// RestoreFiles matches the temporary files of a restore.
+const RestoreFiles = "restore-*.tmp"
+
+// EmptyDir deletes a stopped node's data, and records that the node has lost it.
+func EmptyDir(path, id string) error {
+	lock, err := lockDir(path)
+	if err != nil {
+		return err
+	}
+	d := &Dir{Path: path, lock: lock, Keys: &crypt.Keyring{}}
+	defer d.Close()
+	err = d.checkMeta(id)
+	if errors.Is(err, errs.ErrWrongNode) {
+		return err
+	}
+	was := d.meta // as far as it was readable
+	for _, name := range []string{format1Log, format1Votes, votesFile, logPaths[WAL], logPaths[Bolt], snapshotsDir} {
+		if err := os.RemoveAll(filepath.Join(path, name)); err != nil {
+			return fmt.Errorf("raftstore: %w", err)
+		}
+	}
+	return d.Update(func(m *NodeInfo) {
+		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
+	})
+}
+
+// HasCluster reports whether the node's cluster has an id. Only then do all members understand checksums and
+// entries with several commands.
+func (d *Dir) HasCluster() bool { return d.Info().Cluster != "" }

@@ -1,0 +1,78 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// ChecksumLog is a log on disk that neither accepts nor returns damaged entries.
+type ChecksumLog struct {
+	raft.LogStore
+	path string // for messages
+	// checksums reports whether every member understands checksums. Older releases mistake
+	// an entry with extensions for a tick and skip its command.
+	checksums func() bool
+	// whole means that every entry in this log has a checksum.
+	whole bool
+	// damaged stops the node and doesn't return, because raft would panic on an error. It is nil
+	// unless raft runs.
+	damaged func(error)
+}
+
+func (s *ChecksumLog) FirstIndex() (uint64, error) { return s.end(s.LogStore.FirstIndex) }
+func (s *ChecksumLog) LastIndex() (uint64, error)  { return s.end(s.LogStore.LastIndex) }
+
+func (s *ChecksumLog) end(read func() (uint64, error)) (index uint64, err error) {
+	if err = recoverFault(func() (err error) { index, err = read(); return err }); err != nil {
+		err = damage(s.path, "the log", err)
+	}
+	return index, err
+}
+
+func (s *ChecksumLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
+	for _, l := range logs {
+		if err := format.VerifyChecksum(l); err != nil {
+			return fmt.Errorf("raftstore: log entry %d was damaged in transit: %w", l.Index, err)
+		}
+		if len(l.Extensions) != format.ChecksumLen && s.checksums() {
+			format.AddChecksum(l)
+		}
+	}
+	return recoverFault(func() error { return s.LogStore.StoreLogs(logs) })
+}
+
+func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
+	err := recoverFault(func() error { return s.LogStore.GetLog(index, l) })
+	switch {
+	case errors.Is(err, raft.ErrLogNotFound):
+		first, _ := s.FirstIndex()
+		last, _ := s.LastIndex()
+		if index < first || index > last {
+			return raft.ErrLogNotFound // unwrapped, because raft compares it with ==
+		}
+	case err != nil:
+	case l.Index != index || s.whole && len(l.Extensions) != format.ChecksumLen:
+		err = errs.ErrChecksum
+	default:
+		err = format.VerifyChecksum(l)
+	}
+	if err == nil {
+		return nil
+	}
+	if missing := new(errs.KeyError); errors.As(err, &missing) {
+		err = &errs.KeyError{Path: s.path, Key: missing.Key, File: missing.File}
+	} else {
+		err = damage(s.path, fmt.Sprintf("log entry %d", index), err)
+	}
+	if s.damaged != nil {
+		s.damaged(err)
+	}
+	return err
+}

@@ -1,0 +1,102 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// convert copies log and votes into files of format 2 and the requested kind. The
+// old files are used until node.json names the new ones.
+func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("raftstore: copy the log into another store: %w", errors.Join(err, from.Close()))
+		}
+	}()
+	if err := os.RemoveAll(filepath.Join(d.Path, logPaths[to])); err != nil {
+		return nil, err
+	}
+	next, err := d.openLog(to)
+	if err != nil {
+		return nil, err
+	}
+	if err := copyLog(next.Log, from.Log, log); err != nil {
+		return nil, errors.Join(err, next.closeLog())
+	}
+	next.Votes = from.Votes
+	if d.meta.Format == 1 {
+		if next.Votes, err = openVotes(filepath.Join(d.Path, votesFile)); err == nil {
+			err = next.Votes.write(from.Votes.rec)
+		}
+	}
+	if err == nil {
+		err = syncDir(d.Path)
+	}
+	if err == nil {
+		err = d.Update(func(m *NodeInfo) { m.Format, m.Log = formatVersion, to })
+	}
+	if err != nil {
+		return nil, errors.Join(err, next.closeLog())
+	}
+	err = from.closeLog()
+	if next.Votes != from.Votes {
+		err = errors.Join(err, from.Votes.close())
+	}
+	if err = errors.Join(err, d.dropOtherLogs()); err != nil {
+		log.Warn("raftstore: could not remove the old log", "error", err)
+	}
+	return next, nil
+}
+
+// dropOtherLogs removes what a conversion leaves behind, even if it was
+// interrupted: the old log may not be encrypted.
+func (d *Dir) dropOtherLogs() (err error) {
+	for _, name := range []string{format1Log, format1Votes, logPaths[WAL], logPaths[Bolt]} {
+		if name != logPaths[d.meta.Log] {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(d.Path, name)))
+		}
+	}
+	return err
+}
+
+// copyBatch is how many entries are copied at a time.
+const copyBatch = 256
+
+func copyLog(to, from *ChecksumLog, log *slog.Logger) error {
+	first, err := from.FirstIndex()
+	if err != nil {
+		return err
+	}
+	last, err := from.LastIndex()
+	if err != nil || last == 0 {
+		return err
+	}
+	said := time.Now()
+	for at := first; at <= last; at += copyBatch {
+		var batch []*raft.Log
+		for i := at; i <= min(at+copyBatch-1, last); i++ {
+			l := new(raft.Log)
+			if err := from.GetLog(i, l); err != nil {
+				return err
+			}
+			format.AddChecksum(l)
+			batch = append(batch, l)
+		}
+		if err := to.StoreLogs(batch); err != nil {
+			return err
+		}
+		if time.Since(said) > time.Second {
+			said = time.Now()
+			log.Info("raftstore: copying the log into another store", "entry", at, "of", last)
+		}
+	}
+	return nil
+}

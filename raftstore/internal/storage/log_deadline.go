@@ -1,0 +1,271 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// DeadlineLog bounds how long raft waits for its disk. hashicorp/raft sends
+// heartbeats independently of the log, so a leader whose disk hangs would stay
+// leader forever. Here, a write that misses its deadline fails, which makes raft
+// step down; the write itself continues in the background.
+//
+// A write that failed for raft may still be, or become, visible on disk. raft has
+// forgotten those entries, and a later, shorter write would leave their tail
+// behind with a lower term. So a failed range is erased before anything else is
+// written.
+type DeadlineLog struct {
+	raft.LogStore
+	hooks    Hook
+	deadline time.Duration
+	appended func(time.Duration)
+	missed   func()
+	failed   func(err error) // called before the error goes to raft
+
+	slot   chan struct{} // held during a write
+	jobs   chan *logWrite
+	erase  logRange // the last failed append; owned by whoever holds slot
+	closed chan struct{}
+
+	// lastError is why the latest append failed, or nil if it succeeded.
+	lastError atomic.Pointer[error]
+
+	mu sync.RWMutex
+	// hidden is the range of failed appends, which raft must not see even if the
+	// disk has them. Otherwise a leader that pipelines its entries would find
+	// earlier ones here, and raft would count on them.
+	hidden logRange
+}
+
+type logRange struct{ first, last uint64 }
+
+// and returns a range that covers both. Failed appends all lie after raft's last
+// entry, so nothing that raft knows about is in between.
+func (r logRange) and(q logRange) logRange {
+	if r.first == 0 {
+		return q
+	}
+	if q.first == 0 {
+		return r
+	}
+	return logRange{min(r.first, q.first), max(r.last, q.last)}
+}
+
+type logWrite struct {
+	op    WriteOp
+	rng   logRange // of an append
+	write func() error
+	done  chan error
+	// Set under DeadlineLog.mu. Either the writer finishes first or the caller gives
+	// up first; the other one then knows what is left to do.
+	finished, abandoned bool
+}
+
+func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
+	w := &DeadlineLog{
+		LogStore: inner, hooks: cfg.Hook, deadline: cfg.DiskDeadline,
+		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
+		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closed: make(chan struct{}),
+	}
+	go w.run()
+	return w
+}
+
+func (w *DeadlineLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
+
+func (w *DeadlineLog) StoreLogs(logs []*raft.Log) error {
+	start, size := time.Now(), 0
+	for _, l := range logs {
+		size += len(l.Data)
+	}
+	err := w.do(w.deadline+TimeFor(size), &logWrite{
+		op:    WriteOp{Kind: "append", Entries: len(logs)},
+		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
+		write: func() error { return w.LogStore.StoreLogs(logs) },
+	})
+	w.appended(time.Since(start))
+	if err != nil {
+		w.lastError.Store(&err)
+		w.failed(err)
+		return err
+	}
+	w.lastError.Store(nil)
+	return nil
+}
+
+// compactStep is how many entries are deleted at a time when raft compacts the
+// log, which it does concurrently with appends. Deleting everything a busy
+// cluster has written since the last time at once would make appends miss their
+// deadline. Each step leaves a valid log. Deleting the whole log is a single
+// step, because without its start the rest would not be one.
+const compactStep = 4096
+
+func (w *DeadlineLog) DeleteRange(first, last uint64) error {
+	oldest, err := w.FirstIndex()
+	newest, newestErr := w.LastIndex()
+	if err := errors.Join(err, newestErr); err != nil {
+		return err
+	}
+	if first <= oldest && last < newest {
+		for first = oldest; first+compactStep <= last; first += compactStep {
+			if err := w.deleteRange(first, first+compactStep-1); err != nil {
+				return err
+			}
+		}
+	}
+	return w.deleteRange(first, last)
+}
+
+// deleteRange has no deadline, because a truncation that raft believes failed
+// must not happen later after all. Only followers truncate on raft's main
+// goroutine, and with a hung disk they have nothing else to do.
+func (w *DeadlineLog) deleteRange(first, last uint64) error {
+	j := &logWrite{
+		op:    WriteOp{Kind: "truncate"},
+		write: func() error { return w.LogStore.DeleteRange(first, last) },
+		done:  make(chan error, 1),
+	}
+	w.slot <- struct{}{} // appends that are already waiting go first
+	w.jobs <- j
+	err := <-j.done
+	<-w.slot
+	return err
+}
+
+func (w *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
+	w.mu.RLock()
+	h := w.hidden
+	w.mu.RUnlock()
+	if h.first != 0 && index >= h.first && index <= h.last {
+		return raft.ErrLogNotFound
+	}
+	return w.LogStore.GetLog(index, l)
+}
+
+func (w *DeadlineLog) LastIndex() (uint64, error) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	last, err := w.LogStore.LastIndex()
+	if w.hidden.first != 0 {
+		last = min(last, w.hidden.first-1)
+	}
+	return last, err
+}
+
+func (w *DeadlineLog) do(limit time.Duration, j *logWrite) error {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	j.done = make(chan error, 1)
+	select {
+	case w.slot <- struct{}{}:
+	case <-timer.C:
+		return w.stalled(j, limit)
+	}
+	w.jobs <- j
+	select {
+	case err := <-j.done:
+		<-w.slot
+		return err
+	case <-timer.C:
+		if w.abandon(j) {
+			return w.stalled(j, limit)
+		}
+		err := <-j.done
+		<-w.slot
+		return err
+	}
+}
+
+// abandon gives up on a write. It returns false if the write has finished.
+func (w *DeadlineLog) abandon(j *logWrite) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if j.finished {
+		return false
+	}
+	j.abandoned = true
+	w.hidden = w.hidden.and(j.rng)
+	return true
+}
+
+// finish reports whether the caller is still waiting for the result.
+func (w *DeadlineLog) finish(j *logWrite, err error) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	j.finished = true
+	if err != nil {
+		w.hidden = w.hidden.and(j.rng)
+	}
+	return !j.abandoned
+}
+
+func (w *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
+	w.missed()
+	return fmt.Errorf("%w: %s of %d entries took longer than %s", errs.ErrDiskStalled, j.op.Kind, j.op.Entries, limit)
+}
+
+// run executes the writes one at a time.
+func (w *DeadlineLog) run() {
+	defer close(w.closed)
+	for j := range w.jobs {
+		err := w.eraseFailed(j)
+		ran := err == nil
+		if ran {
+			err = w.hooks.Run(j.op, j.write)
+		}
+		waited := w.finish(j, err)
+		if ran && (err != nil || !waited) {
+			w.erase = j.rng
+		}
+		if waited {
+			j.done <- err
+		} else {
+			<-w.slot
+		}
+	}
+}
+
+// eraseFailed removes what a failed append may have left behind, before next runs.
+func (w *DeadlineLog) eraseFailed(next *logWrite) error {
+	r := w.erase
+	if r.first == 0 {
+		return nil
+	}
+	err := w.hooks.Run(WriteOp{Kind: "truncate"}, func() error { return w.LogStore.DeleteRange(r.first, r.last) })
+	if err != nil {
+		return fmt.Errorf("erase a failed write: %w", err)
+	}
+	w.erase = logRange{}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hidden = logRange{}
+	if next.abandoned { // it was abandoned meanwhile, but is about to be written
+		w.hidden = next.rng
+	}
+	return nil
+}
+
+// close stops the writer after raft has shut down. It waits at most limit for a
+// hanging write, and returns false if the write goes on.
+func (w *DeadlineLog) close(limit time.Duration) bool {
+	close(w.jobs)
+	select {
+	case <-w.closed:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// slowest is the minimum disk throughput that timeouts allow for, in bytes per second.
+const slowest = 10 << 20
+
+// TimeFor returns the extra time allowed for storing n bytes.
+func TimeFor(n int) time.Duration { return time.Duration(n) * time.Second / slowest }

@@ -1,0 +1,155 @@
+package storage
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// Entries of a failed append must be gone before a later, shorter one is stored.
+// Otherwise, a restart would find a log whose terms decrease.
+func TestFailedWriteLeavesNoTail(t *testing.T) {
+	for name, broken := range map[string]func(write func() error, givenUp <-chan struct{}) error{
+		"failed before": func(func() error, <-chan struct{}) error { return errors.New("broken") },
+		"failed after":  func(write func() error, _ <-chan struct{}) error { write(); return errors.New("broken") },
+		"too late":      func(write func() error, givenUp <-chan struct{}) error { <-givenUp; return write() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			hook := func(_ WriteOp, write func() error) error { return write() }
+			cfg := withDeadline(200 * time.Millisecond)
+			current := make(chan func(WriteOp, func() error) error, 1)
+			cfg.Hook = func(op WriteOp, write func() error) error {
+				select {
+				case h := <-current:
+					return h(op, write)
+				default:
+					return hook(op, write)
+				}
+			}
+			store := raft.NewInmemStore()
+			failures := 0
+			cfg.OnFailure = func(error) { failures++ }
+			w := newDeadlineLog(store, cfg)
+			defer w.close(time.Second)
+			entries := func(term uint64, indexes ...uint64) (out []*raft.Log) {
+				for _, i := range indexes {
+					out = append(out, &raft.Log{Index: i, Term: term})
+				}
+				return out
+			}
+			if err := w.StoreLogs(entries(1, 1, 2)); err != nil {
+				t.Fatal(err)
+			}
+			givenUp, over := make(chan struct{}), make(chan struct{})
+			current <- func(_ WriteOp, write func() error) error { defer close(over); return broken(write, givenUp) }
+			if err := w.StoreLogs(entries(2, 3, 4, 5)); err == nil {
+				t.Fatal("the broken write was reported as done")
+			}
+			hidden := func(when string) {
+				t.Helper()
+				if err := w.GetLog(3, &raft.Log{}); !errors.Is(err, raft.ErrLogNotFound) {
+					t.Fatalf("an entry of a failed write shows %s: %v", when, err)
+				}
+			}
+			hidden("when it was given up")
+			close(givenUp)
+			<-over
+			hidden("when it has ended")
+			for deadline := time.Now().Add(10 * time.Second); ; {
+				err := w.StoreLogs(entries(3, 3))
+				if err == nil {
+					break
+				}
+				if !errors.Is(err, errs.ErrDiskStalled) || time.Now().After(deadline) {
+					t.Fatal(err)
+				}
+			}
+			last, _ := store.LastIndex()
+			var l raft.Log
+			if err := w.GetLog(3, &l); err != nil || last != 3 || l.Term != 3 {
+				t.Errorf("last index %d, entry 3 of term %d (%v); want 3 and 3", last, l.Term, err)
+			}
+			if failures == 0 {
+				t.Error("the failure was not reported")
+			}
+		})
+	}
+}
+
+// slowStore is slow to delete entries until something is appended.
+type slowStore struct {
+	raft.LogStore
+	deleting chan struct{} // closed when a deletion begins
+	once     sync.Once
+	appended atomic.Bool
+}
+
+func (s *slowStore) FirstIndex() (uint64, error) { return 1, nil }
+
+func (s *slowStore) LastIndex() (uint64, error) { return 1_999_999, nil }
+
+func (s *slowStore) StoreLogs([]*raft.Log) error { s.appended.Store(true); return nil }
+
+func (s *slowStore) DeleteRange(first, last uint64) error {
+	s.once.Do(func() { close(s.deleting) })
+	for ; first <= last && !s.appended.Load(); first += 1000 {
+		time.Sleep(5 * time.Millisecond)
+	}
+	return nil
+}
+
+func TestAppendsDoNotWaitForACompaction(t *testing.T) {
+	store := &slowStore{deleting: make(chan struct{})}
+	w := newDeadlineLog(store, withDeadline(time.Hour))
+	defer w.close(time.Second)
+	appended := make(chan error, 1)
+	go func() {
+		<-store.deleting
+		appended <- w.StoreLogs([]*raft.Log{{Index: 2_000_000}})
+	}()
+	if err := w.DeleteRange(1, 1_000_000); err != nil {
+		t.Error(err)
+	}
+	if !store.appended.Load() {
+		t.Error("an append waited until a million entries were deleted")
+	}
+	if err := <-appended; err != nil {
+		t.Error(err)
+	}
+}
+
+// countingStore counts deletions, since the power may fail between any two.
+type countingStore struct {
+	*raft.InmemStore
+	deletions int
+}
+
+func (s *countingStore) DeleteRange(first, last uint64) error {
+	s.deletions++
+	return s.InmemStore.DeleteRange(first, last)
+}
+
+func TestAWholeLogGoesInOneStep(t *testing.T) {
+	store := &countingStore{InmemStore: raft.NewInmemStore()}
+	w := newDeadlineLog(store, withDeadline(time.Hour))
+	defer w.close(time.Second)
+	const entries = 3 * compactStep
+	for i := range uint64(entries) {
+		if err := store.StoreLog(&raft.Log{Index: i + 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.DeleteRange(1, entries); err != nil || store.deletions != 1 {
+		t.Errorf("%d deletions, error %v", store.deletions, err)
+	}
+}
+
+func withDeadline(d time.Duration) Config {
+	return Config{DiskDeadline: d, OnAppend: func(time.Duration) {}, OnStall: func() {}, OnFailure: func(error) {}}
+}

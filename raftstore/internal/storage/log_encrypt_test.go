@@ -1,0 +1,60 @@
+package storage
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// Whoever can write to the disk but has no key cannot swap entries, or give one another term.
+func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
+	disk := raft.NewInmemStore()
+	log := &encryptedLog{LogStore: disk, keys: logKeys(t)}
+	if err := log.StoreLogs([]*raft.Log{entry(1), entry(2)}); err != nil {
+		t.Fatal(err)
+	}
+	var l raft.Log
+	if err := log.GetLog(1, &l); err != nil || !bytes.Equal(l.Data, entry(1).Data) {
+		t.Fatalf("%q, %v", l.Data, err)
+	}
+	var good raft.Log
+	if err := disk.GetLog(1, &good); err != nil {
+		t.Fatal(err)
+	}
+	for name, change := range map[string]func(*raft.Log){
+		"index": func(l *raft.Log) { l.Index++ },
+		"term":  func(l *raft.Log) { l.Term++ },
+		"type":  func(l *raft.Log) { l.Type = raft.LogConfiguration },
+		"kind":  func(l *raft.Log) { l.Extensions[1] = format.EntryMetadata },
+	} {
+		bad, got := good, raft.Log{}
+		bad.Extensions = bytes.Clone(good.Extensions)
+		change(&bad)
+		if err := disk.StoreLog(&bad); err != nil {
+			t.Fatal(err)
+		}
+		if err := log.GetLog(bad.Index, &got); err == nil {
+			t.Errorf("with another %s it is %q", name, got.Data)
+		}
+	}
+}
+
+func logKeys(t *testing.T) *crypt.Keyring {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, []byte(strings.Repeat("abcd", 10)+"abA=\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := crypt.ReadKeys(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keys
+}

@@ -1,0 +1,42 @@
+package storage
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+// Retrier waits for a failing disk, for the writes whose failure raft or raft-wal cannot handle. It only waits
+// while the node runs: before that, and in the tools for stopped nodes, the caller gets the error.
+type Retrier struct {
+	running atomic.Bool
+	log     *slog.Logger
+	closed  <-chan struct{}
+	problem atomic.Pointer[string] // nil unless a write is being repeated
+}
+
+func (p *Retrier) Start(log *slog.Logger, closed <-chan struct{}) {
+	p.log, p.closed = log, closed
+	p.running.Store(true)
+}
+
+// Do repeats a write until it succeeds. The write must be safe to repeat, however far it got.
+func (p *Retrier) Do(what string, write func() error) error {
+	err := write()
+	if err == nil || !p.running.Load() {
+		return err
+	}
+	p.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
+	defer p.problem.Store(nil)
+	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
+		p.problem.Store(new("it cannot write its log: " + err.Error()))
+		select {
+		case <-p.closed:
+			return err
+		case <-time.After(wait):
+		}
+		err = write()
+	}
+	p.log.Info("raftstore: the disk works again")
+	return nil
+}

@@ -1,0 +1,222 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// entry returns an entry as raft creates it.
+func entry(index uint64) *raft.Log {
+	return &raft.Log{Index: index, Term: 3, Data: fmt.Appendf(nil, "command %d", index)}
+}
+
+func fill(t *testing.T, s *LogFiles, first, last uint64) {
+	t.Helper()
+	for i := first; i <= last; i++ {
+		if err := s.Log.StoreLog(entry(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// holds checks that the log has exactly these entries, and that the vote is the
+// one cast by vote.
+func holds(t *testing.T, s *LogFiles, first, last uint64) {
+	t.Helper()
+	if f, _ := s.Log.FirstIndex(); f != first {
+		t.Errorf("first entry %d, want %d", f, first)
+	}
+	if l, _ := s.Log.LastIndex(); l != last {
+		t.Errorf("last entry %d, want %d", l, last)
+	}
+	for i := first; i <= last; i++ {
+		var l raft.Log
+		if err := s.Log.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i).Data) || l.Term != 3 {
+			t.Fatalf("entry %d: %+v, %v", i, l, err)
+		}
+	}
+	if r := s.Votes.rec; r.term != 7 || r.voteTerm != 7 || string(r.candidate) != "n2" {
+		t.Errorf("vote %+v", r)
+	}
+}
+
+func vote(t *testing.T, s *LogFiles) {
+	t.Helper()
+	if err := errors.Join(s.Votes.SetUint64([]byte(keyTerm), 7), s.Votes.SetUint64([]byte(keyVoteTerm), 7)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Votes.GetUint64([]byte(keyVoteTerm)); err == nil {
+		t.Error("half a vote shows")
+	}
+	if err := s.Votes.Set([]byte(keyCandidate), []byte("n2")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Flipping a bit in node.json may leave valid JSON, for example with a different
+// log name.
+func TestADamagedNodeFileIsNoticed(t *testing.T) {
+	path := t.TempDir()
+	open := func() (NodeInfo, error) {
+		d, err := OpenDir(path, "n1", &crypt.Keyring{})
+		if err != nil {
+			return NodeInfo{}, err
+		}
+		defer d.Close()
+		return d.meta, nil
+	}
+	want, err := open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(path, metaFile)
+	good, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for bit := range 8 * len(good) {
+		bad := bytes.Clone(good)
+		bad[bit/8] ^= 1 << (bit % 8)
+		if err := os.WriteFile(file, bad, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var damaged *errs.DamagedError
+		if got, err := open(); err == nil && got != want || err != nil && !errors.As(err, &damaged) {
+			t.Errorf("%s is taken for %+v, %v", bad, got, err)
+		}
+	}
+}
+
+// The directory of an earlier release stays unchanged until the cluster has an id,
+// and is then converted. Later, the log can move to another store and back.
+func TestLogMovesFromStoreToStore(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "n1")
+	if err := os.Mkdir(path, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(path, metaFile), []byte(`{"format":1,"node_id":"n1"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(path, format1Log), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d, err := OpenDir(path, "n1", &crypt.Keyring{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	open := func(kind LogKind, sealed bool) *LogFiles {
+		t.Helper()
+		s, err := d.OpenLogFiles(kind, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Log.damaged = func(err error) { t.Error(err) }
+		s.Log.checksums = func() bool { return sealed }
+		return s
+	}
+	s := open(WAL, false)
+	vote(t, s)
+	fill(t, s, 1, 700)
+	if err := s.Log.DeleteRange(1, 400); err != nil {
+		t.Fatal(err)
+	}
+	s.Close()
+	s = open(WAL, false)
+	holds(t, s, 401, 700)
+	s.Close()
+	if d.meta.Format != 1 || d.has("wal") {
+		t.Fatalf("converted too early: %+v", d.meta)
+	}
+	if err := d.Update(func(m *NodeInfo) { m.Cluster = "c" }); err != nil {
+		t.Fatal(err)
+	}
+	last := uint64(700)
+	for _, kind := range []LogKind{WAL, Bolt, WAL, WAL} {
+		s = open(kind, true)
+		holds(t, s, 401, last)
+		fill(t, s, last+1, last+1)
+		last++
+		s.Close()
+		if d.meta.Log != kind || d.has(format1Log) || d.has(format1Votes) || d.has(logPaths[WAL]) != (kind == WAL) || d.has(logPaths[Bolt]) != (kind == Bolt) {
+			t.Errorf("after %s: %+v", kind, d.meta)
+		}
+	}
+	if d.meta.LostData {
+		t.Error("it believes that it has lost data")
+	}
+}
+
+// No matter which byte of a log changes, an entry is either correct or refused.
+func TestDamagedLogsGiveNothingWrong(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		t.Run(string(kind), func(t *testing.T) {
+			d, err := OpenDir(filepath.Join(t.TempDir(), "n1"), "n1", &crypt.Keyring{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer d.Close()
+			var damage error
+			open := func() (*LogFiles, error) {
+				s, err := d.OpenLogFiles(kind, slog.New(slog.DiscardHandler))
+				if err == nil {
+					s.Log.damaged = func(err error) { damage = err }
+					s.Log.checksums = func() bool { return true }
+				}
+				return s, err
+			}
+			s, err := open()
+			if err != nil {
+				t.Fatal(err)
+			}
+			vote(t, s)
+			fill(t, s, 1, 3)
+			s.Close()
+			file := filepath.Join(d.Path, logPaths[kind])
+			if kind == WAL {
+				segments, _ := filepath.Glob(filepath.Join(file, "*.wal"))
+				file = segments[0]
+			}
+			good, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			at := bytes.Index(good, []byte("command 2"))
+			for i := at - 30; i < at+20; i++ {
+				bad := bytes.Clone(good)
+				bad[i] ^= 1
+				if err := os.WriteFile(file, bad, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				s, err := open()
+				if err != nil {
+					var damaged *errs.DamagedError
+					if !errors.As(err, &damaged) {
+						t.Errorf("byte %d: %v", i, err)
+					}
+					continue
+				}
+				for n := uint64(1); n <= 3; n++ {
+					damage = nil
+					var l raft.Log
+					if err := s.Log.GetLog(n, &l); err == nil && !bytes.Equal(l.Data, entry(n).Data) {
+						t.Errorf("byte %d: entry %d is %q", i, n, l.Data)
+					} else if err != nil && !errors.Is(err, raft.ErrLogNotFound) && damage == nil {
+						t.Errorf("byte %d: the node is not told of %v", i, err)
+					}
+				}
+				s.Close()
+			}
+		})
+	}
+}

@@ -1,0 +1,164 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"sync"
+
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// Votes is raft's StableStore for its term and vote. raft writes a vote in two
+// steps, and a crash between them could elect a node that lacks committed
+// entries. Here, the term and the candidate of a vote are a single record.
+//
+// raft sets the term both from its main goroutine and on heartbeats.
+type Votes struct {
+	save func(voteRecord) error // returns once the record is durable
+	end  func() error
+
+	mu      sync.Mutex
+	rec     voteRecord
+	pending uint64 // term of the vote whose candidate is set next
+}
+
+type voteRecord struct {
+	found     bool
+	term      uint64
+	voteTerm  uint64
+	candidate []byte
+}
+
+// The keys that hashicorp/raft uses in its StableStore.
+const (
+	keyTerm      = "CurrentTerm"
+	keyVoteTerm  = "LastVoteTerm"
+	keyCandidate = "LastVoteCand"
+)
+
+const maxCandidate = 1024
+
+func (v *Votes) SetUint64(key []byte, val uint64) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r := v.rec
+	switch string(key) {
+	case keyTerm:
+		r.term = val
+		return v.write(r)
+	case keyVoteTerm:
+		// raft sets the candidate right afterwards, and responds only then.
+		v.pending = val
+		return nil
+	}
+	return fmt.Errorf("raftstore: unknown key %q", key)
+}
+
+func (v *Votes) Set(key, val []byte) error {
+	if string(key) != keyCandidate || len(val) > maxCandidate {
+		return fmt.Errorf("raftstore: unknown key %q or %d bytes too long", key, len(val))
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r := v.rec
+	r.voteTerm, r.candidate = v.pending, append([]byte(nil), val...)
+	return v.write(r)
+}
+
+// ResetTerm undoes what a failed attempt to bootstrap has left.
+func (v *Votes) ResetTerm() error { return v.SetUint64([]byte(keyTerm), 0) }
+
+// SkipTerms raises the term of a stopped node, if it has one.
+func (v *Votes) SkipTerms(n uint64) error {
+	if v.rec.term == 0 {
+		return nil
+	}
+	return v.SetUint64([]byte(keyTerm), v.rec.term+n)
+}
+
+func (v *Votes) write(r voteRecord) error {
+	r.found = true
+	if err := v.save(r); err != nil {
+		return err
+	}
+	v.rec = r
+	return nil
+}
+
+func (v *Votes) GetUint64(key []byte) (uint64, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	switch {
+	case !v.rec.found:
+	case string(key) == keyTerm:
+		return v.rec.term, nil
+	case string(key) == keyVoteTerm && v.rec.voteTerm != 0:
+		return v.rec.voteTerm, nil
+	}
+	return 0, raftboltdb.ErrKeyNotFound // raft compares its text
+}
+
+func (v *Votes) Get(key []byte) ([]byte, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if string(key) == keyCandidate && v.rec.voteTerm != 0 {
+		return v.rec.candidate, nil
+	}
+	return nil, raftboltdb.ErrKeyNotFound
+}
+
+// close may run while a heartbeat is about to set the term, which then fails.
+func (v *Votes) close() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.end()
+}
+
+// voteKey is the key of the file's only record.
+var voteKey = []byte("vote")
+
+// openVotes opens the votes of format 2, a raft-boltdb file.
+func openVotes(path string) (*Votes, error) {
+	b, err := openBolt(path)
+	if err != nil {
+		return nil, err
+	}
+	v := &Votes{end: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}
+	err = recoverFault(func() error {
+		raw, err := b.Get(voteKey)
+		if errors.Is(err, raftboltdb.ErrKeyNotFound) {
+			return nil
+		}
+		if err == nil {
+			v.rec, err = decodeVote(raw)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(damage(path, "the last vote", err), b.Close())
+	}
+	return v, nil
+}
+
+const voteHeader = 4 + 8 + 8 // checksum, term, term of the vote; the candidate follows
+
+func encodeVote(r voteRecord) []byte {
+	b := make([]byte, voteHeader, voteHeader+len(r.candidate))
+	binary.BigEndian.PutUint64(b[4:], r.term)
+	binary.BigEndian.PutUint64(b[12:], r.voteTerm)
+	b = append(b, r.candidate...)
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:], format.Castagnoli))
+	return b
+}
+
+func decodeVote(b []byte) (voteRecord, error) {
+	if len(b) < voteHeader || binary.BigEndian.Uint32(b) != crc32.Checksum(b[4:], format.Castagnoli) {
+		return voteRecord{}, errs.ErrChecksum
+	}
+	return voteRecord{true, binary.BigEndian.Uint64(b[4:]), binary.BigEndian.Uint64(b[12:]), b[voteHeader:]}, nil
+}

@@ -1,0 +1,156 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// zeroStep is how many zeros are written ahead of a segment's data at a time.
+const zeroStep = 256 << 10
+
+var zeros [zeroStep]byte
+
+// walFiles is raft-wal's file system, with segmentFiles.
+type walFiles struct {
+	*walfs.FS
+	steps *walSteps
+}
+
+func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
+	}
+	var f *segmentFile
+	err := w.steps.run("start the next file of the log", func() (err error) {
+		if f, err = w.create(dir, name, size); err != nil {
+			f, err = w.create(dir, name, 0) // the disk may be too full to preallocate it, yet have room for some appends
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// create replaces what a failed attempt has left.
+func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
+	if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f, err := w.FS.Create(dir, name, size)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Sync(); err != nil { // also syncs the directory, but only the first time
+		return nil, errors.Join(err, f.Close())
+	}
+	return &segmentFile{WritableFile: f, file: &f.(*walfs.File).File, steps: w.steps, size: int64(size)}, nil
+}
+
+func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+	file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	used, err := endOfData(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, unsure: resync{path: file.Name()}}
+	f.unsure.start(max(used, 1)) // even an empty file may not be in its directory for good
+	return f, nil
+}
+
+// endOfData returns the offset from which a file has only zeros.
+func endOfData(f io.ReaderAt) (end int64, err error) {
+	buf := make([]byte, zeroStep)
+	for offset := int64(0); ; offset += zeroStep {
+		n, err := f.ReadAt(buf, offset)
+		if !bytes.Equal(buf[:n], zeros[:n]) {
+			end = offset + int64(len(bytes.TrimRight(buf[:n], "\x00")))
+		}
+		if errors.Is(err, io.EOF) {
+			return end, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// segmentFile is the segment to which raft-wal appends. It has one writer. Each write is synced at once, so that
+// the two fail, and are repeated, together.
+type segmentFile struct {
+	types.WritableFile
+	file    *os.File
+	steps   *walSteps
+	unsure  resync // of what an earlier process wrote
+	size    int64  // preallocated by this process
+	used    int64  // the file has only zeros from this offset on
+	touched int64  // not even zeros have been written from this offset on
+}
+
+func (f *segmentFile) Sync() error { return nil }
+
+func (f *segmentFile) WriteAt(p []byte, offset int64) (n int, err error) {
+	if f.steps.deleting {
+		err = f.steps.run("seal a file of the log", func() error { return f.append(p, offset) })
+	} else {
+		err = f.append(p, offset)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// append makes p the end of the file's data.
+func (f *segmentFile) append(p []byte, offset int64) error {
+	if err := f.unsure.finish(); err != nil {
+		return err
+	}
+	if err := f.eraseFrom(offset); err != nil {
+		return err
+	}
+	f.used = offset + int64(len(p))
+	if _, err := f.WritableFile.WriteAt(p, offset); err != nil {
+		return err
+	}
+	if len(p) < zeroStep/4 { // after large writes, zeros cost more than they save
+		f.zeroAhead()
+	}
+	return syncData(f.file)
+}
+
+// eraseFrom overwrites what a failed or interrupted append has left. Behind a shorter append, raft-wal would take
+// it for entries at the next start.
+func (f *segmentFile) eraseFrom(offset int64) error {
+	if f.used <= offset {
+		return nil
+	}
+	info, err := f.file.Stat()
+	if err != nil {
+		return err
+	}
+	if _, err := f.WritableFile.WriteAt(make([]byte, max(min(f.used, info.Size())-offset, 0)), offset); err != nil {
+		return err
+	}
+	return syncData(f.file)
+}
+
+// zeroAhead makes syncs cheaper. The first write to a preallocated block changes the file's metadata, which a sync
+// then has to write as well. The file's contents stay the same, because preallocated space also reads as zeros.
+func (f *segmentFile) zeroAhead() {
+	if f.used > f.touched && f.used < f.size {
+		n, _ := f.WritableFile.WriteAt(zeros[:min(zeroStep, f.size-f.used)], f.used) // the data doesn't depend on it
+		f.touched = f.used + int64(n)
+	}
+}

@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+func newWALFiles() walFiles { return walFiles{walfs.New(), &walSteps{retrier: new(Retrier)}} }
+
+func createSegment(t *testing.T, files types.VFS, size uint64) (f types.WritableFile, path string) {
+	t.Helper()
+	dir := t.TempDir()
+	f, err := files.Create(dir, "segment", size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = f.Close() })
+	return f, filepath.Join(dir, "segment")
+}
+
+func TestZerosAheadDoNotChangeASegment(t *testing.T) {
+	const size = 4*zeroStep + 100
+	for seed := range uint64(10) {
+		var contents [2][]byte
+		for i, files := range []types.VFS{walfs.New(), newWALFiles()} {
+			f, path := createSegment(t, files, size)
+			dice := rand.New(rand.NewPCG(seed, 0))
+			for offset, last := 0, size*int(seed+1)/9; offset < last; { // the last one outgrows its space
+				data := bytes.Repeat([]byte{byte(1 + dice.IntN(255))}, 1+dice.IntN(1<<dice.IntN(19)))
+				if n, err := f.WriteAt(data, int64(offset)); n != len(data) || err != nil {
+					t.Fatalf("wrote %d of %d bytes: %v", n, len(data), err)
+				}
+				offset += len(data)
+			}
+			var err error
+			if contents[i], err = os.ReadFile(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !bytes.Equal(contents[0], contents[1]) {
+			t.Errorf("seed %d: the segment differs from the one that raft-wal's own files give", seed)
+		}
+	}
+}
+
+// countedFile counts the writes that reach beyond all earlier ones.
+type countedFile struct {
+	types.WritableFile
+	end, extensions int64
+}
+
+func (f *countedFile) WriteAt(p []byte, offset int64) (int, error) {
+	if end := offset + int64(len(p)); end > f.end {
+		f.end = end
+		f.extensions++
+	}
+	return f.WritableFile.WriteAt(p, offset)
+}
+
+func TestMostAppendsOverwriteZeros(t *testing.T) {
+	const size, each = 4 * zeroStep, 1024
+	f, _ := createSegment(t, newWALFiles(), size)
+	segment, ok := f.(*segmentFile)
+	if !ok {
+		t.Fatalf("raft-wal creates a %T, which walFiles does not know", f)
+	}
+	counted := &countedFile{WritableFile: segment.WritableFile}
+	segment.WritableFile = counted
+	for offset := int64(0); offset < size; offset += each {
+		if _, err := f.WriteAt(make([]byte, each), offset); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if most := int64(2 * size / zeroStep); counted.extensions > most {
+		t.Errorf("%d writes reached new blocks, want at most %d", counted.extensions, most)
+	}
+}

@@ -1,0 +1,91 @@
+package telemetry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// RaftLogger adapts slog to the hclog.Logger that hashicorp/raft needs. Messages that operators should see keep
+// their level; the rest are logged at debug level.
+func RaftLogger(l *slog.Logger) hclog.Logger {
+	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
+	h.RegisterSink(&slogSink{log: l})
+	return h
+}
+
+// slogSink receives messages of all levels and leaves filtering to the slog handler.
+type slogSink struct {
+	log    *slog.Logger
+	recent RecentMessages
+}
+
+// routine lists raft's warnings and errors that are expected at every start, stop and election, or that this
+// package reports itself: an unreachable member, and a leader that can't commit.
+var routine = map[string]bool{
+	"heartbeat timeout reached, starting election":     true,
+	"no known peers, aborting election":                true,
+	"appendEntries rejected, sending older logs":       true,
+	"failed to get previous log":                       true,
+	"peer has newer term, stopping replication":        true,
+	"failed to contact":                                true,
+	"failed to contact quorum of nodes, stepping down": true,
+	"failed to heartbeat to":                           true,
+	"failed to appendEntries to":                       true,
+	"failed to make requestVote RPC":                   true,
+	"failed to decode incoming command":                true,
+}
+
+func slogLevel(l hclog.Level) slog.Level {
+	switch l {
+	case hclog.Trace:
+		return slog.LevelDebug - 4
+	case hclog.Debug:
+		return slog.LevelDebug
+	case hclog.Warn:
+		return slog.LevelWarn
+	case hclog.Error:
+		return slog.LevelError
+	}
+	return slog.LevelInfo
+}
+
+// Accept implements hclog.SinkAdapter.
+func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
+	l := slogLevel(level)
+	if l > slog.LevelDebug && (l == slog.LevelInfo || routine[msg] || harmless(args) || s.recent.SeenRecently(dedupKey(msg, args))) {
+		l = slog.LevelDebug
+	}
+	if !s.log.Enabled(context.Background(), l) {
+		return
+	}
+	for i, v := range args {
+		if f, ok := v.(hclog.Format); ok && len(f) > 0 {
+			if format, ok := f[0].(string); ok {
+				args[i] = fmt.Sprintf(format, f[1:]...)
+			}
+		}
+	}
+	s.log.Log(context.Background(), l, "raft: "+msg, args...)
+}
+
+// dedupKey returns the message with its first attribute, which names the node concerned.
+func dedupKey(msg string, args []any) string { return fmt.Sprint(msg, args[:min(2, len(args))]) }
+
+// harmless reports whether the error only means that this node closed the connection or listener itself, or
+// that a leader was just elected. raft logs these as errors at every shutdown or election.
+func harmless(args []any) bool {
+	for _, v := range args {
+		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNewLeader.Error()) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,47 @@
+package telemetry
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+func TestRaftLogsWhatMattersOnce(t *testing.T) {
+	var out strings.Builder
+	l := RaftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})))
+	l.Error("failed to accept connection", "error", fmt.Errorf("accept: %w", net.ErrClosed))
+	if out.Len() > 0 {
+		t.Errorf("logged %s", out.String())
+	}
+	l.Error("failed to accept connection", "error", errors.New("too many open files"))
+	if text := out.String(); !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "too many open files") {
+		t.Errorf("logged %q", text)
+	}
+	l.Error("failed to accept connection", "error", errors.New("too many open files"))
+	if n := strings.Count(out.String(), "\n"); n != 1 {
+		t.Errorf("the same was logged %d times", n)
+	}
+}
+
+func TestRaftsLogKeepsLevelsAndFields(t *testing.T) {
+	var out bytes.Buffer
+	l := RaftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})))
+	l.Named("a").With("k", 1).Warn("hello", "v", hclog.Fmt("%03d", 7))
+	l.Debug("not this")
+	l.Info("nor this")
+	got := out.String()
+	for _, want := range []string{"level=WARN", `msg="raft: hello"`, "k=1", "v=007"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %s in %s", want, got)
+		}
+	}
+	if strings.Contains(got, "this") {
+		t.Error("the handler's level doesn't apply")
+	}
+}

@@ -1,0 +1,121 @@
+package telemetry
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	gometrics "github.com/hashicorp/go-metrics/compat"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// raftSink exposes hashicorp/raft's own metrics to Prometheus. go-metrics has a
+// single destination per process, so all stores in a process share this sink, and
+// it outlives them. go-metrics' own Prometheus sink builds names and labels anew
+// for each of the dozens of values per log entry, which took 8 % of the CPU time
+// of a node with one client. raft imports the compat package; build tags select
+// the library behind it.
+type raftSink struct {
+	mu      sync.RWMutex
+	metrics map[string]prometheus.Metric // by name and labels
+}
+
+var raftMetrics = sync.OnceValues(func() (*raftSink, error) {
+	k := &raftSink{metrics: make(map[string]prometheus.Metric)}
+	cfg := gometrics.DefaultConfig("")
+	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false
+	_, err := gometrics.NewGlobal(cfg, k)
+	return k, err
+})
+
+func RegisterRaftMetrics(reg prometheus.Registerer) error {
+	k, err := raftMetrics()
+	if err == nil {
+		err = reg.Register(k)
+	}
+	if _, there := errors.AsType[prometheus.AlreadyRegisteredError](err); err == nil || there {
+		return nil
+	}
+	return fmt.Errorf("raftstore: raft's metrics: %w", err)
+}
+
+// find returns the metric with this name and these labels, and creates it on first use.
+func (k *raftSink) find(key []string, labels []gometrics.Label, create func(prometheus.Opts) prometheus.Metric) prometheus.Metric {
+	var space [128]byte
+	id := space[:0]
+	for _, part := range key {
+		id = append(append(id, '_'), part...)
+	}
+	for _, l := range labels {
+		id = append(append(append(append(id, 0), l.Name...), 0), l.Value...)
+	}
+	k.mu.RLock()
+	m := k.metrics[string(id)]
+	k.mu.RUnlock()
+	if m != nil {
+		return m
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if m = k.metrics[string(id)]; m == nil {
+		name := "ha_dispatcher_" + strings.Map(allowedInName, strings.Join(key, "_"))
+		o := prometheus.Opts{Name: name, Help: name, ConstLabels: prometheus.Labels{}}
+		for _, l := range labels {
+			o.ConstLabels[l.Name] = l.Value
+		}
+		m = create(o)
+		k.metrics[string(id)] = m
+	}
+	return m
+}
+
+func allowedInName(r rune) rune {
+	if r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+		return r
+	}
+	return '_'
+}
+
+func newGauge(o prometheus.Opts) prometheus.Metric {
+	return prometheus.NewGauge(prometheus.GaugeOpts(o))
+}
+func newCounter(o prometheus.Opts) prometheus.Metric {
+	return prometheus.NewCounter(prometheus.CounterOpts(o))
+}
+func newSummary(o prometheus.Opts) prometheus.Metric {
+	return prometheus.NewSummary(prometheus.SummaryOpts{Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels})
+}
+
+func (k *raftSink) SetGauge(key []string, v float32) { k.SetGaugeWithLabels(key, v, nil) }
+func (k *raftSink) SetGaugeWithLabels(key []string, v float32, l []gometrics.Label) {
+	k.find(key, l, newGauge).(prometheus.Gauge).Set(float64(v))
+}
+
+func (k *raftSink) IncrCounter(key []string, v float32) { k.IncrCounterWithLabels(key, v, nil) }
+func (k *raftSink) IncrCounterWithLabels(key []string, v float32, l []gometrics.Label) {
+	k.find(key, l, newCounter).(prometheus.Counter).Add(float64(v))
+}
+
+func (k *raftSink) AddSample(key []string, v float32) { k.AddSampleWithLabels(key, v, nil) }
+func (k *raftSink) AddSampleWithLabels(key []string, v float32, l []gometrics.Label) {
+	k.find(key, l, newSummary).(prometheus.Summary).Observe(float64(v))
+}
+
+// EmitKey does nothing: Prometheus has no equivalent, and raft doesn't use it.
+func (*raftSink) EmitKey([]string, float32) {}
+
+// Describe returns a single description, which is enough to prevent double
+// registration. The other metrics are known only once raft uses them.
+func (*raftSink) Describe(all chan<- *prometheus.Desc) {
+	all <- prometheus.NewDesc("ha_dispatcher_raft", "metrics of hashicorp/raft", nil, nil)
+}
+
+// Collect sends all metrics that raft has recorded.
+func (k *raftSink) Collect(all chan<- prometheus.Metric) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	for _, m := range k.metrics {
+		all <- m
+	}
+}

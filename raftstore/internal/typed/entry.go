@@ -1,0 +1,115 @@
+package typed
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strconv"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// This file defines the JSON that the nodes of a Replicated store and exchange. Fields may be added, but none
+// may change its meaning, because these formats have no version number.
+
+// EntryHead is an entry without its command. It is the same for all attempts at a command, except for the
+// time.
+type EntryHead struct {
+	Writer   string `json:"writer"`
+	Number   uint64 `json:"number"`   // unique for the writer
+	Answered uint64 `json:"answered"` // the writer no longer needs results for lower numbers
+	Since    uint64 `json:"since"`    // every attempt has a higher index than this
+	Shape    string `json:"shape"`    // see roundtrip.Notes
+	TimeMs   int64  `json:"time"`     // the log time, if the leader has added it
+}
+
+type logEntry[C any] struct {
+	EntryHead
+	Command C `json:"command"`
+}
+
+// rawEntry is an entry whose command may have been encoded from another release's type.
+type rawEntry struct {
+	logEntry[json.RawMessage]
+	Zero   []string `json:"zero"`
+	Set    []string `json:"set"`
+	Binary []string `json:"binary"`
+}
+
+// EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
+func EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
+	b := append(make([]byte, 0, 192+len(command)), `{"shape":"`...)
+	b = append(append(b, notes.Shape...), `","writer":"`...)
+	b = strconv.AppendUint(append(append(b, h.Writer...), `","number":`...), h.Number, 10)
+	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
+	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
+	b = appendNames(b, `,"zero":`, notes.Zero)
+	b = appendNames(b, `,"set":`, notes.Set)
+	b = appendNames(b, `,"binary":`, notes.Binary)
+	return append(append(append(b, `,"command":`...), command...), '}')
+}
+
+func appendNames(b []byte, member string, names []string) []byte {
+	if len(names) == 0 {
+		return b
+	}
+	list, _ := json.Marshal(names) // can't fail: strings
+	return append(append(b, member...), list...)
+}
+
+// Answer is the outcome of a command.
+type Answer struct {
+	Result    json.RawMessage `json:"result,omitempty"`
+	Error     *string         `json:"error,omitempty"`
+	Causes    []string        `json:"causes,omitempty"`    // the texts of the errors that Error wraps
+	Lost      string          `json:"lost,omitempty"`      // why the result of an executed command is missing or wrong
+	Forgotten bool            `json:"forgotten,omitempty"` // the outcome of an earlier attempt is no longer known
+	Index     uint64          `json:"index,omitempty"`     // log index of the entry; not stored
+}
+
+func refusal(err error) Answer {
+	return Answer{Error: new(ValidText(err.Error())), Causes: causesOf(err, nil)}
+}
+
+// maxCauses is how many wrapped errors errors.Is can find.
+const maxCauses = 32
+
+func causesOf(err error, texts []string) []string {
+	causes := []error{errors.Unwrap(err)}
+	if several, ok := err.(interface{ Unwrap() []error }); ok {
+		causes = several.Unwrap()
+	}
+	for _, cause := range causes {
+		v := reflect.ValueOf(cause)
+		isNil := cause == nil || v.Kind() == reflect.Pointer && v.IsNil() // whose methods may panic
+		if !isNil && len(texts) < maxCauses {
+			texts = causesOf(cause, append(texts, ValidText(cause.Error())))
+		}
+	}
+	return texts
+}
+
+// ValidText replaces invalid UTF-8 as JSON does.
+func ValidText(s string) string { return string([]rune(s)) }
+
+// bookkeeping is the part of the state that is not the program's.
+type bookkeeping struct {
+	Writers map[string]*writer `json:"writers"`
+	Lost    uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
+	TimeMs  int64              `json:"time,omitempty"` // the latest log time
+}
+
+// writer holds the results of commands that the writer may still retry.
+type writer struct {
+	Answered uint64            `json:"answered"`
+	Results  map[uint64]Answer `json:"results"`
+	Lost     uint64            `json:"lost"`  // bookkeeping.Lost when this record was created
+	Index    uint64            `json:"index"` // of the latest command
+}
+
+// snapshot is what a snapshot contains.
+type snapshot struct {
+	Value json.RawMessage `json:"value"`
+	bookkeeping
+	Notes roundtrip.Notes `json:"notes,omitzero"`
+}

@@ -1,0 +1,79 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+// Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
+func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
+	m := NewMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil }, nil)
+	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value != 0 {
+		t.Errorf("it was executed: %s", out)
+	}
+}
+
+func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
+	var log bytes.Buffer
+	m := NewMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil }, nil)
+	defer func() {
+		if why := recover(); why == nil || !strings.Contains(log.String(), "index=7") || !strings.Contains(log.String(), "returning an error") {
+			t.Errorf("the panic is %v, and the log has %q", why, log.String())
+		}
+	}()
+	m.Apply(7, []byte(`{"writer":"w","number":1,"command":0}`))
+}
+
+func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
+	index := uint64(0)
+	m := NewMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil }, nil)
+	entry := func(writer string, number, answered, since uint64, n int) logEntry[int] {
+		return logEntry[int]{EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, n}
+	}
+	apply := func(c logEntry[int]) string {
+		t.Helper()
+		data, err := json.Marshal(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		index++
+		out, _, _ := m.Apply(index, data)
+		return strings.Replace(string(out), fmt.Sprint(`,"index":`, index), "", 1)
+	}
+	want := func(what, got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s: %s, want %s", what, got, want)
+		}
+	}
+	const forgotten = `{"forgotten":true}`
+	first := entry("w", 1, 1, 0, 5)
+	want("first", apply(first), `{"result":5}`)
+	want("again", apply(first), `{"result":5}`)
+	want("another", apply(entry("w", 2, 1, 0, 1)), `{"result":6}`)
+	snapshot, err := m.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
+		t.Fatal(err)
+	}
+	want("again after a restore", apply(first), `{"result":5}`)
+	want("the next one, which says that the others have been answered", apply(entry("w", 3, 3, 0, 1)), `{"result":7}`)
+	want("again, although nobody waits", apply(first), forgotten)
+	last := entry("w", 4, 4, index, 1)
+	want("the last one", apply(last), `{"result":8}`)
+	for i := range maxWriters {
+		apply(entry(fmt.Sprint(i), 1, 1, index, 0))
+	}
+	if len(m.Writers) != maxWriters || m.Writers["w"] != nil {
+		t.Fatalf("%d writers, among them %v", len(m.Writers), m.Writers["w"])
+	}
+	want("again, although the writer is forgotten", apply(last), forgotten)
+	want("a new command of this writer", apply(entry("w", 5, 5, index, 1)), `{"result":9}`)
+	want("again, although the writer is known again", apply(last), forgotten)
+}

@@ -1,0 +1,173 @@
+package workaround
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// Inbox passes the other nodes' messages on to raft. raft v1.7.3 refuses entries unless the preceding one is in
+// its log or is its very last, so a follower that has just installed a snapshot refuses any message that is sent
+// twice. The leader then falls back on the snapshot, and raft installs every snapshot, even one that takes it
+// backwards. So the inbox does the consistency check for the part of a message that this node has applied.
+//
+// That check only fails after RecoverPeers, which applies entries that may never have been committed. Such a node
+// then takes the leader's snapshot, even if that is at a lower index.
+type Inbox struct {
+	raft    *raft.Raft
+	log     *Log
+	snaps   *storage.SnapshotStore
+	trans   Transport
+	logger  *slog.Logger
+	stopped <-chan struct{}
+
+	// base is the position of the snapshot that the node last restored. What it has applied since is committed.
+	base format.Position
+	// conflict is the term of a leader whose log disagrees with base, or 0.
+	conflict uint64
+}
+
+// NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
+func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.Position) *Inbox {
+	return &Inbox{raft: t.node.Raft, log: log, snaps: snaps, trans: t, logger: t.node.Log, stopped: t.node.Stopped, base: base}
+}
+
+// Run delivers messages until the node stops.
+func (in *Inbox) Run() {
+	for {
+		select {
+		case rpc := <-in.trans.NetworkTransport.Consumer():
+			if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
+				// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
+				if r := in.Install(q, rpc.Reader); !errors.Is(r.Error, errs.ErrClosed) {
+					rpc.Respond(r.Response, r.Error)
+				}
+			} else {
+				in.deliver(rpc)
+			}
+		case <-in.stopped:
+			return
+		}
+	}
+}
+
+func (in *Inbox) deliver(rpc raft.RPC) {
+	if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		if in.conflicts(q) {
+			in.refuse(q, rpc)
+			return
+		}
+		skipApplied(q, in.raft.AppliedIndex())
+	}
+	in.pass(rpc)
+}
+
+// conflicts reports whether the sender is a current leader whose log does not lead up to base.
+func (in *Inbox) conflicts(q *raft.AppendEntriesRequest) bool {
+	differs := func(term, index uint64) bool {
+		return index < in.base.Index && term > in.base.Term || index == in.base.Index && term != in.base.Term
+	}
+	found := q.Term == in.conflict || differs(q.PrevLogTerm, q.PrevLogEntry)
+	for _, e := range q.Entries {
+		found = found || differs(e.Term, e.Index)
+	}
+	return found && q.Term >= in.raft.CurrentTerm()
+}
+
+// refuse tells the leader that this node has no entries at all, so that it sends its snapshot.
+func (in *Inbox) refuse(q *raft.AppendEntriesRequest, rpc raft.RPC) {
+	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); ok && r.Success { // raft has accepted the term
+		in.conflict = q.Term
+		r.Success, r.LastLog = false, 0
+	}
+	rpc.Respond(heartbeat.Response, heartbeat.Error)
+}
+
+// skipApplied removes from a message what this node has applied, so that raft need not look for the preceding
+// entry. It also caps the commit index as bound does, because leaders before release 0.3.0 don't.
+func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
+	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
+	if q.PrevLogEntry > applied {
+		return
+	}
+	for len(q.Entries) > 0 && q.Entries[0].Index <= applied {
+		q.Entries = q.Entries[1:]
+	}
+	q.PrevLogEntry, q.PrevLogTerm = 0, 0
+}
+
+// Install installs a snapshot, unless this node has the snapshot's last entry. An empty append that follows the
+// entry finds that out.
+func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
+	probe := in.Call(&raft.AppendEntriesRequest{
+		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
+	}, nil)
+	r, ok := probe.Response.(*raft.AppendEntriesResponse)
+	if !ok {
+		return probe
+	}
+	if r.Success || r.Term > q.Term {
+		_, err := io.Copy(io.Discard, data)
+		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
+	}
+	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
+		in.logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state", "index", in.base.Index)
+		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
+		in.snaps.Outdated.Store(true)
+		defer in.snaps.Outdated.Store(false)
+	}
+	response := in.Call(q, data)
+	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && r.Success {
+		in.base, in.conflict = format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex}, 0
+		in.rewind(q.RPCHeader) // raft has emptied its log, but still believes in the old end
+	}
+	return response
+}
+
+// rewind makes raft's log end at base. Only an append can do that, so raft gets a marker to append in that place.
+func (in *Inbox) rewind(from raft.RPCHeader) {
+	marker := &raft.Log{Index: in.base.Index, Term: in.base.Term, Type: raft.LogNoop}
+	in.log.marker.Store(marker)
+	for {
+		q := &raft.AppendEntriesRequest{RPCHeader: from, Term: in.raft.CurrentTerm(), Entries: []*raft.Log{marker}}
+		r, ok := in.await(in.pass, q, nil).Response.(*raft.AppendEntriesResponse)
+		if !ok {
+			return // the node is stopping, and raft may yet append the marker
+		}
+		if r.Success {
+			in.log.marker.Store(nil)
+			return
+		}
+	}
+}
+
+// Call delivers a message and waits for the response.
+func (in *Inbox) Call(command any, data io.Reader) raft.RPCResponse {
+	return in.await(in.deliver, command, data)
+}
+
+func (in *Inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
+	response := make(chan raft.RPCResponse, 1)
+	send(raft.RPC{Command: command, Reader: data, RespChan: response})
+	select {
+	case r := <-response:
+		return r
+	case <-in.stopped:
+		return raft.RPCResponse{Error: errs.ErrClosed}
+	}
+}
+
+// pass hands a message to raft as it is.
+func (in *Inbox) pass(rpc raft.RPC) {
+	select {
+	case in.trans.inbox <- rpc:
+	case <-in.stopped:
+	}
+}

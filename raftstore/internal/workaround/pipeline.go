@@ -1,0 +1,58 @@
+package workaround
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
+	if err != nil {
+		return nil, err
+	}
+	p := &pipeline{AppendPipeline: inner, transport: t, id: id, answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{})}
+	go p.pump()
+	return p, nil
+}
+
+// pipeline keeps replication from hanging. When a follower rejects an append, raft v1.7.3 stops reading responses
+// but may still send one more request. With its limit of two requests in flight, that send blocks forever, and the
+// follower gets no entries until the leader changes. So responses are moved into a buffer that raft can't fill
+// before it notices.
+type pipeline struct {
+	raft.AppendPipeline
+	transport Transport
+	id        raft.ServerID
+	answers   chan raft.AppendFuture
+	closed    chan struct{}
+	once      sync.Once
+}
+
+func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	limitAppend(q) // raft looks at q afterwards and sends the rest next
+	return p.AppendPipeline.AppendEntries(q, r)
+}
+
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+
+func (p *pipeline) pump() {
+	for {
+		select {
+		case f := <-p.AppendPipeline.Consumer():
+			p.transport.acknowledged(p.id, f.Request(), f.Response())
+			select {
+			case p.answers <- f:
+			case <-p.closed:
+				return
+			}
+		case <-p.closed:
+			return
+		}
+	}
+}
+
+func (p *pipeline) Close() error {
+	p.once.Do(func() { close(p.closed) })
+	return p.AppendPipeline.Close()
+}

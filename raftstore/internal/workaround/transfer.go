@@ -1,0 +1,34 @@
+package workaround
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+)
+
+// AwaitSuccessor waits for the voter id, or any if id is empty, to have the whole log. raft v1.7.3 would wait without
+// a limit and reject all commands meanwhile, or even forever if this node lost leadership first
+// (https://github.com/hashicorp/raft/issues/696).
+func AwaitSuccessor(ctx context.Context, n *raftnode.Node, id string, limit time.Duration, has func(id string, end format.Position) bool) (raft.Server, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	all := n.Position()
+	for n.IsLeader() {
+		for _, v := range n.Voters() {
+			if (id == "" || id == string(v.ID)) && has(string(v.ID), all) {
+				return v, nil
+			}
+		}
+		if !retry.Sleep(ctx, time.Millisecond) {
+			return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(id, "every other voter"))
+		}
+	}
+	return raft.Server{}, n.NotLeader()
+}

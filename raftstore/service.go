@@ -1,0 +1,141 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// Calls between stores use net/rpc with gob, many at a time on one connection per
+// pair of nodes. All calls share one request and one reply type. The reply
+// carries an error code, so that the caller gets the same error.
+
+// service has the methods that peers can call on one connection. None of them forwards.
+type service struct {
+	s *Store
+	*peerrpc.Session
+}
+
+func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) (err error) {
+		if len(q.Data) > v.s.cfg.MaxCommandBytes {
+			return ErrTooLarge
+		}
+		if !v.s.IsLeader() {
+			return v.s.node.NotLeader()
+		}
+		if m := v.s.applier.typed; m != nil {
+			if err := m.Accept(q.Data); err != nil {
+				return err
+			}
+		}
+		r.Data, err = v.s.proposeLocal(ctx, q.Data)
+		return err
+	})
+}
+
+func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) (err error) {
+		if !v.s.IsLeader() {
+			return v.s.node.NotLeader()
+		}
+		at, err := v.s.reads.join(ctx, v.s, true)
+		r.Term, r.Index = at.Term, at.Index
+		return err
+	})
+}
+
+func (v *service) Join(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) error {
+		return v.s.membership.Join(ctx, raftnode.Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
+	})
+}
+
+func (v *service) Remove(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) error { return v.s.removeLocal(ctx, q.PeerID) })
+}
+
+func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) error { return v.s.transferLocal(ctx, q.PeerID) })
+}
+
+// Admit is the only call that a node accepts before it is admitted.
+func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
+	if err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version}); err != nil {
+		fail(r, err)
+	}
+	return nil
+}
+
+// Position returns this node's log position (see liveness/crash_detector.go), its current problem if it has one, how many
+// voters it could serve (see handover.go), and its wall-clock time.
+func (v *service) Position(_ *wire.Request, r *wire.Reply) error {
+	p := v.s.node.Position()
+	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
+	return nil
+}
+
+// run calls f with the call's context and puts its error into the reply.
+func (v *service) run(q *wire.Request, r *wire.Reply, f func(context.Context) error) error {
+	if !v.s.node.Gate.Enter() {
+		fail(r, ErrClosed)
+		return nil
+	}
+	defer v.s.node.Gate.Leave()
+	if err := v.s.membership.CheckAdmitted(); err != nil {
+		fail(r, err)
+		return nil
+	}
+	if err := v.Handle(q, f); err != nil {
+		fail(r, err)
+	}
+	return nil
+}
+
+func fail(r *wire.Reply, err error) {
+	if e, ok := errors.AsType[*NotLeaderError](err); ok && !errors.Is(err, ErrOutcomeUnknown) {
+		peerrpc.SetNotLeader(r, err, raftnode.Peer{ID: e.LeaderID, Addr: e.LeaderAddr})
+		return
+	}
+	peerrpc.SetError(r, err)
+}
+
+func (s *Store) serveRPC(conn net.Conn, _ string) {
+	peerrpc.Serve(conn, func(calls *peerrpc.Session) any { return &service{s, calls} })
+}
+
+func (s *Store) hello(to string) liveness.Hello {
+	m := s.storage.Dir.Info()
+	h := liveness.Hello{
+		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(), Applied: s.AppliedIndex(),
+		Protocol: network.ProtocolVersion, Cluster: m.Cluster, LostData: m.Status() != storage.Member, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
+		ClockMs: s.cfg.Clock().UnixMilli(),
+	}
+	if len(s.cfg.Peers) > 0 {
+		h.Founder = s.cfg.Peers[0].ID
+	}
+	for _, srv := range s.node.Servers() {
+		h.Members = append(h.Members, string(srv.ID))
+	}
+	if s.applier.typed != nil {
+		h.LogTimeMs = s.applier.typed.logClock().knownMs()
+	}
+	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
+	return h
+}
+
+// observeHello takes over another member's log time.
+func (s *Store) observeHello(h liveness.Hello) {
+	if s.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.Dir.Info().Cluster {
+		s.applier.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
+	}
+}
