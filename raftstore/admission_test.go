@@ -104,7 +104,7 @@ func TestANodeWithAnOldDiskHelpsElectNobody(t *testing.T) {
 	old.Crash()
 	backup := t.TempDir()
 	if out, err := exec.Command("cp", "-a", old.Dir+"/.", backup).CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
+		t.Fatalf("copy the directory: %v: %s", err, out)
 	}
 	old.Start()
 	for i := range 10 {
@@ -114,7 +114,7 @@ func TestANodeWithAnOldDiskHelpsElectNobody(t *testing.T) {
 	old.Crash()
 	lose(t, old)
 	if out, err := exec.Command("cp", "-a", backup, old.Dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
+		t.Fatalf("copy the directory: %v: %s", err, out)
 	}
 	old.Start()
 	if old.Store().Status().Waiting == "" {
@@ -293,7 +293,7 @@ func damageSnapshot(t *testing.T, name string, damage func([]byte) []byte) {
 
 // The power fails after a snapshot from the leader has arrived, but before raft
 // has emptied the log, which ends long before the snapshot.
-func TestPowerFailsBehindASnapshotThatHasArrived(t *testing.T) {
+func TestANodeRestartsIfPowerFailsRightAfterASnapshotArrives(t *testing.T) {
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
 			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {

@@ -57,27 +57,27 @@ type applier struct {
 var _ raft.ConfigurationStore = (*applier)(nil)
 
 func newApplier(m Machine, h Hooks, onConfig func()) *applier {
-	f := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
-	f.known = func([]byte) error { return nil }
-	f.onHalt = func(error) {}
-	if f.typed, _ = m.(typedExtras); f.typed != nil {
-		f.typed.haltWith(f.halt)
+	a := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
+	a.known = func([]byte) error { return nil }
+	a.onHalt = func(error) {}
+	if a.typed, _ = m.(typedExtras); a.typed != nil {
+		a.typed.haltWith(a.halt)
 	}
 	if c, ok := m.(CommandChecker); ok {
-		f.known = c.CheckCommand
+		a.known = c.CheckCommand
 	}
-	f.applied.changed, f.appliedTerm.changed = make(chan struct{}), make(chan struct{})
-	return f
+	a.applied.changed, a.appliedTerm.changed = make(chan struct{}), make(chan struct{})
+	return a
 }
 
-func (f *applier) halt(err error) {
-	if f.halted.CompareAndSwap(nil, &err) {
-		f.onHalt(err)
+func (a *applier) halt(err error) {
+	if a.halted.CompareAndSwap(nil, &err) {
+		a.onHalt(err)
 	}
 }
 
-func (f *applier) whyHalted() error {
-	if err := f.halted.Load(); err != nil {
+func (a *applier) whyHalted() error {
+	if err := a.halted.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -85,107 +85,107 @@ func (f *applier) whyHalted() error {
 
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
-func (f *applier) Apply(l *raft.Log) any {
-	f.exclusive()
-	defer f.release()
-	if f.whyHalted() != nil {
+func (a *applier) Apply(l *raft.Log) any {
+	a.exclusive()
+	defer a.release()
+	if a.whyHalted() != nil {
 		return raftnode.NotApplied{}
 	}
 	var result any = l.Term
 	switch format.EntryKind(l) {
 	case format.EntryCommand:
-		result = f.command(l, l.Data)
+		result = a.command(l, l.Data)
 	case format.EntryShared:
-		result = f.shared(l)
+		result = a.shared(l)
 	case format.EntryMetadata:
 		if c, err := format.DecodeMetadata(l.Data); err == nil {
-			f.adopt(c)
+			a.adopt(c)
 		}
 	case format.EntryTick:
-		f.parts.Store(nil)
+		a.parts.Store(nil)
 	case format.EntryPart:
-		f.collect(l)
+		a.collect(l)
 	case format.EntryRestore:
-		result = f.replace(l)
+		result = a.replace(l)
 	default:
-		f.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, l.Index))
+		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, l.Index))
 	}
-	if f.whyHalted() != nil {
+	if a.whyHalted() != nil {
 		return raftnode.NotApplied{}
 	}
-	f.tally.entries.Add(1)
-	f.tally.bytes.Add(uint64(len(l.Data)))
-	f.advance(l.Term, l.Index)
+	a.tally.entries.Add(1)
+	a.tally.bytes.Add(uint64(len(l.Data)))
+	a.advance(l.Term, l.Index)
 	return result
 }
 
 // advance records the entry that the state has reached.
-func (f *applier) advance(term, index uint64) {
-	f.applied.set(index)
-	f.appliedTerm.set(term)
-	f.serveCaptures()
+func (a *applier) advance(term, index uint64) {
+	a.applied.set(index)
+	a.appliedTerm.set(term)
+	a.serveCaptures()
 }
 
-func (f *applier) command(l *raft.Log, data []byte) []byte {
-	if err := f.known(data); err != nil {
-		f.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, l.Index, err))
+func (a *applier) command(l *raft.Log, data []byte) []byte {
+	if err := a.known(data); err != nil {
+		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, l.Index, err))
 		return nil
 	}
 	e := Entry{Index: l.Index, Term: l.Term, Data: data}
-	if f.hooks.BeforeApply != nil {
-		f.hooks.BeforeApply(e)
+	if a.hooks.BeforeApply != nil {
+		a.hooks.BeforeApply(e)
 	}
-	f.tally.commands.Add(1)
-	return f.machine.Apply(e)
+	a.tally.commands.Add(1)
+	return a.machine.Apply(e)
 }
 
-func (f *applier) shared(l *raft.Log) (results [][]byte) {
-	for rest := l.Data; len(rest) > 0 && f.whyHalted() == nil; {
+func (a *applier) shared(l *raft.Log) (results [][]byte) {
+	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
 		n := lengthSize + int(binary.BigEndian.Uint32(rest))
-		results = append(results, f.command(l, rest[lengthSize:n:n]))
+		results = append(results, a.command(l, rest[lengthSize:n:n]))
 		rest = rest[n:]
 	}
 	return results
 }
 
-func (f *applier) adopt(c *format.Metadata) {
-	f.metadata.Store(c)
-	f.onMetadata(c)
+func (a *applier) adopt(c *format.Metadata) {
+	a.metadata.Store(c)
+	a.onMetadata(c)
 }
 
 // StoreConfiguration is called for each committed membership change.
-func (f *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
-	f.exclusive()
-	defer f.release()
-	if f.whyHalted() == nil {
-		f.advance(f.appliedTerm.get(), index) // a leader's first entry is never a configuration
+func (a *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
+	a.exclusive()
+	defer a.release()
+	if a.whyHalted() == nil {
+		a.advance(a.appliedTerm.get(), index) // a leader's first entry is never a configuration
 	}
-	f.onConfig()
+	a.onConfig()
 }
 
-func (f *applier) Snapshot() (raft.FSMSnapshot, error) {
-	f.exclusive()
-	defer f.release()
-	if err := f.whyHalted(); err != nil {
+func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
+	a.exclusive()
+	defer a.release()
+	if err := a.whyHalted(); err != nil {
 		return nil, err
 	}
-	if f.parts.Load() != nil && f.stopping != nil { // offline, an unfinished restore is dropped
-		f.disturbed.Add(1)
+	if a.parts.Load() != nil && a.stopping != nil { // offline, an unfinished restore is dropped
+		a.disturbed.Add(1)
 		return nil, errors.New("raftstore: a restore is under way, and the log must keep its parts")
 	}
-	s, err := f.machine.Snapshot()
+	s, err := a.machine.Snapshot()
 	if err != nil {
-		f.snapshotErr.Store(&err)
+		a.snapshotErr.Store(&err)
 		return nil, err
 	}
-	f.snapshotErr.Store(nil)
-	f.snapshot = workaround.NewSnapshot(&machineSnapshot{s: s, metadata: f.metadata.Load(), stopping: f.stopping})
-	return f.snapshot, nil
+	a.snapshotErr.Store(nil)
+	a.snapshot = workaround.NewSnapshot(&machineSnapshot{s: s, metadata: a.metadata.Load(), stopping: a.stopping})
+	return a.snapshot, nil
 }
 
 // snapshotCause returns the machine's own error if that is the cause of err. raft keeps only its text.
-func (f *applier) snapshotCause(err error) error {
-	if cause := f.snapshotErr.Load(); cause != nil && strings.HasSuffix(err.Error(), (*cause).Error()) {
+func (a *applier) snapshotCause(err error) error {
+	if cause := a.snapshotErr.Load(); cause != nil && strings.HasSuffix(err.Error(), (*cause).Error()) {
 		return *cause
 	}
 	return err
@@ -193,34 +193,34 @@ func (f *applier) snapshotCause(err error) error {
 
 // Restore reads what machineSnapshot.Persist wrote, with the position filled in by
 // storage.SnapshotStore.Open.
-func (f *applier) Restore(rc io.ReadCloser) error {
+func (a *applier) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
-	f.exclusive()
-	defer f.release()
-	if err := f.whyHalted(); err != nil {
+	a.exclusive()
+	defer a.release()
+	if err := a.whyHalted(); err != nil {
 		return err
 	}
 	h, state, err := format.OpenSnapshot(rc)
 	if err != nil {
 		return err
 	}
-	if err := f.machine.Restore(state); err != nil {
+	if err := a.machine.Restore(state); err != nil {
 		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one forever
-			f.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Index, err))
+			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Index, err))
 		}
-		f.restoreErr = err
+		a.restoreErr = err
 		return err
 	}
 	if h.Metadata != nil {
-		f.adopt(h.Metadata)
+		a.adopt(h.Metadata)
 	}
-	f.parts.Store(nil)
-	f.restored.Add(1)
-	if f.snapshot != nil {
-		f.disturbed.Add(f.snapshot.Overtake())
+	a.parts.Store(nil)
+	a.restored.Add(1)
+	if a.snapshot != nil {
+		a.disturbed.Add(a.snapshot.Overtake())
 	}
-	f.advance(h.Term, h.Index)
-	f.onConfig()
+	a.advance(h.Term, h.Index)
+	a.onConfig()
 	return nil
 }
 

@@ -15,31 +15,31 @@ type capture struct {
 }
 
 // exclusive waits until nobody else uses the machine. The caller must then call release.
-func (f *applier) exclusive() { f.inUse <- struct{}{} }
-func (f *applier) release()   { <-f.inUse }
+func (a *applier) exclusive() { a.inUse <- struct{}{} }
+func (a *applier) release()   { <-a.inUse }
 
 // captureAt waits until the machine, which must be Deterministic, reaches an index. It returns the state there, or
 // nil if the machine has passed it.
-func (f *applier) captureAt(ctx context.Context, index uint64) (Snapshot, error) {
+func (a *applier) captureAt(ctx context.Context, index uint64) (Snapshot, error) {
 	c := &capture{index: index, done: make(chan struct{})}
 	select {
-	case f.inUse <- struct{}{}:
+	case a.inUse <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	f.capturing.Lock()
-	f.captures = append(f.captures, c)
-	f.capturing.Unlock()
-	f.serveCaptures()
-	f.release()
+	a.capturing.Lock()
+	a.captures = append(a.captures, c)
+	a.capturing.Unlock()
+	a.serveCaptures()
+	a.release()
 
 	select {
 	case <-c.done:
 	case <-ctx.Done():
-		f.capturing.Lock()
-		defer f.capturing.Unlock()
-		if i := slices.Index(f.captures, c); i >= 0 {
-			f.captures = slices.Delete(f.captures, i, i+1)
+		a.capturing.Lock()
+		defer a.capturing.Unlock()
+		if i := slices.Index(a.captures, c); i >= 0 {
+			a.captures = slices.Delete(a.captures, i, i+1)
 			return nil, ctx.Err()
 		}
 	}
@@ -47,16 +47,16 @@ func (f *applier) captureAt(ctx context.Context, index uint64) (Snapshot, error)
 }
 
 // serveCaptures completes the captures that are due. The caller has exclusive use of the machine.
-func (f *applier) serveCaptures() {
-	f.capturing.Lock()
-	defer f.capturing.Unlock()
-	f.captures = slices.DeleteFunc(f.captures, func(c *capture) bool {
-		applied := f.applied.get()
+func (a *applier) serveCaptures() {
+	a.capturing.Lock()
+	defer a.capturing.Unlock()
+	a.captures = slices.DeleteFunc(a.captures, func(c *capture) bool {
+		applied := a.applied.get()
 		if applied < c.index {
 			return false
 		}
-		if c.err = f.whyHalted(); c.err == nil && applied == c.index {
-			c.state, c.err = f.machine.(Deterministic).DeterministicSnapshot()
+		if c.err = a.whyHalted(); c.err == nil && applied == c.index {
+			c.state, c.err = a.machine.(Deterministic).DeterministicSnapshot()
 		}
 		close(c.done)
 		return true

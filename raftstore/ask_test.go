@@ -22,10 +22,10 @@ func TestOnlyTheLeaderAnswersQuestions(t *testing.T) {
 	c.Applied() // every node knows the leader
 	for _, n := range c.Nodes {
 		if got, err := n.Store().Ask(c.Ctx(), []byte("why")); err != nil || string(got) != leader.ID+" answers why" {
-			t.Errorf("%s: %q, %v", n.ID, got, err)
+			t.Errorf("Ask on %s returned %q, %v; want the leader's answer", n.ID, got, err)
 		}
 		if _, err := n.Store().Ask(c.Ctx(), nil); err == nil || err.Error() != "no question" {
-			t.Errorf("%s: %v", n.ID, err)
+			t.Errorf("Ask on %s returned %v, want the leader's error", n.ID, err)
 		}
 	}
 }

@@ -171,7 +171,7 @@ func TestALeaderThatCannotBeDialledStaysLeader(t *testing.T) {
 
 // The same, but the connections from the leader break as well. That looks like a
 // death, and costs one election in total, not one per term.
-func TestAFalseProofCostsOneElection(t *testing.T) {
+func TestAFalseAlarmCostsOneElection(t *testing.T) {
 	c, gates, m := guarded(t)
 	leader := c.Leader()
 	connected(t, c)

@@ -94,7 +94,7 @@ func TestSlowFollowerDiskHoldsNobodyUp(t *testing.T) {
 
 // A shutdown gives up on a hanging disk, and the files are released when the disk
 // recovers.
-func TestStopWithHangingDisk(t *testing.T) {
+func TestANodeWithAHungDiskStillStops(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var cfg raftstore.Config
 		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(c *raftstore.Config) { impatient(c); cfg = *c }})

@@ -127,7 +127,7 @@ func TestEncryptionIsTurnedOnNodeByNode(t *testing.T) {
 }
 
 // A node without the right keys refuses to start, says what is missing, and changes nothing.
-func TestMistakesWithKeys(t *testing.T) {
+func TestOpenExplainsAWrongKeyFile(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, content string) string {
 		path := filepath.Join(dir, name)
@@ -172,7 +172,7 @@ func TestMistakesWithKeys(t *testing.T) {
 			var missing *raftstore.KeyError
 			var damaged *raftstore.DamagedError
 			if errors.As(err, &missing) != test.missing || errors.As(err, &damaged) || !strings.Contains(err.Error(), test.says) || !strings.Contains(err.Error(), test.file) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got %v; want an error with %q and %q, and a KeyError: %t", name, err, test.says, test.file, test.missing)
 			}
 			if test.missing && !strings.HasPrefix(missing.Path, filepath.Join(n.Dir, map[string]string{"log": "wal", "snapshots": "snapshots"}[where])) {
 				t.Errorf("%s: the path is %s", name, missing.Path)

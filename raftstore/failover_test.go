@@ -44,7 +44,7 @@ var listModel = porcupine.NondeterministicModel{
 // Clients append and read on all nodes while nodes crash and come back. The
 // history must be linearizable, and every acknowledged command must be in the log
 // exactly where it was acknowledged.
-func TestHistoryUnderCrashes(t *testing.T) {
+func TestAcknowledgedCommandsSurviveCrashes(t *testing.T) {
 	c := newCluster(t, storetest.Options{TCP: true, Tune: wan})
 	c.Leader()
 	h := &history{began: time.Now(), acked: map[string]int{}}
@@ -147,7 +147,7 @@ func (h *history) check(t *testing.T, all [][]byte) {
 
 // A leader that is cut off from the others acknowledges nothing and serves no
 // linearizable reads.
-func TestMinorityLeader(t *testing.T) {
+func TestALeaderInAMinorityAcknowledgesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{})
 		l := c.Leader()
@@ -196,7 +196,7 @@ func TestPlannedStopHandsOver(t *testing.T) {
 }
 
 // Hanging dials don't delay a shutdown.
-func TestStopWhileCutOff(t *testing.T) {
+func TestANodeThatIsCutOffStillStops(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{Tune: impatient})
 		l := c.Leader()

@@ -9,7 +9,7 @@ import (
 )
 
 // While links come and go, commands are executed, most gaps change no leader, and the nodes name the link.
-func TestFlappingLinks(t *testing.T) {
+func TestAFlappingLinkIsReported(t *testing.T) {
 	for name, cut := range map[string]func(n *storetest.Network, leader, a, b string){
 		"to a follower":   func(n *storetest.Network, leader, a, _ string) { n.Cut(leader, a) },
 		"from a follower": func(n *storetest.Network, leader, a, _ string) { n.CutOneWay(a, leader) },

@@ -18,7 +18,7 @@ func diverged(t *testing.T, seed uint64) (*world, *simLeader) {
 	return w, w.elect(w.committed)
 }
 
-func TestTheDiskFailsWhileConflictingEntriesAreReplaced(t *testing.T) {
+func TestAFollowerCatchesUpIfItsDiskFailsWhileEntriesAreReplaced(t *testing.T) {
 	for seed := range uint64(2) { // one for each log store
 		w, leader := diverged(t, seed)
 		w.plan(works, failsBefore)
@@ -60,7 +60,7 @@ func TestALogThatASnapshotReplacedDoesNotCount(t *testing.T) {
 
 		dir := diedAfterSnapshot(t, seed).cfg.DataDir
 		if info, err := Inspect(dir, ""); err != nil || info.LastIndex != 0 || info.LastTerm != 2 {
-			t.Errorf("%+v, %v", info, err)
+			t.Errorf("Inspect returned %+v, %v; want an empty log in term 2", info, err)
 		}
 		exported, recovered := &transcript{}, &transcript{}
 		if err := ExportSnapshot(dir, "", "", exported, io.Discard); err != nil || string(exported.text) != want {

@@ -36,7 +36,7 @@ func TestForwardedCommandIsNotForwardedAgain(t *testing.T) {
 	}
 }
 
-func TestNoMajorityNoLeader(t *testing.T) {
+func TestCommandsAreRefusedWithoutAMajority(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	l := c.Leader()
 	fs := c.Others(l)
@@ -71,7 +71,7 @@ func TestAForwardedCallEndsWithItsContext(t *testing.T) {
 			t.Helper()
 			cancel()
 			if err := <-ended; !errors.Is(err, context.Canceled) || !errors.Is(err, raftstore.ErrOutcomeUnknown) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s returned %v, want context.Canceled and ErrOutcomeUnknown", what, err)
 			}
 			for _, n := range []*node{l, f} {
 				c.Until(n.ID+" to have forgotten the "+what, func() bool { return n.Store().Calls() == 0 })
@@ -125,7 +125,7 @@ func (c *deafConn) Close() error { return errors.Join(c.hole.Close(), c.Conn.Clo
 
 // The connection to the leader stops accepting data. This blocks no caller, and
 // the next call uses a new connection.
-func TestACallToADeafLeaderEndsWithItsContext(t *testing.T) {
+func TestACallToAnUnresponsiveLeaderEndsWithItsContext(t *testing.T) {
 	ears := map[string]*deaf{}
 	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 		ears[cfg.NodeID] = &deaf{Transport: cfg.Transport}

@@ -50,7 +50,7 @@ func follows(t *testing.T, c *cluster, n *node, restores uint64) {
 }
 
 // The leader repeats the entries after the snapshot. They follow an entry that the follower never had in its log.
-func TestTheFirstAcknowledgementAfterASnapshotIsLost(t *testing.T) {
+func TestAFollowerCatchesUpIfItsFirstAcknowledgementAfterASnapshotIsLost(t *testing.T) {
 	eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
 		var stored atomic.Pointer[func(id string)]
 		c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {

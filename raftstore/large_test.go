@@ -42,7 +42,7 @@ func (c narrowConn) Write(p []byte) (written int, err error) {
 }
 
 // A message may take longer than any timeout, as long as it moves on.
-func TestALargeCommandOnANarrowNetwork(t *testing.T) {
+func TestALargeCommandIsCommittedOverASlowNetwork(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			cfg.MaxCommandBytes, cfg.Transport = 8<<20, narrow{cfg.Transport}

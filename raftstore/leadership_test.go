@@ -36,7 +36,7 @@ func (k *task) lead(ctx context.Context, term uint64) error {
 	return nil
 }
 
-func TestRunWhileLeader(t *testing.T) {
+func TestRunWhileLeaderFollowsLeadership(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	tasks := make([]*task, 3)
@@ -78,7 +78,7 @@ func TestRunWhileLeader(t *testing.T) {
 	}
 }
 
-func TestLonelyLeaderBacksOff(t *testing.T) {
+func TestASingleNodeRetriesAFailedLeaderTask(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	s := c.Leader().Store()
 	k := &task{t: t}

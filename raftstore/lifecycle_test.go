@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestJoinRemoveTransfer(t *testing.T) {
+func TestNodesCanJoinLeadAndBeRemoved(t *testing.T) {
 	c := newCluster(t, storetest.Options{TCP: true})
 	ctx := c.Ctx()
 	f := c.Others(c.Leader())[0]
@@ -67,7 +67,7 @@ func TestJoinRefusesOtherTimers(t *testing.T) {
 	}
 }
 
-func TestStatusAndVersions(t *testing.T) {
+func TestStatusReportsMembersAndTheirLowestVersion(t *testing.T) {
 	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 		cfg.Version = map[string]uint32{"n1": 5, "n2": 6, "n3": 7}[cfg.NodeID]
 	}})
@@ -116,7 +116,7 @@ func TestANodeThatDoesNotKnowACommandStops(t *testing.T) {
 	c.Same()
 }
 
-func TestSaveAndRestoreSnapshot(t *testing.T) {
+func TestASavedSnapshotCanBeRestored(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	for i := range 10 {
 		c.Nodes[0].Propose(fmt.Append(nil, i))
@@ -233,7 +233,7 @@ func TestAReceivedSnapshotOvertakesAnother(t *testing.T) {
 	c.Same()
 }
 
-func TestOffline(t *testing.T) {
+func TestAStoppedNodeCanBeInspectedExportedAndRecovered(t *testing.T) {
 	c := newCluster(t, storetest.Options{TCP: true})
 	for i := range 10 {
 		c.Nodes[0].Propose(fmt.Append(nil, i))
@@ -272,7 +272,7 @@ func TestOffline(t *testing.T) {
 	}
 }
 
-func TestRefusedToOpen(t *testing.T) {
+func TestOpenRefusesAnUnusableDirectoryOrAddress(t *testing.T) {
 	var first raftstore.Config
 	c := newCluster(t, storetest.Options{Nodes: 1, TCP: true, Tune: func(cfg *raftstore.Config) { first = *cfg }})
 	open := func(change func(*raftstore.Config)) error {
@@ -306,7 +306,7 @@ func TestRefusedToOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := open(elsewhere); !refused(err) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("with %s, Open returned %v, want it to refuse the directory", text, err)
 		}
 	}
 	for name, change := range map[string]func(*raftstore.Config){
@@ -327,7 +327,7 @@ func TestRefusedToOpen(t *testing.T) {
 	}
 }
 
-func TestClosedStore(t *testing.T) {
+func TestAClosedStoreReturnsErrClosed(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	s := c.Leader().Store()
 	if _, err := s.Propose(t.Context(), bytes.Repeat([]byte("x"), 2<<20)); !errors.Is(err, raftstore.ErrTooLarge) {

@@ -66,7 +66,7 @@ func TestAMemberThatIsRemovedWhileItJoinsStaysAway(t *testing.T) {
 	}
 }
 
-func TestNodesThatChangeTheirVoteAtOnce(t *testing.T) {
+func TestConcurrentChangesOfVotesAllTakeEffect(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	leader := c.Leader()
 	added := []*node{c.Add(), c.Add()}

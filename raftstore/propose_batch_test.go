@@ -82,7 +82,7 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if index["taken back"] != 0 || index["first"] == index[cmds[0]] {
-		t.Errorf("%v", index)
+		t.Errorf("the commands have the indexes %v; want none for the withdrawn one, and the first in an entry of its own", index)
 	}
 	for _, cmd := range cmds {
 		if index[cmd] != index[cmds[0]] {
@@ -101,7 +101,7 @@ func number(t *testing.T, text string) (n int) {
 
 // The next entry is handed to raft while the callers of its commands may already be
 // giving up.
-func TestCloseWhileCommandsWait(t *testing.T) {
+func TestCloseAnswersWaitingCommands(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	l := c.Leader()
 	for range 30 {

@@ -10,7 +10,7 @@ import (
 
 // A leader that is closing answers ErrClosed. The node that asked is still
 // running, so its caller must not see ErrClosed.
-func TestALeaderThatStopsIsNoLeader(t *testing.T) {
+func TestAClosingLeaderIsReportedAsErrNoLeader(t *testing.T) {
 	s := &Store{node: raftnode.New("n1", nil, nil)}
 	if err := s.leaderStops(ErrClosed); !errors.Is(err, ErrNoLeader) || errors.Is(err, ErrClosed) {
 		t.Errorf("the leader stops: %v", err)

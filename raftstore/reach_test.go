@@ -45,7 +45,7 @@ func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
 }
 
 // A leader that nobody reaches at its advertised address is reached at the one in the list of members.
-func TestAWrongAdvertisedAddress(t *testing.T) {
+func TestAWrongAdvertisedAddressDoesNotStopForwarding(t *testing.T) {
 	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 		cfg.BindAddr, cfg.AdvertiseAddr = cfg.AdvertiseAddr, "wrong-"+cfg.AdvertiseAddr
 	}})

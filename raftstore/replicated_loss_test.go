@@ -128,7 +128,7 @@ func TestSharedPointersSurviveACrash(t *testing.T) {
 	c.Same()
 }
 
-func TestErrorsOfDo(t *testing.T) {
+func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
 	type state struct {
 		Executed int
 		Address  netip.Addr // has no exported field

@@ -119,7 +119,7 @@ func TestAProgramsErrorsReachItsCallers(t *testing.T) {
 		_, err := n.Do(ctx, deposit{"x", -1})
 		var refused *raftstore.CommandError
 		if !errors.Is(err, errOverdrawn) || !errors.As(err, &refused) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-			t.Errorf("%v", err)
+			t.Errorf("Do returned %v, want a CommandError for errOverdrawn", err)
 		}
 	}
 	if _, err := nodes[0].Do(ctx, deposit{strings.Repeat("x", 2<<20), 1}); !errors.Is(err, raftstore.ErrTooLarge) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
@@ -131,14 +131,14 @@ func TestAProgramsErrorsReachItsCallers(t *testing.T) {
 		t.Errorf("a context that has ended: %v", err)
 	}
 	if err := nodes[0].Wait(ended, func(*account) bool { return false }); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("Wait returned %v, want context.Canceled", err)
 	}
 	nodes[1].Close(ctx)
 	if _, err := nodes[1].Do(ctx, deposit{"x", 1}); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
 		t.Errorf("a closed node: %v", err)
 	}
 	if out, err := nodes[0].Propose(ctx, []byte("anything")); err != nil || !strings.Contains(string(out), "not a command") {
-		t.Errorf("%s, %v", out, err)
+		t.Errorf("Propose returned %s, %v; want the answer that it is not a command", out, err)
 	}
 }
 
@@ -146,6 +146,6 @@ func TestAStateThatJSONWouldLoseIsRefused(t *testing.T) {
 	type secretive struct{ Names []struct{ first string } }
 	_, err := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*secretive, int) (int, error) { return 0, nil })
 	if err == nil || !strings.Contains(err.Error(), "first") {
-		t.Errorf("%v", err)
+		t.Errorf("Replicate returned %v, want an error that names the field", err)
 	}
 }

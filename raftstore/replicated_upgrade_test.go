@@ -90,7 +90,7 @@ func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
 	for _, n := range nodes {
 		var got string
 		if err := n.Read(c.Ctx(), func(l *listV2) { got = fmt.Sprint(l.Tasks) }); err != nil || got != "[0 1 two]" {
-			t.Errorf("%s, %v", got, err)
+			t.Errorf("the tasks are %s (%v), want [0 1 two]", got, err)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestAForeignArchiveIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := leader.Store().RestoreSnapshot(c.Ctx(), &archive); !errors.Is(err, raftstore.ErrBadSnapshot) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("restoring %s returned %v, want ErrBadSnapshot", name, err)
 		}
 	}
 	leader.Crash()
@@ -260,7 +260,7 @@ func TestReleasedDataOfReplicateOpens(t *testing.T) {
 		do(t, n, add{"visits", 0})
 		var got string
 		if err := n.Read(t.Context(), func(c *counters) { got = fmt.Sprint(c.Sums) }); err != nil || got != "map[Zoë:7 visits:5050]" {
-			t.Errorf("%s, %v", got, err)
+			t.Errorf("the sums are %s (%v), want 7 and 5050", got, err)
 		}
 	}
 	if log.Contains("ignoring a loss") {

@@ -202,33 +202,33 @@ type parts struct {
 var errNoParts = errors.New("raftstore: the parts of the restore are gone")
 
 // collect remembers a part. Only one restore at a time is under way in a term.
-func (f *applier) collect(l *raft.Log) {
-	p := f.parts.Load()
+func (a *applier) collect(l *raft.Log) {
+	p := a.parts.Load()
 	if p == nil || p.term != l.Term {
 		p = &parts{term: l.Term}
 	}
-	f.parts.Store(&parts{l.Term, append(p.entries, l.Index)})
+	a.parts.Store(&parts{l.Term, append(p.entries, l.Index)})
 }
 
 // replace replaces the state with the parts, which are read from the log again. It
 // returns nil, or why the state is unchanged.
-func (f *applier) replace(l *raft.Log) error {
-	p := f.parts.Swap(nil)
+func (a *applier) replace(l *raft.Log) error {
+	p := a.parts.Swap(nil)
 	if p == nil || p.term != l.Term {
 		return errNoParts
 	}
-	r := partReader{log: f.log, left: p.entries}
-	err := f.machine.Restore(&r)
+	r := partReader{log: a.log, left: p.entries}
+	err := a.machine.Restore(&r)
 	if r.err != nil {
-		f.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
+		a.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
 	}
 	if errors.Is(err, ErrDataLoss) { // the other nodes may be able to restore it
-		f.halt(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
+		a.halt(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
-	f.restored.Add(1)
+	a.restored.Add(1)
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 
 // The power of the leader fails behind each of its writes during a restore. The others
 // go on, and it must agree with them when it comes back.
-func TestPowerFailsDuringARestore(t *testing.T) {
+func TestARestoreIsAtomicIfPowerFails(t *testing.T) {
 	var writes atomic.Int64 // left until the power fails
 	var victim atomic.Value
 	failed := make(chan struct{})

@@ -28,7 +28,7 @@ func callRPC(t *testing.T, addr, method string, q wire.Request) wire.Reply {
 	defer client.Close()
 	var r wire.Reply
 	if err := client.Call(method, &q, &r); err != nil {
-		t.Fatalf("%s: %v", method, err)
+		t.Fatalf("call %s: %v", method, err)
 	}
 	return r
 }

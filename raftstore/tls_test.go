@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestMutualTLS(t *testing.T) {
+func TestAClusterWorksWithMutualTLS(t *testing.T) {
 	ca, dir := storetest.NewAuthority(t), t.TempDir()
 	c := newCluster(t, storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) { cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID) }})
 	for _, nd := range c.Nodes {
@@ -29,7 +29,7 @@ func TestMutualTLS(t *testing.T) {
 	c.Same()
 }
 
-func TestStrangersAreRefused(t *testing.T) {
+func TestUntrustedCallersAreRefused(t *testing.T) {
 	ca, dir := storetest.NewAuthority(t), t.TempDir()
 	var files *raftstore.TLSConfig // of the node being added
 	c := newCluster(t, storetest.Options{Nodes: 1, TCP: true, Tune: func(cfg *raftstore.Config) {

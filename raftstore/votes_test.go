@@ -12,7 +12,7 @@ import (
 )
 
 // A node that forgot its vote could vote twice in a term.
-func TestAnEmptyFileOfVotesIsALoss(t *testing.T) {
+func TestAnEmptyVotesFileCountsAsDataLoss(t *testing.T) {
 	c := newCluster(t, storetest.Options{})
 	n := c.Others(c.Leader())[0]
 	c.Same()
@@ -28,7 +28,7 @@ func TestAnEmptyFileOfVotesIsALoss(t *testing.T) {
 }
 
 // Whatever happens to the file with the vote, the node starts, or says what is damaged.
-func TestFlippedBitsInTheVotes(t *testing.T) {
+func TestFlippedBitsInTheVotesAreDetected(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	n := c.Leader()
 	n.Stop()

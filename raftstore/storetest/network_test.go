@@ -52,7 +52,7 @@ func echo(conn net.Conn, patience time.Duration) error {
 	return err
 }
 
-func TestCutIsSilent(t *testing.T) {
+func TestACutLinkReportsNoError(t *testing.T) {
 	for name, cut := range map[string]func(*storetest.Network){
 		"both ways":   func(n *storetest.Network) { n.Cut("a", "b") },
 		"there":       func(n *storetest.Network) { n.CutOneWay("a", "b") },

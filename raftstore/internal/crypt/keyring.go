@@ -179,7 +179,7 @@ func (r *Keyring) Reader(in io.Reader) (io.Reader, error) {
 	return age.Decrypt(buf, &opener{Keyring: r})
 }
 
-// File is the content of a file that was written by keyring.writer.
+// File is the content of a file that was written by Keyring.Writer.
 type File struct {
 	io.Reader
 	io.Closer

@@ -25,12 +25,15 @@ const (
 	EntryRestore // replaces the state with the parts before it
 )
 
+// ChecksumLen is the length of the extensions of an entry with a checksum.
 // The kind is followed by a checksum of everything that matters in the entry. The
 // leader adds it, and it is checked whenever the entry is stored or read from disk.
 const ChecksumLen = 1 + 4
 
+// Castagnoli is the table for all CRC-32 checksums.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// EntryKind returns one of the Entry constants.
 func EntryKind(l *raft.Log) byte {
 	if len(l.Extensions) == 0 {
 		return EntryCommand
@@ -38,6 +41,7 @@ func EntryKind(l *raft.Log) byte {
 	return l.Extensions[0]
 }
 
+// AddChecksum sets an entry's checksum.
 func AddChecksum(l *raft.Log) {
 	kind := EntryKind(l)
 	l.Extensions = binary.BigEndian.AppendUint32([]byte{kind}, checksum(l, kind))

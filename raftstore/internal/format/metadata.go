@@ -47,6 +47,7 @@ func (c *Metadata) WithVote(id string, votes bool) *Metadata {
 
 func (c *Metadata) Votes(id string) bool { return !slices.Contains(c.Voteless, id) }
 
+// NewClusterID returns a random id.
 func NewClusterID() string { return rand.Text() }
 
 // Entry returns the log entry for the metadata.
@@ -61,6 +62,7 @@ func (c *Metadata) Entry() raft.Log {
 // maxMetadata is the maximum size of encoded metadata, in bytes.
 const maxMetadata = 1 << 20
 
+// DecodeMetadata reads the metadata in a log entry or a snapshot.
 func DecodeMetadata(data []byte) (*Metadata, error) {
 	c := new(Metadata)
 	if err := json.Unmarshal(data, c); err != nil || c.Cluster == "" {

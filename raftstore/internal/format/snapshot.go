@@ -10,6 +10,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
+// SnapshotHeader is the beginning of a snapshot.
+//
 // A snapshot is a stream: magic number and format, index, term; since format 2,
 // the length of the metadata and the metadata; the state as the machine wrote it;
 // and, since format 2, a checksum over metadata and state.
@@ -52,6 +54,7 @@ func (h *SnapshotHeader) Overhead() int64 {
 	return int64(n)
 }
 
+// ReadSnapshotHeader reads up to the first byte of the state.
 func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 	var fixed [streamFixed]byte
 	if _, err := io.ReadFull(r, fixed[:]); err != nil {

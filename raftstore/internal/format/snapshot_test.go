@@ -40,7 +40,7 @@ func TestDamagedStreamsAreNoticed(t *testing.T) {
 			return string(state), err
 		}
 		if got, err := read(whole.Bytes()); err != nil || got != "some state" {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("read %q, %v; want the state that was written", got, err)
 		}
 		if c == nil {
 			continue // format 1 has no checksum

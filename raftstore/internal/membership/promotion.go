@@ -81,7 +81,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	}
 	h, err := m.monitor.Probe(ctx, p) // the last hello may be outdated
 	if err != nil {
-		return true, nil // it is down; the mesh reports that
+		return true, nil // it is down; the liveness monitor reports that
 	}
 	switch {
 	case votes && (h.LostData || !should), m.demoting[p.ID]:

@@ -26,7 +26,8 @@ const (
 const (
 	// ProtocolVersion is the version of the preamble. Releases that speak version 1 don't support metadata.
 	// They may connect, and are dialed with version 1, until the cluster has metadata.
-	ProtocolVersion  = 2
+	ProtocolVersion = 2
+	// HandshakeTimeout bounds the TLS handshake and the preamble.
 	HandshakeTimeout = 5 * time.Second
 	maxConns         = 1024 // far more than any reasonable cluster needs
 	maxUnidentified  = maxConns / 2

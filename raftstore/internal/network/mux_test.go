@@ -33,7 +33,7 @@ func FuzzPreamble(f *testing.F) {
 }
 
 // Somebody who only opens connections must not keep the other nodes out.
-func TestStrangersDoNotKeepNodesOut(t *testing.T) {
+func TestIdleConnectionsDoNotKeepNodesOut(t *testing.T) {
 	open := func(id string) *Mux {
 		ln, err := ListenTCP("127.0.0.1:0")
 		if err != nil {

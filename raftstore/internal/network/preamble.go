@@ -166,6 +166,7 @@ func readShort(r io.Reader) (string, error) {
 	return string(b), nil
 }
 
+// ValidID reports whether id can name a node.
 func ValidID(id string) bool {
 	if len(id) == 0 || len(id) > 63 {
 		return false

@@ -14,6 +14,7 @@ type Leadership struct {
 	ended   bool
 }
 
+// Epoch is one period of this node's leadership.
 type Epoch struct {
 	Ctx    context.Context // cancelled when this leadership ends
 	cancel context.CancelFunc

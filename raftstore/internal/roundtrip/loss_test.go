@@ -92,7 +92,7 @@ func TestSharingSurvivesChangesThatKeepTheJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r, err := NewCodec[now](1).Decode(data, notes); err != nil || r.A != r.B || r.A.Next != r.Next {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("decoded %+v (%v), want A and B to be one pointer, and likewise both Next", r, err)
 	}
 }
 

@@ -72,7 +72,7 @@ func wantError(t *testing.T, what string, err error, want string) {
 	}
 }
 
-func TestValuesAreJudgedNotTypes(t *testing.T) {
+func TestOnlyValuesThatLoseDataAreRefused(t *testing.T) {
 	cycle := &job{}
 	cycle.Next = cycle
 	type left struct{ N int }
@@ -174,7 +174,7 @@ func TestSharedSlicesKeepTheirCapacity(t *testing.T) {
 	r.Jobs = append(r.Jobs, make([]job, 50)...)
 	r.Windows[1][1], r.A[1] = 30, 1
 	if r.First != &r.Jobs[0] || !reflect.DeepEqual(r.Windows, [3][]int{{1, 2}, {2, 30}, {30, 4}}) || r.B[1] != 1 {
-		t.Errorf("%v, %v, %v", r.First == &r.Jobs[0], r.Windows, r.B)
+		t.Errorf("after the writes, the pointer is shared: %v, the windows are %v and B is %v; want true, [[1 2] [2 30] [30 4]] and B[1] = 1", r.First == &r.Jobs[0], r.Windows, r.B)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestBytesThatJSONNormalizesAreKept(t *testing.T) {
 	}
 	s := &state{net.IP{10, 0, 0, 1}, []json.RawMessage{nil, []byte(`{"u": "a&b"}`)}}
 	if r, err := restored(s); err != nil || !reflect.DeepEqual(r, s) {
-		t.Errorf("%q, %v", r, err)
+		t.Errorf("restored %q (%v), want %q", r, err, s)
 	}
 }
 

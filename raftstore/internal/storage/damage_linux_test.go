@@ -11,12 +11,12 @@ import (
 )
 
 // An operator who reads of damage would delete the files, although space is all that they need.
-func TestAFullDiskIsNoDamage(t *testing.T) {
+func TestAFullDiskIsNotReportedAsDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), votesFile)
 	if err := os.Symlink("/dev/full", path); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*errs.DamagedError)) {
-		t.Errorf("%v", err)
+		t.Errorf("openBolt returned %v, want ENOSPC and no DamagedError", err)
 	}
 }

@@ -46,6 +46,7 @@ type NodeInfo struct {
 // Status says whether a node may take part in a cluster. Only a member may.
 type Status int
 
+// The statuses of a node.
 const (
 	Empty         Status = iota // has never had any data, as far as it knows
 	Bootstrapping               // is founding a cluster

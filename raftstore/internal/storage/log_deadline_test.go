@@ -135,7 +135,7 @@ func (s *countingStore) DeleteRange(first, last uint64) error {
 	return s.InmemStore.DeleteRange(first, last)
 }
 
-func TestAWholeLogGoesInOneStep(t *testing.T) {
+func TestAWholeLogIsDeletedInOneStep(t *testing.T) {
 	store := &countingStore{InmemStore: raft.NewInmemStore()}
 	w := newDeadlineLog(store, withDeadline(time.Hour))
 	defer w.close(time.Second)

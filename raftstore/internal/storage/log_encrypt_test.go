@@ -22,7 +22,7 @@ func TestEncryptedEntriesStayInTheirPlace(t *testing.T) {
 	}
 	var l raft.Log
 	if err := log.GetLog(1, &l); err != nil || !bytes.Equal(l.Data, entry(1).Data) {
-		t.Fatalf("%q, %v", l.Data, err)
+		t.Fatalf("entry 1 is %q (%v), want %q", l.Data, err, entry(1).Data)
 	}
 	var good raft.Log
 	if err := disk.GetLog(1, &good); err != nil {

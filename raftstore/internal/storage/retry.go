@@ -15,28 +15,29 @@ type Retrier struct {
 	problem atomic.Pointer[string] // nil unless a write is being repeated
 }
 
-func (p *Retrier) Start(log *slog.Logger, closed <-chan struct{}) {
-	p.log, p.closed = log, closed
-	p.running.Store(true)
+// Start makes Do wait for the disk, until closed is closed.
+func (r *Retrier) Start(log *slog.Logger, closed <-chan struct{}) {
+	r.log, r.closed = log, closed
+	r.running.Store(true)
 }
 
 // Do repeats a write until it succeeds. The write must be safe to repeat, however far it got.
-func (p *Retrier) Do(what string, write func() error) error {
+func (r *Retrier) Do(what string, write func() error) error {
 	err := write()
-	if err == nil || !p.running.Load() {
+	if err == nil || !r.running.Load() {
 		return err
 	}
-	p.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
-	defer p.problem.Store(nil)
+	r.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
+	defer r.problem.Store(nil)
 	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
-		p.problem.Store(new("it cannot write its log: " + err.Error()))
+		r.problem.Store(new("it cannot write its log: " + err.Error()))
 		select {
-		case <-p.closed:
+		case <-r.closed:
 			return err
 		case <-time.After(wait):
 		}
 		err = write()
 	}
-	p.log.Info("raftstore: the disk works again")
+	r.log.Info("raftstore: the disk works again")
 	return nil
 }

@@ -39,7 +39,7 @@ type SnapshotStore struct {
 	keys  *crypt.Keyring
 	old   []string // snapshots that are not encrypted with the first key; set by check
 
-	// Outdated means that the next snapshot replaces all others, even those at later positions; see inbox.install.
+	// Outdated means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
 	Outdated atomic.Bool
 	retrier  *Retrier
 

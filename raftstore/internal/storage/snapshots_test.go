@@ -15,7 +15,7 @@ import (
 )
 
 // A node that dies while it removes an old snapshot starts again.
-func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
+func TestAHalfRemovedSnapshotIsNotReportedAsDamage(t *testing.T) {
 	d, err := OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
 		}
 		left, err := filepath.Glob(filepath.Join(d.Path, snapshotsDir, "2-1-*", stateFile))
 		if err != nil || len(left) != 1 {
-			t.Fatalf("%q, %v", left, err)
+			t.Fatalf("found the files %q (%v), want one", left, err)
 		}
 		return errors.Join(errors.New("power failure"), os.Remove(left[0]))
 	}
@@ -55,12 +55,12 @@ func TestAHalfRemovedSnapshotIsNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list, err := s.List(); err != nil || len(list) != 1 || list[0].Index != 2 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("List returned %+v, %v; want only the snapshot at index 2", list, err)
 	}
 }
 
 // raft believes that a snapshot failed, so the next start must not find it.
-func TestAFailedSnapshotIsNotThere(t *testing.T) {
+func TestAFailedSnapshotIsRemoved(t *testing.T) {
 	d, err := OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestAFailedSnapshotIsNotThere(t *testing.T) {
 		t.Error("no error")
 	}
 	if list, err := s.List(); err != nil || len(list) != 0 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("List returned %+v, %v; want no snapshot", list, err)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestOnlyTheUserOfTheNodeReadsItsSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(s.dir); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("the directory has mode %v (%v), want 0700", info.Mode(), err)
 	}
 }
 

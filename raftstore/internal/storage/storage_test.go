@@ -158,7 +158,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 }
 
 // No matter which byte of a log changes, an entry is either correct or refused.
-func TestDamagedLogsGiveNothingWrong(t *testing.T) {
+func TestADamagedLogNeverReturnsAWrongEntry(t *testing.T) {
 	for _, kind := range []LogKind{WAL, Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
 			d, err := OpenDir(filepath.Join(t.TempDir(), "n1"), "n1", &crypt.Keyring{})

@@ -33,7 +33,7 @@ func openWAL(t *testing.T, path string) (s *LogFiles, end func()) {
 	}
 }
 
-func TestCrashAfterTheAppendThatFillsASegment(t *testing.T) {
+func TestTheLogAcceptsAppendsAfterACrashAtTheEndOfASegment(t *testing.T) {
 	entry := func(index uint64, size int) *raft.Log {
 		return &raft.Log{Index: index, Term: 1, Data: bytes.Repeat([]byte{byte(index)}, size)}
 	}

@@ -29,6 +29,7 @@ var raftMetrics = sync.OnceValues(func() (*raftSink, error) {
 	return k, err
 })
 
+// RegisterRaftMetrics adds raft's metrics to a registry, unless another store has done so.
 func RegisterRaftMetrics(reg prometheus.Registerer) error {
 	k, err := raftMetrics()
 	if err == nil {

@@ -91,7 +91,7 @@ func (in *Inbox) refuse(q *raft.AppendEntriesRequest, rpc raft.RPC) {
 }
 
 // skipApplied removes from a message what this node has applied, so that raft need not look for the preceding
-// entry. It also caps the commit index as bound does, because leaders before release 0.3.0 don't.
+// entry. It also caps the commit index as limitAppend does, because leaders before release 0.3.0 don't.
 func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if q.PrevLogEntry > applied {

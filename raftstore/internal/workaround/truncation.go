@@ -23,7 +23,7 @@ type Log struct {
 	stop    func(error)   // stops the node and doesn't return
 
 	truncated atomic.Bool // raft has deleted conflicting entries and is about to append
-	// marker is an entry that seems to conflict with the log, and that is not stored; see inbox.rewind.
+	// marker is an entry that seems to conflict with the log, and that is not stored; see Inbox.rewind.
 	marker atomic.Pointer[raft.Log]
 }
 

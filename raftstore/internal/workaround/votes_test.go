@@ -1,0 +1,37 @@
+package workaround
+
+import (
+	"log/slog"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
+	log, attempts := slog.New(slog.DiscardHandler), 0
+	disk, err := storage.Open(storage.Config{
+		DataDir: t.TempDir(), NodeID: "n1", Keys: new(crypt.Keyring), LogStore: storage.WAL, Logger: log,
+		Hook: func(_ storage.WriteOp, write func() error) error {
+			if attempts++; attempts < 3 {
+				return syscall.ENOSPC
+			}
+			return write()
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Close(time.Minute)
+	disk.Dir.Retrier.Start(log, nil)
+
+	votes, key := NewVotes(disk), []byte("CurrentTerm")
+	if err := votes.SetUint64(key, 7); err != nil {
+		t.Fatalf("raft would panic with: %v", err)
+	}
+	if term, err := votes.GetUint64(key); term != 7 || attempts != 3 {
+		t.Errorf("got term %d (%v) after %d attempts, want 7 after 3", term, err, attempts)
+	}
+}
