@@ -141,8 +141,11 @@ func TestADeposedLeaderWritesNothing(t *testing.T) {
 		r.log.Term.Store(2)
 		m.Update("0", "agent", mesos.TASK_RUNNING)
 		synctest.Wait()
-		if e, _ := r.state.Executor(app, "0"); e.State != fsm.ExecutorLaunching || slices.Contains(r.seconds("ACKNOWLEDGE", "0"), 0) {
-			t.Errorf("%+v", e)
+		if e, _ := r.state.Executor(app, "0"); e.State != fsm.ExecutorLaunching {
+			t.Errorf("the executor is %s, want it to stay %s", e.State, fsm.ExecutorLaunching)
+		}
+		if slices.Contains(r.seconds("ACKNOWLEDGE", "0"), 0) {
+			t.Error("the deposed leader acknowledged the update, want it left for the next leader")
 		}
 	})
 }

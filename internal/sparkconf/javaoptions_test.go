@@ -21,12 +21,12 @@ func TestJavaProperties(t *testing.T) {
 	} {
 		got, err := JavaProperties(options)
 		if err != nil || !cmp.Equal(got, want) {
-			t.Errorf("%q: %q, %v", options, got, err)
+			t.Errorf("JavaProperties(%q) = %q, %v; want %q", options, got, err, want)
 		}
 	}
 	for _, options := range []string{`-Dspark.a="x`, `'`, `-Dspark.a='it\'` + `s"`} {
 		if got, err := JavaProperties(options); !errors.Is(err, ErrUnclosedQuote) {
-			t.Errorf("%q: %q, %v", options, got, err)
+			t.Errorf("JavaProperties(%q) = %q, %v; want ErrUnclosedQuote", options, got, err)
 		}
 	}
 }

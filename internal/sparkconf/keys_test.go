@@ -45,7 +45,7 @@ func TestFindKeyKnowsFamilies(t *testing.T) {
 		"spark.mesos.dispatcher.driverDefault.spark.ui": "spark.mesos.dispatcher.driverDefault.",
 	} {
 		if k, ok := FindKey(name); !ok || k.Name != want {
-			t.Errorf("%s: %q, %v", name, k.Name, ok)
+			t.Errorf("FindKey(%q) = %q, %t; want %q", name, k.Name, ok, want)
 		}
 	}
 	for _, name := range []string{"spark.mesos.driverEnv.", "spark.mesos.rolex", "spark.mesos.dispatcher.driverProperty.x", "x"} {
@@ -75,13 +75,16 @@ func TestCheckReportsWrongUnknownAndUnreadKeys(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"spark.mesos.coarse", "spark.mesos.coarse.shutdownTimeout", "spark.mesos.containerizer",
 		"spark.mesos.executor.memoryOverhead", "spark.mesos.extra.cores", "spark.mesos.gpus.max"}, wrong); diff != "" {
-		t.Error(diff)
+		t.Errorf("keys with wrong values (-want +got):\n%s", diff)
 	}
-	if !cmp.Equal(got.Unknown, []string{"spark.mesos.coarze", "spark.mesos.dispatcher.driverProperty.spark.x"}) || !cmp.Equal(got.Unread, []string{"spark.mesos.maxDrivers"}) {
-		t.Errorf("got %+v", got)
+	if !cmp.Equal(got.Unknown, []string{"spark.mesos.coarze", "spark.mesos.dispatcher.driverProperty.spark.x"}) {
+		t.Errorf("unknown keys = %q, want spark.mesos.coarze and the driverProperty key", got.Unknown)
+	}
+	if !cmp.Equal(got.Unread, []string{"spark.mesos.maxDrivers"}) {
+		t.Errorf("unread keys = %q, want spark.mesos.maxDrivers", got.Unread)
 	}
 	if msg := got.Wrong[4].Error(); !strings.Contains(msg, "spark.mesos.extra.cores") || !strings.Contains(msg, `"-1"`) || !strings.Contains(msg, "0 or more") {
-		t.Error(msg)
+		t.Errorf("error = %q, want it to name spark.mesos.extra.cores, the value -1 and the range '0 or more'", msg)
 	}
 }
 
@@ -106,13 +109,19 @@ func TestRemarksNameKeysThatAreUnknownOrReplaced(t *testing.T) {
 		"spark.mesos.role":                              {Dispatcher, ""},
 	} {
 		got := Check(New(map[string]string{name: "1"}), c.readers).Remarks()
-		if c.text == "" && len(got) != 0 || c.text != "" && (len(got) != 1 || got[0].Key != name || !strings.Contains(got[0].Text, c.text)) {
-			t.Errorf("%s: %v", name, got)
+		if c.text == "" && len(got) != 0 {
+			t.Errorf("remarks on %s = %v, want none", name, got)
+		}
+		if c.text != "" && (len(got) != 1 || got[0].Key != name || !strings.Contains(got[0].Text, c.text)) {
+			t.Errorf("remarks on %s = %v, want one on that key with %q", name, got, c.text)
 		}
 	}
 	for _, r := range Replacements() {
-		if _, known := FindKey(r.Key); known || r.Readers == 0 || r.Instead == "" {
-			t.Errorf("%+v", r)
+		if _, known := FindKey(r.Key); known {
+			t.Errorf("%s is both declared and replaced, want only one of the two", r.Key)
+		}
+		if r.Readers == 0 || r.Instead == "" {
+			t.Errorf("replacement = %+v, want Readers and Instead to be set", r)
 		}
 	}
 	many := map[string]string{}
@@ -142,7 +151,7 @@ func TestADefaultOfTheDriversIsCheckedAsWhatItStandsFor(t *testing.T) {
 		"spark.mesos.dispatcher.driverDefault.spark.foo":                 "anything",
 	}), Dispatcher)
 	if len(got.Wrong) != 1 || got.Wrong[0].Key != "spark.mesos.dispatcher.driverDefault.spark.mesos.coarse" || !strings.Contains(got.Wrong[0].Error(), "true") {
-		t.Errorf("%+v", got)
+		t.Errorf("Check = %+v, want one error, which says that the default for spark.mesos.coarse must be a boolean", got)
 	}
 }
 
@@ -153,7 +162,7 @@ func TestRedactHidesByKeyAndByValue(t *testing.T) {
 		"spark.a": "my-token", "spark.ok": "fine",
 	} {
 		if v = RedactValue(DefaultRedaction, k, v); (v == RedactedText) == (k == "spark.ok") {
-			t.Errorf("%s=%s", k, v)
+			t.Errorf("redacted value of %s = %q, want all values hidden except that of spark.ok", k, v)
 		}
 	}
 	if RedactValue(regexp.MustCompile(""), "secret", "x") != "x" || RedactValue(nil, "secret", "x") != "x" {
@@ -161,14 +170,14 @@ func TestRedactHidesByKeyAndByValue(t *testing.T) {
 	}
 	e := &ValueError{Key: "spark.mesos.driver.secret.values", Value: "hunter2", Allowed: "x"}
 	if strings.Contains(e.Error(), "hunter2") {
-		t.Error(e)
+		t.Errorf("error = %q, want the secret value hidden", e)
 	}
 }
 
 func TestRedactionReadsTheProperty(t *testing.T) {
 	re, err := Redaction(New(map[string]string{RedactionKey: "(?i)private"}))
 	if err != nil || !re.MatchString("PRIVATE") {
-		t.Error(re, err)
+		t.Errorf("Redaction = %v, %v; want a pattern that matches PRIVATE", re, err)
 	}
 	if _, err := Redaction(New(map[string]string{RedactionKey: "(?<!x)y"})); err == nil {
 		t.Error("look-behind accepted")

@@ -31,10 +31,10 @@ func TestParsePropertiesSyntax(t *testing.T) {
 	} {
 		got, err := ParseProperties(strings.NewReader(tc.text))
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParseProperties failed: %v", name, err)
 		}
 		if diff := cmp.Diff(tc.want, got); diff != "" {
-			t.Errorf("%s: %s", name, diff)
+			t.Errorf("%s: properties (-want +got):\n%s", name, diff)
 		}
 	}
 }
@@ -43,10 +43,10 @@ func TestParsePropertiesNamesTheLine(t *testing.T) {
 	var se *SyntaxError
 	_, err := ParseProperties(strings.NewReader("spark.a=1\n\nspark.b=x\\\n\\u12g4\n"))
 	if !errors.As(err, &se) || se.Line != 3 {
-		t.Errorf("got %v", err)
+		t.Errorf("parsing a bad escape returned %v, want a SyntaxError in line 3", err)
 	}
 	if _, err := ParseProperties(strings.NewReader(strings.Repeat("#", MaxPropertiesSize+1))); !errors.Is(err, ErrPropertiesTooLarge) {
-		t.Errorf("got %v", err)
+		t.Errorf("parsing an oversized file returned %v, want ErrPropertiesTooLarge", err)
 	}
 }
 
@@ -59,7 +59,7 @@ func FuzzParseProperties(f *testing.F) {
 		if err != nil {
 			var se *SyntaxError
 			if !errors.As(err, &se) || se.Line < 1 {
-				t.Fatalf("%q: %v", s, err)
+				t.Fatalf("ParseProperties(%q) failed with %v, want a SyntaxError with a line number", s, err)
 			}
 			return
 		}

@@ -139,7 +139,7 @@ func TestRedactingTwiceChangesNothing(t *testing.T) {
 			t.Fatalf("%q has other words: %q", words, got)
 		}
 		if got := Redact(DefaultRedaction, once); got != once {
-			t.Fatalf("%q, then %q", once, got)
+			t.Fatalf("redacting %q again gave %q, want no change", once, got)
 		}
 	})
 }

@@ -78,7 +78,7 @@ func TestOrdinaryTextIsUnchanged(t *testing.T) {
 		`{"user":"ann","day":"2024-01-31"}`, "java.lang.IllegalStateException: no input", "key: value", "a:b", "12:30@noon", "org.example:lib:1.0@jar",
 	} {
 		if got := Redact(DefaultRedaction, text); got != text {
-			t.Errorf("%q: %q", text, got)
+			t.Errorf("Redact(%q) = %q, want no change", text, got)
 		}
 		if got := strings.Join(NewRedactor(DefaultRedaction, nil).Words(strings.Fields(text)), " "); got != text {
 			t.Errorf("%q as words: %q", text, got)

@@ -38,7 +38,7 @@ func TestSpellChecksHaveABudget(t *testing.T) {
 	nearestNames.Clear()
 	nearestCount.Store(0)
 	if got := Misspellings(View(conf)); !slices.Equal(got, []Misspelling{{"spark.executor.memroy", "spark.executor.memory"}}) {
-		t.Errorf("got %v", got)
+		t.Errorf("Misspellings = %v, want only spark.executor.memroy for spark.executor.memory", got)
 	}
 	if n := nearestCount.Load(); n != spellChecks {
 		t.Errorf("%d names were compared with Spark's", n)

@@ -18,7 +18,7 @@ func TestParseMemory(t *testing.T) {
 		"1t": 1 << 40, "1pb": 1 << 50, " 5b ": 5,
 	} {
 		if got, ok := ParseMemory(text); !ok || got != want {
-			t.Errorf("%q: %d, %v", text, got, ok)
+			t.Errorf("ParseMemory(%q) = %d, %t; want %d", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{"", "m", "-1", "+1", "1.5g", "1 g", "1x", "1mib", "9223372036854775807k", "99999999999999999999", "0x10"} {
@@ -40,7 +40,7 @@ func TestParseTime(t *testing.T) {
 		"2m": 2 * time.Minute, "2MIN": 2 * time.Minute, "3h": 3 * time.Hour, "1d": 24 * time.Hour, " 1s ": time.Second,
 	} {
 		if got, ok := ParseTime(text, time.Second); !ok || got != want {
-			t.Errorf("%q: %v, %v", text, got, ok)
+			t.Errorf("ParseTime(%q) = %v, %t; want %v", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{"", "s", "-1s", "1.5s", "1w", "1 s", "99999999999d"} {
@@ -58,7 +58,7 @@ func TestParseNumbersBooleansLists(t *testing.T) {
 		"1": 1, " 0.5 ": 0.5, "-2": -2, "+2": 2, "1e3": 1000, ".5": 0.5, "5.": 5, "1.5d": 1.5, "2F": 2, "1e1f": 10, "0x1p3": 8, "0x1p3d": 8,
 	} {
 		if got, ok := ParseDouble(text); !ok || got != want {
-			t.Errorf("%q: %v, %v", text, got, ok)
+			t.Errorf("ParseDouble(%q) = %v, %t; want %v", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{"", "x", "NaN", "Inf", "-Infinity", "inff", "d", "1dd", "1d5", "0x1f", "0x1", "1_0", "0x_1p3", "1 d", "1,5", "1e999"} {
@@ -68,7 +68,7 @@ func TestParseNumbersBooleansLists(t *testing.T) {
 	}
 	for text, want := range map[string]int64{"7": 7, "+7": 7, "-7": -7, " 7 ": 7, "007": 7} {
 		if got, ok := ParseInt(text); !ok || got != want {
-			t.Errorf("%q: %v, %v", text, got, ok)
+			t.Errorf("ParseInt(%q) = %d, %t; want %d", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{"", "1.0", "1g", "7d", "0x7", "1_0", "- 7", "9223372036854775808"} {
@@ -78,7 +78,7 @@ func TestParseNumbersBooleansLists(t *testing.T) {
 	}
 	for text, want := range map[string]bool{"true": true, "TRUE ": true, "False": false} {
 		if got, ok := ParseBool(text); !ok || got != want {
-			t.Errorf("%q: %v, %v", text, got, ok)
+			t.Errorf("ParseBool(%q) = %t, %t; want %t, true", text, got, ok, want)
 		}
 	}
 	if _, ok := ParseBool("yes"); ok {
@@ -100,22 +100,22 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 		t.Error("Conf shares the caller's map", v, err)
 	}
 	if v, err := c.Double("d", 1); v != 0.5 || err != nil {
-		t.Error(v, err)
+		t.Errorf("Double = %v, %v; want 0.5", v, err)
 	}
 	if v, err := c.Bool("b", false); !v || err != nil {
-		t.Error(v, err)
+		t.Errorf("Bool = %t, %v; want true", v, err)
 	}
 	if v, err := c.Time("t", time.Minute, 0); v != 3*time.Minute || err != nil {
-		t.Error(v, err)
+		t.Errorf("Time = %v, %v; want 3m", v, err)
 	}
 	if v, err := c.Memory("m", 0); v != 2<<30 || err != nil {
-		t.Error(v, err)
+		t.Errorf("Memory = %d, %v; want 2 GiB", v, err)
 	}
 	if v := c.List("l"); !cmp.Equal(v, []string{"x", "y"}) {
-		t.Error(v)
+		t.Errorf("List = %q, want x and y", v)
 	}
 	if v, err := c.Int("none", 42); v != 42 || err != nil {
-		t.Error(v, err)
+		t.Errorf("Int of an unset key = %d, %v; want the default, 42", v, err)
 	}
 	for name, err := range map[string]error{
 		AllowedInt: second(c.Int("bad", 0)), AllowedDouble: second(c.Double("bad", 0)), AllowedBool: second(c.Bool("bad", false)),
@@ -123,7 +123,7 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 	} {
 		var ve *ValueError
 		if !errors.As(err, &ve) || ve.Key != "bad" || ve.Value != "?" || ve.Allowed != name {
-			t.Errorf("got %v", err)
+			t.Errorf("got error %v, want a ValueError for bad=? that allows %q", err, name)
 		}
 	}
 	over := c.With(map[string]string{"i": "9", "new": "1"})
@@ -131,7 +131,7 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 		t.Error("With changed the original or lost a property")
 	}
 	if got := New(map[string]string{"a.b": "1", "a.c": "2", "x": "3"}).Prefixed("a."); !cmp.Equal(got, map[string]string{"b": "1", "c": "2"}) {
-		t.Error(got)
+		t.Errorf("Prefixed = %v, want b=1 and c=2", got)
 	}
 	var keys []string
 	for k := range New(map[string]string{"b": "", "a": "", "c": ""}).All() {
@@ -141,7 +141,7 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 		}
 	}
 	if !cmp.Equal(keys, []string{"a", "b"}) {
-		t.Error(keys)
+		t.Errorf("keys = %q, want a, then b", keys)
 	}
 	var zero Conf
 	if zero.Text("k", "d") != "d" || zero.Map() == nil {

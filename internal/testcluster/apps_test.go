@@ -103,7 +103,7 @@ func (h *hosting) ask(server, method, path string, in, out any) int {
 func (h *hosting) ok(method, path string, in, out any) {
 	h.tb.Helper()
 	if status := h.call(method, path, in, out); status >= 300 {
-		h.tb.Fatalf("%s %s: %d", method, path, status)
+		h.tb.Fatalf("%s %s = %d, want success", method, path, status)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 		h.gone(map[string]int{"1": before[id]["1"]})
 		after := h.running(id, 3)
 		if after["0"] != before[id]["0"] || after["1"] != 0 {
-			t.Errorf("%s: %v, then %v", id, before[id], after)
+			t.Errorf("%s: PIDs of the executors = %v, were %v; want executor 0 unchanged and executor 1 gone", id, after, before[id])
 		}
 	})
 	leader.Start()
@@ -244,7 +244,7 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 	})
 	for _, f := range h.Mesos.Frameworks() {
 		if f.Name != "testcluster" && !f.Completed {
-			t.Errorf("%+v", f)
+			t.Errorf("framework of a stopped application = %+v, want it completed", f)
 		}
 	}
 	h.Same()
@@ -276,16 +276,16 @@ func TestAClientThatStaysAway(t *testing.T) {
 	})
 	st := h.await("goes", "end of an application without a driver", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 	if !strings.Contains(st.Reason, "not heard of for 4s") || st.StoppedAt == nil {
-		t.Errorf("%+v", st)
+		t.Errorf("stopped application = %+v, want the reason 'not heard of for 4s' and a stop time", st)
 	}
 	h.gone(lost)
 	close(stop)
 	driver.Wait()
 	if again := h.register(stays); again.ID != "stays" {
-		t.Errorf("%+v", again)
+		t.Errorf("second registration = %+v, want the ID 'stays'", again)
 	}
 	if after := h.running("stays", 2); !maps.Equal(after, kept) {
-		t.Errorf("%v, then %v", kept, after)
+		t.Errorf("PIDs of the executors = %v, want them unchanged: %v", after, kept)
 	}
 	if status := h.call("POST", "/v1/apps", goes, nil); status != http.StatusConflict && status != http.StatusGone {
 		t.Errorf("the id of a stopped application: %d", status)
@@ -313,7 +313,7 @@ func TestNoApplicationEndsBecauseTheClusterWasAway(t *testing.T) {
 	h.register(application("another")) // although the third node has not started yet
 	h.Nodes()[2].Start()
 	if after := h.running("app", 1); !maps.Equal(after, before) {
-		t.Errorf("%v, then %v", before, after)
+		t.Errorf("PIDs of the executors after the outage = %v, want them unchanged: %v", after, before)
 	}
 }
 
@@ -348,7 +348,7 @@ func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 		"spark.mesos.driver.frameworkId": application("bad", "spark.mesos.driver.frameworkId", leader.Inside().State().Framework().ID),
 	} {
 		if status := h.call("POST", "/v1/apps", a, nil); status < 400 || status >= 500 {
-			t.Errorf("%s: %d", path, status)
+			t.Errorf("registration with an invalid %s = %d, want 4xx", path, status)
 		}
 	}
 	other := application("good")
@@ -389,7 +389,7 @@ func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
 		after := h.running(id, 3)
 		for executor, pid := range pids {
 			if after[executor] != pid {
-				t.Errorf("%s: %v, then %v", id, pids, after)
+				t.Errorf("%s: PIDs of the executors = %v, want them to include %v", id, after, pids)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		t.Helper()
 		out, err := cl.Backfill(c.Ctx(), "years", request)
 		if err != nil || len(out.Times) != times {
-			t.Fatalf("%+v: %+v, %v", request, out, err)
+			t.Fatalf("Backfill(%+v) = %+v, %v; want %d times", request, out, err, times)
 		}
 		return out.DriverID
 	}

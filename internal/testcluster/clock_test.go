@@ -66,6 +66,6 @@ func TestExclusionsLastWhateverTheClocksSay(t *testing.T) {
 		return st.HeldBack[string(backend.ReasonExcluded)] > 0 || st.Live > 1
 	})
 	if st := h.status("a"); st.Live != 1 || len(st.Exclusions) != 1 {
-		t.Errorf("%+v", st)
+		t.Errorf("application = %+v, want 1 live executor and 1 exclusion", st)
 	}
 }

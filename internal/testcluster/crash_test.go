@@ -122,7 +122,7 @@ func TestLeaderCrashBetweenKillAndKILL(t *testing.T) {
 		crashed.Start()
 		c.Consistent()
 		if runs := c.Runs("d", 1); len(runs) != 1 || !runs[0].Killed {
-			t.Errorf("%+v", runs)
+			t.Errorf("runs = %+v, want one that was killed", runs)
 		}
 	})
 }

@@ -26,6 +26,6 @@ func TestADefaultTimeLimitEndsADriverWhoseDownloadHangs(t *testing.T) {
 	c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > 0 })
 	leader.Crash()
 	if d := c.In(id, fsm.DriverKilled); !strings.Contains(d.Reason, "has not started within its maximum time of 2s") {
-		t.Error(d.Reason)
+		t.Errorf("reason = %q, want it to say that the driver has not started within 2s", d.Reason)
 	}
 }

@@ -89,7 +89,7 @@ func TestLeaderCrashWhenAnExecutorEnds(t *testing.T) {
 			dead.Start()
 			h.Same()
 			if e, _ := dead.State().Executor("a", "0"); e.State != fsm.ExecutorFailed {
-				t.Errorf("%+v", e)
+				t.Errorf("executor on the restarted node = %+v, want state %s", e, fsm.ExecutorFailed)
 			}
 		})
 	}

@@ -29,6 +29,6 @@ func TestAFailureMayBeInStdout(t *testing.T) {
 	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "echo ERROR: no database; exit 3"})
 	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
 	if why := d.Current().Failure.Reason; why != `the output ends with "ERROR: no database"` {
-		t.Errorf("%q", why)
+		t.Errorf("reason = %q, want it to say that the output ends with %q", why, "ERROR: no database")
 	}
 }

@@ -69,8 +69,11 @@ func TestARestartedNodeReportsAHealthyCluster(t *testing.T) {
 		if err := errors.Join(err, json.Unmarshal([]byte(body), &cl)); err != nil {
 			t.Fatal(err)
 		}
-		if cl.Problem != "" || cl.Leader != leader.ID || cl.Framework.RefusesDrivers || cl.Framework.State != string(fsm.FrameworkSubscribed) {
-			t.Errorf("%+v", cl)
+		if cl.Problem != "" || cl.Leader != leader.ID {
+			t.Errorf("the restarted node reports leader %q and problem %q, want %s and no problem", cl.Leader, cl.Problem, leader.ID)
+		}
+		if cl.Framework.RefusesDrivers || cl.Framework.State != string(fsm.FrameworkSubscribed) {
+			t.Errorf("framework = %+v, want it subscribed and accepting drivers", cl.Framework)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestKillInEveryState(t *testing.T) {
 	trap.Release()
 	d := c.In(launching, fsm.DriverKilled)
 	if len(d.Attempts) != 1 {
-		t.Errorf("%+v", d.Attempts)
+		t.Errorf("attempts of the driver that was killed during its launch = %s, want one", attempts(d))
 	}
 
 	running := c.Submit(leader, testcluster.Submission{Key: "running", Supervise: true})
@@ -112,7 +112,7 @@ func TestFrameworkRemoved(t *testing.T) {
 	}
 	a := c.Node(0).Submit(c.Ctx(), testcluster.Submission{Key: "refused", Command: c.Journal.Until("refused")})
 	if a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "reset-framework") {
-		t.Errorf("%+v", a)
+		t.Errorf("submission = %+v, want a refusal that mentions reset-framework", a)
 	}
 	c.Do(c.Node(1).Inside().Service().ResetFramework(c.Ctx()))
 	c.In(plain, fsm.DriverLost)

@@ -67,7 +67,7 @@ func TestAcceptHeldUp(t *testing.T) {
 	c.In(id, fsm.DriverFinished)
 	c.Consistent()
 	if runs := c.Runs("d", 1); len(runs) != 1 {
-		t.Errorf("%+v", runs)
+		t.Errorf("runs = %+v, want one", runs)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestOfferGoneBeforeAccept(t *testing.T) {
 	c.End("d", 0)
 	d := c.In(id, fsm.DriverFinished)
 	if len(d.Attempts) < 2 || !d.Attempts[0].Dropped {
-		t.Errorf("%+v", d.Attempts)
+		t.Errorf("attempts = %s, want a dropped one, then at least one more", attempts(d))
 	}
 	c.Consistent()
 }
@@ -120,7 +120,7 @@ func TestUpdatesTwiceAndLate(t *testing.T) {
 	next := c.Submit(leader, testcluster.Submission{Key: "next", Command: c.Journal.For("next", 0, 0)})
 	c.In(next, fsm.DriverFinished) // the held updates have arrived by now
 	if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
-		t.Errorf("%+v", d)
+		t.Errorf("attempts = %s, want one", attempts(d))
 	}
 	c.Consistent()
 }

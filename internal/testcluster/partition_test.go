@@ -36,7 +36,7 @@ func TestLeaderInTheMinority(t *testing.T) {
 		}
 		c.Until("the old leader to let go of Mesos", func() bool { return !old.Inside().LeaderStatus().Leading })
 		if fws := c.Mesos.Frameworks(); len(fws) != 1 || !fws[0].Connected {
-			t.Errorf("%+v", fws)
+			t.Errorf("frameworks = %+v, want one that is connected", fws)
 		}
 		if a := old.Status(c.Ctx(), id, false); a.HTTP != 503 || !strings.Contains(a.Message, "no leader") {
 			t.Errorf("linearizable read in the minority: %+v", a)
@@ -177,7 +177,7 @@ func TestLeadershipBounces(t *testing.T) {
 			key := fmt.Sprintf("d%d", i)
 			a := c.Node(i%3).Submit(c.Ctx(), testcluster.Submission{Key: key, Command: c.Journal.For(key, 0, 0), Idempotency: key})
 			if a.Outcome != testcluster.Acked {
-				t.Errorf("%s: %+v", key, a)
+				t.Errorf("submission %s = %+v, want it acknowledged", key, a)
 			}
 			ids = append(ids, a.SubmissionID)
 		}

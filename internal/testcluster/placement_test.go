@@ -141,7 +141,7 @@ func TestMasterFailoverInMidLaunch(t *testing.T) {
 			c.Runs("d", 1)
 			c.End("d", 0)
 			if d := c.In(id, fsm.DriverFinished); startedAttempts(d) != 1 {
-				t.Errorf("%s", attempts(d))
+				t.Errorf("attempts = %s, want exactly one to have started", attempts(d))
 			}
 			c.Consistent()
 		})
@@ -174,7 +174,7 @@ func TestAgentGoneForGood(t *testing.T) {
 			c.Runs("supervised", 2)
 			d := c.Driver(supervised, func(d *fsm.Driver) bool { return d.State == fsm.DriverRunning && len(d.Attempts) == 2 })
 			if gone[d.Current().AgentID] {
-				t.Errorf("%+v", d.Current())
+				t.Errorf("second attempt = %+v, want it on an agent that is not gone", d.Current())
 			}
 			c.Same()
 		})
@@ -208,7 +208,7 @@ func TestKillGracePeriod(t *testing.T) {
 			})
 			c.Kill(leader, id)
 			if st := c.In(id, fsm.DriverKilled).LastStatus(); st.Message != tc.killed {
-				t.Errorf("%s", st.Message)
+				t.Errorf("message of the killed driver = %q, want %q", st.Message, tc.killed)
 			}
 		})
 	}

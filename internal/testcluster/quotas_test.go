@@ -53,7 +53,7 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 	} {
 		var refused *client.APIError
 		if _, err := cl.SetQuota(c.Ctx(), bad); !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
-			t.Errorf("%+v: %v", bad, err)
+			t.Errorf("SetQuota(%+v) returned %v, want status 400", bad, err)
 		}
 	}
 	for queue, want := range map[string][]string{
@@ -61,8 +61,11 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 	} {
 		list, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: queue, Paused: new(true)})
 		c.Do(err)
-		if !slices.Equal(list.Warnings, want) || !slices.ContainsFunc(list.Quotas, func(q api.Quota) bool { return q.Queue == queue }) {
-			t.Errorf("%s: %+v", queue, list)
+		if !slices.Equal(list.Warnings, want) {
+			t.Errorf("warnings for queue %s = %q, want %q", queue, list.Warnings, want)
+		}
+		if !slices.ContainsFunc(list.Quotas, func(q api.Quota) bool { return q.Queue == queue }) {
+			t.Errorf("quotas = %+v, want one for queue %s", list.Quotas, queue)
 		}
 	}
 
@@ -89,6 +92,6 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 	list, err := cl.Quotas(c.Ctx())
 	c.Do(err)
 	if u := list.Usage[0]; u.Queue != "default" || u.Held != 1 || u.WaitingSince == nil {
-		t.Errorf("%+v", u)
+		t.Errorf("usage = %+v, want the default queue with 1 held driver and WaitingSince set", u)
 	}
 }

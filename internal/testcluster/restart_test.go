@@ -52,7 +52,7 @@ func TestFullRestart(t *testing.T) {
 				c.Kill(c.Node(0), queued)
 				c.In(queued, fsm.DriverKilled)
 				if runs := c.Runs("running", 1); len(runs) != 1 || runs[0].PID != run.PID {
-					t.Errorf("%+v", runs)
+					t.Errorf("runs after the restart = %+v, want only process %d", runs, run.PID)
 				}
 				c.Consistent()
 			})

@@ -70,7 +70,7 @@ func TestLargeState(t *testing.T) {
 	}
 	leader := c.Ready()
 	if got := leader.Inside().Store().Status().Members; len(got) != 3 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("members = %+v, want 3", got)
 	}
 	c.Until("the nodes to be known again", func() bool {
 		known := 0
@@ -191,7 +191,7 @@ func listsAreRight(t *testing.T, n *testcluster.Node, d scale.Drivers) {
 		t.Errorf("%d drivers on all pages", len(seen))
 	}
 	if l := get("state=FINISHED&limit=1"); len(l.Drivers) != 1 || l.Drivers[0].State != "FINISHED" || l.Counts.Finished != d.Finished {
-		t.Errorf("%+v", l)
+		t.Errorf("page = %+v, want 1 FINISHED driver and a count of %d", l, d.Finished)
 	}
 	for address, text := range map[string]string{
 		"/":                       "Queued Drivers",

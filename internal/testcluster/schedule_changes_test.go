@@ -64,10 +64,10 @@ func TestNoUpdateOfAScheduleIsLostWhenTheLeaderDies(t *testing.T) {
 	// Without a revision, only a schedule that is the same as the stored one is accepted.
 	out, err := cl.SetSchedule(c.Ctx(), "n", *shown, "")
 	if err != nil || out.User != fmt.Sprint("user", rounds[0]-1) {
-		t.Errorf("%+v, %v", out, err)
+		t.Errorf("setting the same schedule again = %+v, %v; want success and the owner user%d", out, err, rounds[0]-1)
 	}
 	shown.Submission.SparkProperties["spark.db.password"] = "hunter2"
 	if diff, err := cl.DiffSchedule(c.Ctx(), "n", *shown); err != nil || len(diff.Changes) > 0 {
-		t.Errorf("%+v, %v", diff, err)
+		t.Errorf("DiffSchedule with the stored password = %+v, %v; want no changes", diff, err)
 	}
 }

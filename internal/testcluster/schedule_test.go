@@ -87,7 +87,7 @@ func TestEachTimeHasOneRunWhoeverDies(t *testing.T) {
 	leader := c.Ready()
 	times := timesOf(leader, "seconds")
 	if !slices.IsSorted(times) || len(slices.Compact(slices.Clone(times))) != len(times) {
-		t.Errorf("%v", times)
+		t.Errorf("scheduled times of the runs = %v, want them strictly increasing", times)
 	}
 	s, _ := leader.State().View().Schedule("seconds")
 	if left := (times[len(times)-1]-times[0])/1000 + 1 - int64(len(times)); left > int64(s.Missed) { // the first times may have been missed, too
@@ -157,8 +157,11 @@ func TestRunsUnderLeadersWithWrongClocks(t *testing.T) {
 		known := len(timesOf(leader, "seconds"))
 		c.Until("more runs", func() bool { return len(timesOf(leader, "seconds")) > known+2 })
 		times := timesOf(leader, "seconds")
-		if !slices.IsSorted(times) || len(slices.Compact(slices.Clone(times))) != len(times) || time.UnixMilli(times[len(times)-1]).After(time.Now()) {
-			t.Errorf("%v", times)
+		if !slices.IsSorted(times) || len(slices.Compact(slices.Clone(times))) != len(times) {
+			t.Errorf("scheduled times of the runs = %v, want them strictly increasing", times)
+		}
+		if time.UnixMilli(times[len(times)-1]).After(time.Now()) {
+			t.Errorf("the last run is for %v, want a time in the past", time.UnixMilli(times[len(times)-1]))
 		}
 	}
 	c.Until("the clock to be reported", func() bool {
@@ -204,7 +207,7 @@ func TestManySchedulesAtMidnight(t *testing.T) {
 	c.Until("all runs", func() bool { return endedRuns(next) == schedules })
 	next.State().View().Schedules(func(s *fsm.Schedule) bool {
 		if len(s.Runs) != 1 || s.Skipped+s.Missed > 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("schedule = %+v, want 1 run and none skipped or missed", s)
 		}
 		return true
 	})

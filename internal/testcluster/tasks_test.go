@@ -296,7 +296,7 @@ func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 	h.ok("DELETE", "/v1/apps/a", nil, nil)
 	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 	if f := h.Mesos.Frameworks(); slices.ContainsFunc(f, func(f localmesos.FrameworkView) bool { return f.Name == "a" && !f.Completed }) {
-		t.Errorf("%+v", f)
+		t.Errorf("frameworks = %+v, want that of the stopped application completed", f)
 	}
 	h.Same()
 }

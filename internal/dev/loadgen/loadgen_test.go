@@ -121,7 +121,7 @@ func TestLostSubmissionsAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v.Lost != 10 || v.Known < 90 || v.Duplicates != 1 || v.Failed != 0 {
-		t.Errorf("%+v", v)
+		t.Errorf("verification = %+v, want 10 lost, at least 90 known, 1 duplicate and none failed", v)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestOutcomes(t *testing.T) {
 			defer h.Close()
 			s := mustRun(t, loadgen.Config{Servers: []string{h.URL}, Load: loadgen.Load{Count: 1}}).Submit
 			if s.OK != 0 || s.Refused != c.refused || s.Unknown != c.unknown || s.FirstError == "" {
-				t.Errorf("%+v", s)
+				t.Errorf("submissions = %+v, want none OK, %d refused, %d unknown and the first error", s, c.refused, c.unknown)
 			}
 		})
 	}
@@ -169,7 +169,7 @@ func TestOutcomes(t *testing.T) {
 func TestAClientOfADeadServerGoesOnToTheNext(t *testing.T) {
 	r := mustRun(t, loadgen.Config{Servers: []string{"http://" + port.Addr(t), start(t, &server{})}, Load: loadgen.Load{Clients: 1, Count: 10}})
 	if r.Submit.OK != 9 || r.Submit.Refused != 1 {
-		t.Errorf("%+v", r.Submit)
+		t.Errorf("submissions = %+v, want 9 OK and 1 refused", r.Submit)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	defer h.Close()
 	r, err := loadgen.Run(ctx, loadgen.Config{Servers: []string{h.URL}, Load: loadgen.Load{Clients: 3, Duration: time.Minute}})
 	if err != nil || r.Submit.OK != 0 {
-		t.Errorf("%+v %v", r, err)
+		t.Errorf("canceled run = %+v, %v; want no successful submission and no error", r, err)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestTableAndJSONTellTheSame(t *testing.T) {
 	}
 	for _, text := range []string{table.String(), string(raw)} {
 		if !strings.Contains(text, "25") || !strings.Contains(text, "p99") || !strings.Contains(text, "lost") {
-			t.Errorf("%s", text)
+			t.Errorf("want 25, p99 and lost in the report, got:\n%s", text)
 		}
 	}
 }
@@ -241,6 +241,6 @@ func TestAnInterruptedVerificationCountsWhatItDidNotCheck(t *testing.T) {
 	cancel()
 	v, err := loadgen.Verify(ctx, loadgen.Config{Servers: []string{start(t, &server{})}}, []string{"a", "b", "c"})
 	if err != nil || v.Failed != 3 || v.Known+v.Lost != 0 {
-		t.Errorf("%+v, %v", v, err)
+		t.Errorf("interrupted verification = %+v, %v; want 3 failed, and none known or lost", v, err)
 	}
 }

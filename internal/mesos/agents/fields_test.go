@@ -60,7 +60,7 @@ func busyState(t *testing.T) *fsm.State {
 			t.Fatal(err)
 		}
 		if r, err := fsm.DecodeResult(state.Apply(index, entry)); err != nil || fsm.ResultError(r) != nil {
-			t.Fatal(r, err)
+			t.Fatalf("result of entry %d = %v, %v; want success", index, r, err)
 		}
 	}
 	apply(fsm.NumberImportDriver, &fsmpb.ImportDriver{
@@ -83,7 +83,7 @@ func TestEveryFieldOfWhatRunsOnAnAgentIsShown(t *testing.T) {
 	var a api.Agent
 	running(busyState(t).View())["S0"].fill(&a)
 	if len(a.Drivers) != 1 || len(a.Executors) != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("agent = %+v, want 1 driver and 2 executors", a)
 	}
 	fill.Written(t, &a.Drivers[0], "App")
 	fill.Written(t, &a.Executors[0], "Name")   // the executor

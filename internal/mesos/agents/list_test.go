@@ -118,7 +118,7 @@ func TestAMasterThatNeverAnswered(t *testing.T) {
 	m := newMaster(10)
 	m.err = errors.New("connection refused")
 	if list := listOf(t, m).must(t, ""); !list.FromLog || list.Problem == "" || list.Agents == nil {
-		t.Errorf("%+v", list)
+		t.Errorf("list = %+v, want non-nil agents from the log, and a problem", list)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestFilters(t *testing.T) {
 	}
 	// The free cores of a drained agent and those for etl are not for us.
 	if r := all.Resources[0]; r != (api.AgentResource{Name: "cpus", Total: 6 * 1998, Others: 199.8, Free: 7788.3}) {
-		t.Errorf("%+v", r)
+		t.Errorf("first resource = %+v, want cpus with a total of %d, 199.8 for others and 7788.3 free", r, 6*1998)
 	}
 	for query, want := range map[string]int{
 		"q=host-1000": 1, "q=HOST-10": 111, "q=rack:b": 999, "q=rack:b+host-10": 55, "q=level:2": 1998, "q=S1999": 1, "q=nothing": 0,
@@ -141,7 +141,7 @@ func TestFilters(t *testing.T) {
 		}
 	}
 	if second, tenth := all.Agents[1].Host, all.Agents[8].Host; second != "host-3" || tenth != "host-10" {
-		t.Errorf("%s, then %s", second, tenth)
+		t.Errorf("agents 1 and 8 are %s and %s, want host-3 and host-10", second, tenth)
 	}
 	seen, last := map[string]bool{}, ""
 	for cursor := ""; ; {
@@ -161,7 +161,7 @@ func TestFilters(t *testing.T) {
 	} {
 		v, _ := url.ParseQuery(query)
 		if _, err := l.Agents(t.Context(), v); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", query, err)
+			t.Errorf("query %s: got error %v, want one with %q", query, err, says)
 		}
 	}
 }
@@ -189,8 +189,14 @@ func TestMaintenanceFollowsTheRuleOfPlacement(t *testing.T) {
 		m.agents[0].Maintenance = tc.window
 		l := listOf(t, m)
 		list, works := l.must(t, ""), tc.state == api.AgentActive
-		if a := list.Agents[0]; a.State != tc.state || (a.Maintenance != nil) != tc.shown || (list.Resources[0].Free > 0) != works || (len(l.Capacities(t.Context())) == 1) != works {
-			t.Errorf("%s: %+v", name, list)
+		if a := list.Agents[0]; a.State != tc.state || (a.Maintenance != nil) != tc.shown {
+			t.Errorf("%s: agent = %+v, want state %s and maintenance shown = %t", name, a, tc.state, tc.shown)
+		}
+		if (list.Resources[0].Free > 0) != works {
+			t.Errorf("%s: resource = %+v, want some of it free = %t", name, list.Resources[0], works)
+		}
+		if (len(l.Capacities(t.Context())) == 1) != works {
+			t.Errorf("%s: capacities = %+v, want the agent included = %t", name, l.Capacities(t.Context()), works)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestPartitionOutlastsTaskAndFramework(t *testing.T) {
 	m.ReturnAgent(ends.AgentID)
 	gone(t, stays.PID)
 	if s := f.update("ends"); s.GetState() != mesos.TASK_FINISHED || s.GetReason() != mesos.REASON_AGENT_REREGISTERED {
-		t.Errorf("%v", s)
+		t.Errorf("update after the partition = %v, want TASK_FINISHED with REASON_AGENT_REREGISTERED", s)
 	}
 	f.until("ends", mesos.TASK_FINISHED) // the agent's own update
 }

@@ -268,7 +268,7 @@ func (f *framework) post(call *scheduler.Call) (status int, body string, err err
 func (f *framework) call(call *scheduler.Call) {
 	f.t.Helper()
 	if status, body, err := f.post(call); err != nil || status != http.StatusAccepted {
-		f.t.Fatalf("%s: %d %q %v", call.Type, status, body, err)
+		f.t.Fatalf("call %s = %d %q, %v; want status 202", call.Type, status, body, err)
 	}
 }
 

@@ -86,20 +86,20 @@ func TestAgentsOnEachMesos(t *testing.T) {
 		for id := range taskOn {
 			used := operator.Resource{Name: "cpus", Role: "*", Total: 4, Used: 0.1}
 			if a := wantAgent(t, m, id, operator.Active); a.Host != "127.0.0.1" || !slices.Contains(a.Resources, used) {
-				t.Errorf("%+v", a)
+				t.Errorf("agent = %+v, want host 127.0.0.1 and resource %+v", a, used)
 			}
 		}
 		m.loseAgent(t, 0)
 		s := f.next(scheduler.Event_UPDATE).Update.Status
 		lost := s.AgentID.Value
 		if s.TaskID.Value != taskOn[lost] || s.GetState() != mesos.TASK_UNREACHABLE || s.GetReason() != mesos.REASON_AGENT_REMOVED || s.UnreachableTime == nil || s.UUID != nil {
-			t.Errorf("%v", &s)
+			t.Errorf("update = %v, want TASK_UNREACHABLE for %s with REASON_AGENT_REMOVED, an unreachable time and no UUID", &s, taskOn[lost])
 		}
 		if r := f.next(scheduler.Event_RESCIND).Rescind; r.OfferID != held[lost].ID {
 			t.Errorf("rescinded %v, want the offer of %s", r, lost)
 		}
 		if e := f.next(scheduler.Event_FAILURE).Failure; e.AgentID.Value != lost || e.ExecutorID != nil {
-			t.Errorf("%v", e)
+			t.Errorf("failure event = %v, want agent %s and no executor", e, lost)
 		}
 		wantAgent(t, m, lost, operator.Unreachable)
 		for f, want := range frameworks {
@@ -107,7 +107,7 @@ func TestAgentsOnEachMesos(t *testing.T) {
 		}
 		m.returnAgent(t, 0)
 		if s := f.until(taskOn[lost], mesos.TASK_RUNNING); s.GetReason() != mesos.REASON_AGENT_REREGISTERED || s.UUID != nil {
-			t.Errorf("%v", s)
+			t.Errorf("update after the agent's return = %v, want REASON_AGENT_REREGISTERED and no UUID", s)
 		}
 		delete(taskOn, lost)
 
@@ -121,14 +121,14 @@ func TestAgentsOnEachMesos(t *testing.T) {
 			t.Errorf("rescinded %v, want the offer of %s", r, drained)
 		}
 		if s := f.until(taskOn[drained], mesos.TASK_KILLING, mesos.TASK_KILLED); s.GetReason() != mesos.REASON_AGENT_DRAINING || s.UUID == nil {
-			t.Errorf("%v", s)
+			t.Errorf("update from the drained agent = %v, want REASON_AGENT_DRAINING and a UUID", s)
 		}
 		wantAgent(t, m, drained, operator.Drained)
 		f.wantAnswer(drained, mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent")
 
 		must(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, removed))
 		if s := f.until(taskOn[removed], mesos.TASK_GONE_BY_OPERATOR); s.GetReason() != mesos.REASON_AGENT_REMOVED_BY_OPERATOR || s.UUID != nil {
-			t.Errorf("%v", s)
+			t.Errorf("update for the removed agent = %v, want REASON_AGENT_REMOVED_BY_OPERATOR and no UUID", s)
 		}
 		for f, want := range frameworks {
 			f.wantAnswer(removed, want.byOperator, "Reconciliation: Task is gone")
@@ -156,7 +156,7 @@ func TestMaintenanceOnEachMesos(t *testing.T) {
 			t.Helper()
 			i := f.next(scheduler.Event_INVERSE_OFFERS).InverseOffers.InverseOffers[0]
 			if i.AgentID.GetValue() != o.AgentID.Value || !announced(&i.Unavailability) {
-				t.Errorf("%v", i)
+				t.Errorf("inverse offer = %v, want agent %s to be unavailable for an hour from %v", i, o.AgentID.Value, begin)
 			}
 			return i.OfferID
 		}

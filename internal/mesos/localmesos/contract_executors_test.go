@@ -89,7 +89,7 @@ func TestOneExecutorRunsManyTasksOnEachMesos(t *testing.T) {
 		}
 		s := f.until("a", mesos.TASK_RUNNING)
 		if s.GetSource() != mesos.SOURCE_EXECUTOR || s.ContainerStatus.GetContainerID().GetValue() == "" {
-			t.Errorf("%v", s)
+			t.Errorf("update = %v, want SOURCE_EXECUTOR and a container ID", s)
 		}
 		o = f.launch(onExecutor(executorInfo("e", "plain"), "b", "finish"))
 		if len(o.ExecutorIDs) != 1 || o.ExecutorIDs[0].Value != "e" {

@@ -37,7 +37,7 @@ func TestFrameworkFailoverOnEachMesos(t *testing.T) {
 		next.offer()
 		next.reconcile("t", "")
 		if s := next.update("t"); s.GetState() != mesos.TASK_RUNNING || s.GetReason() != mesos.REASON_RECONCILIATION {
-			t.Errorf("%v", s)
+			t.Errorf("update after the failover = %v, want TASK_RUNNING with REASON_RECONCILIATION", s)
 		}
 		principal, other := "somebody else", *f.info
 		other.Principal = &principal
@@ -101,7 +101,7 @@ func TestUpdatesComeUntilAcknowledgedOnEachMesos(t *testing.T) {
 		}
 		f.reconcile("t", "") // tells what the framework has seen, not the latest state
 		if s := f.answer("t"); s.GetState() != mesos.TASK_STARTING || s.UUID != nil {
-			t.Errorf("%v", s)
+			t.Errorf("reconciled status = %v, want TASK_STARTING and no UUID", s)
 		}
 		another := uuid.New()
 		f.ack(&mesos.TaskStatus{AgentID: first.AgentID, TaskID: first.TaskID, UUID: another[:]})

@@ -24,7 +24,7 @@ func TestMasterRestartOnEachMesos(t *testing.T) {
 		next.dropped("late", []mesos.OfferID{held.ID}, "Offer "+held.ID.Value+" is no longer valid")
 		agent := held.AgentID.Value
 		if a := wantAgent(t, m, agent, operator.Recovering); a.Host != "127.0.0.1" {
-			t.Errorf("%+v", a)
+			t.Errorf("recovering agent = %+v, want host 127.0.0.1", a)
 		}
 		// None of these is answered: the tasks may run on the agent.
 		next.call(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{}})
@@ -35,7 +35,7 @@ func TestMasterRestartOnEachMesos(t *testing.T) {
 		}
 		next.reconcile("end", "nowhere")
 		if s := next.next(scheduler.Event_UPDATE).Update.Status; s.TaskID.Value != "end" || s.GetState() != mesos.TASK_UNKNOWN {
-			t.Errorf("%v", &s)
+			t.Errorf("next update = %v, want TASK_UNKNOWN for task 'end'", &s)
 		}
 		m.startAgent(t, 0)
 		if s := next.update("unacknowledged"); s.GetState() != mesos.TASK_STARTING || !bytes.Equal(s.UUID, first.UUID) {
@@ -45,12 +45,12 @@ func TestMasterRestartOnEachMesos(t *testing.T) {
 		for s := (mesos.TaskStatus{}); s.TaskID.Value != "none"; {
 			// Nothing is said about the task whose updates are acknowledged.
 			if s = next.next(scheduler.Event_UPDATE).Update.Status; s.TaskID.Value == "t" || s.TaskID.Value == "none" && s.GetState() != mesos.TASK_UNKNOWN {
-				t.Errorf("%v", &s)
+				t.Errorf("update = %v, want nothing about task 't', and TASK_UNKNOWN for task 'none'", &s)
 			}
 		}
 		next.call(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{}})
 		if s := next.answer("t"); s.GetState() != mesos.TASK_RUNNING {
-			t.Errorf("%v", s)
+			t.Errorf("status after implicit reconciliation = %v, want TASK_RUNNING", s)
 		}
 		if o := next.offer(); cpusOf(o) > 3.81 {
 			t.Errorf("running tasks are not counted: %v", o)
@@ -76,7 +76,7 @@ func TestARestartedMasterKeepsAFrameworkForGoodOnEachMesos(t *testing.T) {
 		next := f.successor()
 		next.reconcile("t", "")
 		if s := next.answer("t"); s.GetState() != mesos.TASK_RUNNING {
-			t.Errorf("%v", s)
+			t.Errorf("reconciled status = %v, want TASK_RUNNING", s)
 		}
 	})
 }

@@ -175,6 +175,6 @@ func TestExecutorCallsAreChecked(t *testing.T) {
 	must(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusMethodNotAllowed {
-		t.Error(resp.Status)
+		t.Errorf("GET of the executor API = %s, want 405", resp.Status)
 	}
 }

@@ -130,6 +130,6 @@ func (f *framework) launchSilently(m *localmesos.Mesos) {
 	f.t.Helper()
 	f.call(&scheduler.Call{Type: scheduler.Call_SUPPRESS})
 	if v := m.Frameworks()[0]; !v.Connected {
-		f.t.Errorf("%+v", v)
+		f.t.Errorf("framework = %+v, want it to stay connected", v)
 	}
 }

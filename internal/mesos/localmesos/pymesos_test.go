@@ -25,7 +25,7 @@ func TestRealPyMesosRunsATask(t *testing.T) {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, python, "testdata/pymesos_scheduler.py", m.Addr()).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the PyMesos scheduler failed: %v\n%s", err, out)
 	}
 	for _, want := range []string{"registered", "TASK_STARTING", "TASK_RUNNING", "TASK_FINISHED", "TASK_KILLED", "done"} {
 		if !strings.Contains(string(out), want) {

@@ -33,7 +33,7 @@ func getJSON(t *testing.T, url string, into any) {
 	t.Helper()
 	status, body := get(t, url)
 	if status != http.StatusOK {
-		t.Fatalf("%s: %d %s", url, status, body)
+		t.Fatalf("GET %s = %d %s, want 200", url, status, body)
 	}
 	if err := json.Unmarshal([]byte(body), into); err != nil {
 		t.Fatalf("%s: %v in %s", url, err, body)
@@ -72,19 +72,32 @@ func TestStateDocuments(t *testing.T) {
 	for _, path := range []string{"/state", "/master/state", "/master/state.json"} {
 		getJSON(t, m.URL()+path, &state)
 		if state.Version != "1.11.0" || len(state.Slaves) != 2 || len(state.Frameworks) != 1 {
-			t.Fatalf("%s: %+v", path, state)
+			t.Fatalf("GET %s = %+v, want version 1.11.0, 2 agents and 1 framework", path, state)
 		}
 	}
 	fw := state.Frameworks[0]
-	if fw.ID != f.id || !fw.Active || len(fw.Tasks) != 1 || fw.Tasks[0].State != "TASK_RUNNING" || len(fw.Tasks[0].Statuses) != 2 ||
-		len(fw.Completed) != 1 || fw.Completed[0].State != "TASK_FINISHED" {
-		t.Errorf("%+v", fw)
+	if fw.ID != f.id || !fw.Active {
+		t.Errorf("framework = %+v, want %s to be active", fw, f.id)
+	}
+	if len(fw.Tasks) != 1 || fw.Tasks[0].State != "TASK_RUNNING" || len(fw.Tasks[0].Statuses) != 2 {
+		t.Errorf("tasks = %+v, want one in TASK_RUNNING with 2 statuses", fw.Tasks)
+	}
+	if len(fw.Completed) != 1 || fw.Completed[0].State != "TASK_FINISHED" {
+		t.Errorf("completed tasks = %+v, want one in TASK_FINISHED", fw.Completed)
 	}
 	directories := map[string]string{}
 	for _, s := range state.Slaves {
-		if !s.Active || s.Attributes["rack"] != "a" || s.Attributes["level"] != 2.0 || s.Attributes["span"] != "[1-5]" ||
-			s.Resources["ports"] != "[1-5]" || s.Resources["cpus"] != 5.0 || fmt.Sprint(s.Reserved["eng"]) != "map[cpus:1 disk:0 gpus:0 mem:0]" {
-			t.Errorf("%+v", s)
+		if !s.Active {
+			t.Errorf("agent = %+v, want it active", s)
+		}
+		if s.Attributes["rack"] != "a" || s.Attributes["level"] != 2.0 || s.Attributes["span"] != "[1-5]" {
+			t.Errorf("attributes = %v, want rack a, level 2 and span [1-5]", s.Attributes)
+		}
+		if s.Resources["ports"] != "[1-5]" || s.Resources["cpus"] != 5.0 {
+			t.Errorf("resources = %v, want ports [1-5] and 5 cpus", s.Resources)
+		}
+		if fmt.Sprint(s.Reserved["eng"]) != "map[cpus:1 disk:0 gpus:0 mem:0]" {
+			t.Errorf("reserved for eng = %v, want 1 cpu and zeros for disk, gpus and mem", s.Reserved["eng"])
 		}
 		if s.ID == v.AgentID && s.Used["cpus"] != 0.1 {
 			t.Errorf("used: %v", s.Used)
@@ -119,12 +132,12 @@ func TestStateDocuments(t *testing.T) {
 	}
 	for _, path := range []string{"/health", "/master/health"} {
 		if status, _ := get(t, m.URL()+path); status != http.StatusOK {
-			t.Errorf("%s: %d", path, status)
+			t.Errorf("GET %s = %d, want 200", path, status)
 		}
 	}
 	for _, path := range []string{"/slave(9)/state", "/other/state", "/nothing"} {
 		if status, _ := get(t, m.URL()+path); status != http.StatusNotFound {
-			t.Errorf("%s: %d", path, status)
+			t.Errorf("GET %s = %d, want 404", path, status)
 		}
 	}
 }
@@ -163,7 +176,7 @@ func TestFiles(t *testing.T) {
 	} {
 		status, body := get(t, m.URL()+"/files/read?path="+url.QueryEscape(c.path)+c.query)
 		if status != c.status {
-			t.Errorf("%s %s: %d %s", c.path, c.query, status, body)
+			t.Errorf("read %s%s = %d %s, want status %d", c.path, c.query, status, body, c.status)
 			continue
 		}
 		var got struct {
@@ -171,7 +184,7 @@ func TestFiles(t *testing.T) {
 			Offset int
 		}
 		if status == 200 && (json.Unmarshal([]byte(body), &got) != nil || got.Data != c.data || got.Offset != c.offset) {
-			t.Errorf("%s %s: %s", c.path, c.query, body)
+			t.Errorf("read %s%s = %s, want %q at offset %d", c.path, c.query, body, c.data, c.offset)
 		}
 	}
 	var list []struct {
@@ -180,7 +193,7 @@ func TestFiles(t *testing.T) {
 	}
 	getJSON(t, m.URL()+"/files/browse?path="+url.QueryEscape(v.Sandbox), &list)
 	if len(list) != 3 || list[2].Path != v.Sandbox+"/stdout" || list[2].Size != 10 {
-		t.Errorf("%+v", list)
+		t.Errorf("files in the sandbox = %+v, want 3, the last one stdout with 10 bytes", list)
 	}
 	if status, body := get(t, m.URL()+"/files/download?path="+url.QueryEscape(latest)); status != 200 || body != "0123456789" {
 		t.Errorf("download: %d %q", status, body)
@@ -195,7 +208,7 @@ func TestFiles(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body.Close()
 		if got := strings.TrimSpace(string(body)); got != want {
-			t.Errorf("%s: %d %s", call, r.StatusCode, got)
+			t.Errorf("call %s = %d %s, want %s", call, r.StatusCode, got, want)
 		}
 	}
 }

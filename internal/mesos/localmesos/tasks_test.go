@@ -150,7 +150,7 @@ func TestSecretsAreFilesInTheSandbox(t *testing.T) {
 		task.Container = container
 		f.launch(task)
 		if s := f.until(name, mesos.TASK_FAILED); !strings.Contains(s.GetMessage(), "runs plain processes") {
-			t.Errorf("%s: %s", name, s.GetMessage())
+			t.Errorf("%s: message = %q, want it to contain 'runs plain processes'", name, s.GetMessage())
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestKillWhileFetching(t *testing.T) {
 	<-asked
 	f.kill("t", time.Hour)
 	if s := f.until("t", mesos.TASK_KILLED); s.GetReason() != mesos.REASON_TASK_KILLED_DURING_LAUNCH {
-		t.Errorf("%v", s)
+		t.Errorf("update = %v, want REASON_TASK_KILLED_DURING_LAUNCH", s)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestMaxCompletionTime(t *testing.T) {
 	task.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(20 * time.Millisecond)}
 	f.launch(task)
 	if s := f.until("t", mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FAILED); s.GetReason() != mesos.REASON_MAX_COMPLETION_TIME_REACHED {
-		t.Errorf("%v", s)
+		t.Errorf("update = %v, want REASON_MAX_COMPLETION_TIME_REACHED", s)
 	}
 }
 

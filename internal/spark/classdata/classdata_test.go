@@ -57,7 +57,7 @@ func TestAnArchiveIsWrittenOnceAndUsedWhileItMatches(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		words := strings.Fields(string(out))
 		if err != nil || len(words) == 0 || words[len(words)-1] != "-Dmine" {
-			t.Fatalf("%v %s", err, out)
+			t.Fatalf("Java options = %q, %v; want them to end with -Dmine", out, err)
 		}
 		option, path, _ = strings.Cut(words[0], "=")
 		if path != "" {
@@ -102,7 +102,7 @@ func TestAnArchiveIsWrittenOnceAndUsedWhileItMatches(t *testing.T) {
 func TestWithoutSparkNothingChanges(t *testing.T) {
 	out, err := exec.Command("sh", "-c", "SPARK_HOME=/nonexistent\n"+classdata.PrepareDriver()+`echo "$SPARK_SUBMIT_OPTS$SPARK_LAUNCHER_OPTS"`).CombinedOutput()
 	if err != nil || strings.TrimSpace(string(out)) != "" {
-		t.Errorf("%v %s", err, out)
+		t.Errorf("Java options without Spark = %q, %v; want none", out, err)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestOnlyOptionsForJavaChange(t *testing.T) {
 				cmd.Env = append(strings.Fields(c.variable), "PATH="+os.Getenv("PATH"))
 				out, err := cmd.CombinedOutput()
 				if err != nil {
-					t.Fatalf("%v %s", err, out)
+					t.Fatalf("print the environment: %v\n%s", err, out)
 				}
 				return strings.Split(string(out), "\n")
 			}

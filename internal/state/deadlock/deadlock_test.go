@@ -260,6 +260,6 @@ func TestALaunchPostponesAProbableDeadlock(t *testing.T) {
 		t.Errorf("too early: %s", got)
 	}
 	if got := w.report(time.Minute); !strings.HasPrefix(got, "probable deadlock: x and y") {
-		t.Errorf("got %q", got)
+		t.Errorf("report = %q, want a probable deadlock of x and y", got)
 	}
 }

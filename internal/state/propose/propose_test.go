@@ -51,11 +51,14 @@ func TestUntilTheOutcomeIsKnown(t *testing.T) {
 			log := &script{answers: c.answers}
 			r, err := Until(t.Context(), log, fsm.NumberStopApp, fsm.Stamp{RequestID: fsm.RequestID{1}, TimeMs: 1}, &fsmpb.StopApp{AppId: "a"})
 			if want, isError := c.want.(error); isError {
-				if !errors.Is(err, want) || errors.Is(err, raftstore.ErrOutcomeUnknown) != c.unknown {
-					t.Errorf("%v", err)
+				if !errors.Is(err, want) {
+					t.Errorf("Until returned error %v, want %v", err, want)
+				}
+				if errors.Is(err, raftstore.ErrOutcomeUnknown) != c.unknown {
+					t.Errorf("Until returned error %v, want outcome unknown = %t", err, c.unknown)
 				}
 			} else if err != nil || fsm.Code(r.Code) != c.want {
-				t.Errorf("%v, %v", r, err)
+				t.Errorf("Until = %v, %v; want code %v", r, err, c.want)
 			}
 			for _, e := range log.entries {
 				if e != log.entries[0] {
@@ -69,7 +72,7 @@ func TestUntilTheOutcomeIsKnown(t *testing.T) {
 		cancel()
 		_, err := Until(ctx, &script{answers: []any{fmt.Errorf("x: %w", raftstore.ErrNoLeader)}}, fsm.NumberStopApp, fsm.Stamp{}, &fsmpb.StopApp{})
 		if !errors.Is(err, raftstore.ErrNoLeader) {
-			t.Errorf("%v", err)
+			t.Errorf("Until with a canceled context returned %v, want ErrNoLeader", err)
 		}
 	})
 }

@@ -12,8 +12,11 @@ import (
 // upgrade would be a new one.
 func TestAKeyHasTheSameIDInEveryRelease(t *testing.T) {
 	s := Stamp(time.UnixMilli(5), "submit", "K")
-	if hex.EncodeToString(s.RequestID[:]) != "683c1a01d5b899fb4c18e36a62386784" || s.TimeMs != 5 || s.Fingerprint == 0 || s.FormerID != (fsm.RequestID{}) {
-		t.Errorf("%+v", s)
+	if hex.EncodeToString(s.RequestID[:]) != "683c1a01d5b899fb4c18e36a62386784" {
+		t.Errorf("request ID = %x, want 683c1a01d5b899fb4c18e36a62386784", s.RequestID[:])
+	}
+	if s.TimeMs != 5 || s.Fingerprint == 0 || s.FormerID != (fsm.RequestID{}) {
+		t.Errorf("stamp = %+v, want time 5, a fingerprint and no former ID", s)
 	}
 	of := Stamp(time.UnixMilli(5), "submit", "user\x00K")
 	if of.FormerID != s.RequestID || hex.EncodeToString(of.RequestID[:]) != "b4087668b3a619d6780c7dfc7b31f581" {

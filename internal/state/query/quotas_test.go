@@ -46,12 +46,12 @@ func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
 		{User: "ann", Running: 1, Cores: 1, TotalCores: 1, TotalMemoryMiB: 1024, Waiting: 4, Held: 3, Quota: byDefault},
 		{User: "bob", Waiting: 2, Quota: &api.Quota{User: "bob", Running: 9}},
 	}, got, cmpopts.IgnoreTypes(time.Time{}, &time.Time{})); diff != "" {
-		t.Fatal(diff)
+		t.Fatalf("usage (-want +got):\n%s", diff)
 	}
 	first, _ := v.Driver(ann[1])
 	since := OptionalTime(first.WaitingSince())
 	if diff := cmp.Diff(since, got[4].WaitingSince); diff != "" {
-		t.Error(diff)
+		t.Errorf("WaitingSince of ann (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]api.Queue{
 		{Name: "idle", Priority: 2, Usage: &api.Usage{Queue: "idle"}},
@@ -59,7 +59,7 @@ func TestUsageSaysWhoHoldsWhatAndWhoWaits(t *testing.T) {
 		{Name: "default", Waiting: 4, Launched: 1, WaitingSince: since, Usage: &got[0]},
 		{Name: "removed", Launched: 1, Undeclared: true, Usage: &got[2]},
 	}, Queues(v, map[string]float64{"etl": 1, "idle": 2}, got).Queues); diff != "" {
-		t.Error(diff)
+		t.Errorf("queues (-want +got):\n%s", diff)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestUsageAddsUpTheDriversOfEachAccount(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(want, Usage(v)); diff != "" {
-			t.Fatal(diff)
+			t.Fatalf("usage (-want +got):\n%s", diff)
 		}
 	}
 }

@@ -36,12 +36,16 @@ func TestWhyAnAttemptFailed(t *testing.T) {
 		}
 		a := &fsm.Attempt{AgentHost: "h1", Failure: c.failure, Last: &fsm.Status{State: int32(c.state), Message: c.message, HasReason: true, Reason: int32(c.reason)}}
 		d := &fsm.Driver{State: fsm.DriverFailed, Reason: c.before + c.message, Attempts: []*fsm.Attempt{a}, NextAttempt: 1}
-		if short, long := Failure(a), Reason(d); short != c.short || long != c.long {
-			t.Errorf("%s: %q, %q", name, short, long)
+		short, long := Failure(a), Reason(d)
+		if short != c.short {
+			t.Errorf("%s: Failure = %q, want %q", name, short, c.short)
+		}
+		if long != c.long {
+			t.Errorf("%s: Reason = %q, want %q", name, long, c.long)
 		}
 	}
 	d := &fsm.Driver{State: fsm.DriverLost, Reason: "the framework was removed", Attempts: []*fsm.Attempt{{Last: &fsm.Status{Message: "x"}}}, NextAttempt: 1}
 	if got := Reason(d); got != d.Reason {
-		t.Error(got)
+		t.Errorf("Reason of a lost driver = %q, want %q", got, d.Reason)
 	}
 }

@@ -90,7 +90,7 @@ func (b *bareFramework) run(tasks int) {
 				}
 			case scheduler.EventUpdate:
 				if e.Status.GetState() != mesos.TASK_FINISHED {
-					b.t.Fatal(e.Status.String())
+					b.t.Fatalf("update = %s, want TASK_FINISHED", e.Status.String())
 				}
 				ok(b.t, b.Acknowledge(ctx, e.Status.AgentID.Value, e.Status.TaskID.Value, e.Status.UUID))
 				b.finished++

@@ -47,7 +47,7 @@ func compare(t *testing.T, systems []system, loads []load) [][]any {
 				r := s.request(l.what, loadgen.Load{Clients: l.clients, Duration: duration})
 				t.Logf("turn %d: %s, %d clients: %s %.0f per second", turn, l.what, l.clients, s.name, r.PerSecond)
 				if r.Unknown > 0 || r.OK < r.Refused { // Spark's dispatcher does not find the drivers that it has lost
-					t.Fatalf("%s, %s: %+v", s.name, l.what, r)
+					t.Fatalf("%s, %s: got %+v, want no unknown outcomes and at most half refused", s.name, l.what, r)
 				}
 				if used := processorTime(s.pids) - before; turn > 0 {
 					all[at].rate = append(all[at].rate, r.PerSecond)

@@ -41,7 +41,7 @@ func TestRealProfile(t *testing.T) {
 	})
 	for _, l := range loads {
 		if r := s.request(l.what, loadgen.Load{Clients: l.clients, Duration: each}); r.OK == 0 {
-			t.Errorf("%s: %+v", l.what, r)
+			t.Errorf("%s: got %+v, want some successful requests", l.what, r)
 		}
 	}
 	ok(t, recording.Wait())

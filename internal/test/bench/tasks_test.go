@@ -270,7 +270,7 @@ func compile(t *testing.T, spark *sparkfixture.Spark) string {
 		{filepath.Join(bin, "jar"), "--create", "--file", jar, "-C", classes, "."},
 	} {
 		if out, err := fixture.Command(t.Context(), words[0], words[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", words[0], err, out)
+			t.Fatalf("%s failed: %v\n%s", words[0], err, out)
 		}
 	}
 	return jar

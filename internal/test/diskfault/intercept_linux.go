@@ -44,11 +44,11 @@ func RequireOwnProcess(t *testing.T) bool {
 	child.Env = append(os.Environ(), childMark+"=1")
 	out, err := child.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v:\n%s", err, out)
+		t.Fatalf("the test failed in its own process: %v\n%s", err, out)
 	}
 	if bytes.Contains(out, []byte("--- SKIP")) {
 		if slices.Contains(strings.Split(os.Getenv(fixture.RequireEnv), ","), "seccomp") {
-			t.Fatalf("%s", out)
+			t.Fatalf("the test was skipped in its own process, although %s requires seccomp:\n%s", fixture.RequireEnv, out)
 		}
 		t.Skipf("%s", out)
 	}

@@ -38,13 +38,13 @@ func Require(t TB) *Agent {
 	program := fixture.Require(t, func() (string, error) { return client(t.Context()) })
 	dir, err := os.MkdirTemp("", "docker-") // the path of a socket must be short
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("create a directory for the mock Docker daemon: %v", err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	socket := filepath.Join(dir, "socket")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("start the mock Docker daemon: %v", err)
 	}
 	a := new(Agent)
 	server := &http.Server{Handler: a.daemon.handler(), ReadHeaderTimeout: time.Minute}

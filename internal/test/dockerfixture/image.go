@@ -69,7 +69,7 @@ func (i *Image) Run(command *mesos.CommandInfo, env ...string) string {
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		i.t.Fatalf("%v: %s\n%s", err, out, command.GetValue())
+		i.t.Fatalf("the command failed in the image: %v: %s\ncommand: %s", err, out, command.GetValue())
 	}
 	return string(out)
 }
@@ -87,6 +87,6 @@ func (i *Image) chmod(dir string, mode os.FileMode) {
 func (i *Image) must(err error) {
 	i.t.Helper()
 	if err != nil {
-		i.t.Fatalf("%v", err)
+		i.t.Fatalf("prepare the image: %v", err)
 	}
 }

@@ -58,8 +58,12 @@ func TestRealAirflowHearsWhatBecameOfItsDrivers(t *testing.T) {
 		"forgotten, one: Driver ID exited with status UNKNOWN", "forgotten, two: Driver ID exited with status UNKNOWN",
 		"queued: active True", "killed: Driver ID exited with status KILLED",
 	}
-	if diff := cmp.Diff(want, got); diff != "" || err != nil {
-		t.Errorf("%v\n%s\n%s", err, diff, out)
+	diff := cmp.Diff(want, got)
+	if diff != "" {
+		t.Errorf("what Airflow reported (-want +got):\n%s\noutput:\n%s", diff, out)
+	}
+	if err != nil {
+		t.Errorf("the Airflow script failed: %v\n%s", err, out)
 	}
 }
 

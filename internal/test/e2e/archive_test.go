@@ -52,7 +52,7 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 			"--class", sparkfixture.MainClass, spark.AppJar(), "2", "0.1")
 		cmd.Env = append(spark.Env(), "SPARK_HOME="+home)
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "Pi is roughly") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("want SparkPi to succeed and print its result, got error %v and output:\n%s", err, out)
 		}
 		count := func(file string) (n int) {
 			log, err := os.ReadFile(filepath.Join(dir, file))
@@ -87,7 +87,7 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 	}
 	verified, _ := filepath.Glob(name + ".*")
 	if len(verified) != 1 {
-		t.Fatal(verified)
+		t.Fatalf("files matching %s.* = %q, want one", name, verified)
 	}
 	archive = verified[0]
 	if err := os.Chmod(archive, 0o600); err != nil {

@@ -18,8 +18,14 @@ func TestBenchVerb(t *testing.T) {
 	if err := json.Unmarshal([]byte(output), &r); code != 0 || err != nil {
 		t.Fatalf("exit code %d, %v:\n%s", code, err, output)
 	}
-	if r.Submit.OK+r.Status.OK != 300 || r.Verified == nil || r.Verified.Known != r.Submit.OK || r.States["QUEUED"] != r.Status.OK {
-		t.Errorf("%s", output)
+	if r.Submit.OK+r.Status.OK != 300 {
+		t.Errorf("%d requests succeeded, want 300:\n%s", r.Submit.OK+r.Status.OK, output)
+	}
+	if r.Verified == nil || r.Verified.Known != r.Submit.OK {
+		t.Errorf("verification = %+v, want %d known drivers", r.Verified, r.Submit.OK)
+	}
+	if r.States["QUEUED"] != r.Status.OK {
+		t.Errorf("states = %v, want %d QUEUED", r.States, r.Status.OK)
 	}
 	// A follower may lag behind, which stale reads would show.
 	code, output = run(t, "bench", "--server", c.rest(c.ready(t)), "--mode", "status", "--count", "50", "--close", "--stale")

@@ -97,7 +97,7 @@ func checkLogs(t *testing.T, dir string) {
 			continue
 		}
 		if at := alarming.FindIndex(raw); at != nil {
-			t.Errorf("%s:\n%s", path, raw[at[0]:min(len(raw), at[0]+6000)])
+			t.Errorf("%s reports a data race, a crash or a bad format verb:\n%s", path, raw[at[0]:min(len(raw), at[0]+6000)])
 		}
 	}
 }

@@ -33,7 +33,7 @@ func dataJob(t *testing.T, spark *sparkfixture.Spark) string {
 		{"jar", "--create", "--file", jar, "-C", classes, "."},
 	} {
 		if out, err := exec.Command(filepath.Join(bin, args[0]), args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
+			t.Fatalf("%q failed: %v\n%s", args, err, out)
 		}
 	}
 	return jar

@@ -109,7 +109,7 @@ func TestDevStartsAKilledNodeAgain(t *testing.T) {
 	})
 	for range 2 { // the second time, all nodes run
 		if out, err := exec.Command("sh", "-c", again).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", again, err, out)
+			t.Fatalf("the restart command %q failed: %v\n%s", again, err, out)
 		}
 		eventually(t, "the node to be back", func() string {
 			raw, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -183,7 +183,7 @@ func submitPi(t *testing.T, spark *sparkfixture.Spark, node string) {
 		"--conf", "spark.master.rest.enabled=true", "--class", sparkfixture.MainClass, spark.AppJar(), "4", "0.1")
 	id := regexp.MustCompile(`driver-\d{14}-\d+`).FindString(out)
 	if err != nil || id == "" {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("want spark-submit to succeed and print a driver ID, got error %v and output:\n%s", err, out)
 	}
 	u := newUser(t)
 	eventually(t, "the driver to finish", func() string {

@@ -104,7 +104,7 @@ func (c *cluster) withoutItsKey(t *testing.T, i int) {
 	for _, offline := range []string{"members", "snapshot save offline.snap", "recover --yes --peers " + id + "=127.0.0.1:1"} {
 		offline = "ha-dispatcher cluster " + offline + " --offline " + id
 		if out := c.shell(t, offline, false); !strings.Contains(out, "Use --encryption-key-file") {
-			t.Errorf("%s: %s", offline, out)
+			t.Errorf("%s: want advice to use --encryption-key-file, got:\n%s", offline, out)
 		}
 	}
 	c.shell(t, "ha-dispatcher cluster members --encryption-key-file "+keys+" --offline "+id, true)
@@ -144,7 +144,7 @@ func (c *cluster) losesItsDisksAndKeys(t *testing.T) {
 		command = "cd operator/n1; ha-dispatcher cluster snapshot " + command
 		for _, keys := range []string{"", " --encryption-key-file ../../etc/n1/encryption.keys"} {
 			if out := c.shell(t, command+keys, false); !strings.Contains(out, "Use --encryption-key-file") && !strings.Contains(out, "restore --encryption-key-file") {
-				t.Errorf("%s%s: %s", command, keys, out)
+				t.Errorf("%s%s: want advice to use --encryption-key-file, got:\n%s", command, keys, out)
 			}
 		}
 		c.shell(t, command+" --encryption-key-file encryption.keys", true)

@@ -60,7 +60,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	}
 	launch("bad", executor.Command{Shell: "exit 3"})
 	if st := s.Reaches("bad", mesos.TASK_FAILED); st.GetMessage() != "Command exited with status 3" {
-		t.Errorf("%q", st.GetMessage())
+		t.Errorf("message of the failed task = %q, want 'Command exited with status 3'", st.GetMessage())
 	}
 	launch("endless", executor.Command{Shell: "echo $$ $PPID > " + file("pids") + "; exec sleep 10000"})
 	s.Reaches("endless", mesos.TASK_RUNNING)
@@ -100,10 +100,10 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	})
 	check(t, syscall.Kill(process, syscall.SIGKILL))
 	if st := s.Reaches("endless", mesos.TASK_FAILED); st.GetReason() != mesos.REASON_EXECUTOR_TERMINATED {
-		t.Errorf("%v", st)
+		t.Errorf("update after the executor was killed = %v, want REASON_EXECUTOR_TERMINATED", st)
 	}
 	if f := s.Failure(); f.ExecutorID != "commands" || f.AgentID != s.Agent {
-		t.Errorf("%+v", f)
+		t.Errorf("failure event = %+v, want executor 'commands' on agent %s", f, s.Agent)
 	}
 	eventually(t, "the task of the dead executor to end", func() string {
 		if procs.Alive(task) {
@@ -117,7 +117,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	s.Reaches("last", mesos.TASK_FINISHED)
 	check(t, s.Shutdown(context.Background(), "commands", s.Agent))
 	if f := s.Failure(); f.Status == nil || *f.Status != 0 {
-		t.Errorf("%+v", f)
+		t.Errorf("failure event after the shutdown = %+v, want exit status 0", f)
 	}
 	check(t, s.Teardown(context.Background()))
 }
@@ -128,6 +128,6 @@ func TestExecutorWithoutAnAgent(t *testing.T) {
 	cmd.Env = []string{"MESOS_CHECKPOINT=1"}
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "MESOS_RECOVERY_TIMEOUT is not set") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the executor ended with %v and %q, want exit status 2 and 'MESOS_RECOVERY_TIMEOUT is not set'", err, out)
 	}
 }

@@ -123,7 +123,7 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 			}
 			receipt, _, err := u.change(t.Context(), c.rest(0)+"/v1/submissions/create", must(json.Marshal(r)), "")
 			if err != nil || !receipt.Success {
-				t.Fatal(err, receipt)
+				t.Fatalf("submission = %+v, %v; want success", receipt, err)
 			}
 			d := c.waitState(t, u, receipt.SubmissionID, "FINISHED", "FAILED", "ERROR", "LOST")
 			out, err := exec.CommandContext(t.Context(), binary(t), "logs", "--server", address(c.rest(0)), receipt.SubmissionID).CombinedOutput()
@@ -143,7 +143,7 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 func normal(t *testing.T, text string) (value map[string]any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), &value); err != nil {
-		t.Errorf("%v: %q", err, text)
+		t.Errorf("got %q, want a JSON object: %v", text, err)
 	}
 	return value
 }

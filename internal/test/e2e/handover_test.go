@@ -27,7 +27,7 @@ func TestPlannedHandoverFailsNoRequest(t *testing.T) {
 	})
 	for _, sub := range s.subs {
 		if sub.outcome != acknowledged {
-			t.Errorf("%s: %s: %v", sub.name, sub.outcome, sub.err)
+			t.Errorf("outcome of submission %s = %s (%v), want it acknowledged", sub.name, sub.outcome, sub.err)
 		}
 	}
 	c.restart(t, leader)

@@ -45,7 +45,7 @@ func byTheDocuments(t *testing.T, opts devcluster.Options, trusted string) devcl
 	cmd.Dir = opts.DataDir
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary(t))+":"+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the installation commands failed: %v\n%s", err, out)
 	}
 	conf := block(t, "../../../docs/installation.md", "node-id = n1\n") +
 		"conf = spark.mesos.dispatcher.driverMaster=spark+mesos://\n" +

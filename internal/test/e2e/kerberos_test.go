@@ -60,7 +60,7 @@ func startKerberos(t *testing.T) *kerberos {
 		{"kadmin.local", "-q", "ktadd -k " + k.keytab + " " + k.principal},
 	} {
 		if out, err := command(t.Context(), args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
+			t.Fatalf("%q failed: %v\n%s", args, err, out)
 		}
 	}
 	kdc := command(t.Context(), "krb5kdc", "-n")

@@ -74,7 +74,7 @@ func (w *oldWorld) submit(t *testing.T, name, last string, props map[string]stri
 	defer reply.Body.Close()
 	var created struct{ SubmissionID string }
 	if err := json.NewDecoder(reply.Body).Decode(&created); err != nil || created.SubmissionID == "" {
-		t.Fatalf("%s, %v", reply.Status, err)
+		t.Fatalf("Spark's dispatcher answered %s (decoding error: %v), want a submission ID", reply.Status, err)
 	}
 	return created.SubmissionID
 }

@@ -165,7 +165,7 @@ func checkKept(t *testing.T, file string) {
 	}
 	var kept []zkmigrate.Quarantined
 	if err := json.Unmarshal(raw, &kept); err != nil || len(kept) != 1 || kept[0].ID != "driver-broken" || !bytes.Equal(kept[0].Data, []byte("garbage")) {
-		t.Errorf("%+v, %v", kept, err)
+		t.Errorf("quarantine file = %+v, %v; want only driver-broken, with its original data", kept, err)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v: it may contain secrets", info.Mode(), err)

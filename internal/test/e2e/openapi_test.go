@@ -41,7 +41,7 @@ func TestRealSchemathesis(t *testing.T) {
 		cmd.Env = append(os.Environ(), "TOKEN="+annsToken, "DRIVER="+driver, "PYTHONHASHSEED=0", "NO_PROXY=127.0.0.1", "NO_COLOR=1")
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", tool, err, out)
+			t.Fatalf("%s failed: %v\n%s", tool, err, out)
 		}
 		return string(out)
 	}

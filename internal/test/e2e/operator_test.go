@@ -80,7 +80,7 @@ func (c *cluster) shell(t *testing.T, commands string, good bool) string {
 	defer cancel()
 	out, err := c.operate(ctx, binary(t), commands)
 	if (err == nil) != good {
-		t.Fatalf("%s\n%v\n%s", commands, err, out[max(0, len(out)-5000):])
+		t.Fatalf("commands ended with error %v, want success = %t:\n%s\noutput:\n%s", err, good, commands, out[max(0, len(out)-5000):])
 	}
 	return out
 }

@@ -55,7 +55,7 @@ func bootWithReleaseIn(t *testing.T, dir string) {
 		--register=no --keep-unit --link-journal=no --console=read-only --boot systemd.show_status=no systemd.run=/package.sh`,
 		"sh", t.TempDir(), dir, script)
 	if out, err := boot.CombinedOutput(); err != nil || !strings.Contains(string(out), "all is well") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("want package.sh to succeed and print 'all is well', got error %v and output:\n%s", err, out)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestRealPackage(t *testing.T) {
 	deb := filepath.Join(dir, "ha-dispatcher_1.2.3_"+runtime.GOARCH+".deb")
 	list, err := exec.Command("dpkg-deb", "--contents", deb).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, list)
+		t.Fatalf("list the contents of %s: %v\n%s", deb, err, list)
 	}
 	for _, file := range []string{
 		"-rwxr-xr-x root/root ./usr/bin/ha-dispatcher", "-rw-r--r-- root/root ./usr/lib/systemd/system/ha-dispatcher.service",

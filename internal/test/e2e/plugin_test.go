@@ -215,7 +215,7 @@ func (p *pySpark) logs(ui string) {
 		}
 	}
 	if len(executors) != 3 {
-		p.t.Errorf("%+v", executors)
+		p.t.Errorf("executors in Spark's UI = %+v, want 3 entries", executors)
 	}
 }
 

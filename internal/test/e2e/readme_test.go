@@ -48,7 +48,7 @@ func TestRealReadme(t *testing.T) {
 		cmd.Dir = t.TempDir()
 		cmd.Env = append(spark.Env(), "HA_DISPATCHER_SERVERS="+info.Nodes[0].REST, "PYSPARK_DRIVER_PYTHON_OPTS=-i") // as at a terminal
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-			t.Errorf("%s\n%v\n%s", block, err, out)
+			t.Errorf("want these commands to succeed and print %q:\n%s\ngot error %v and output:\n%s", want, block, err, out)
 		}
 	}
 	if ran != 4 {

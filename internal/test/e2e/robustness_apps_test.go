@@ -130,7 +130,7 @@ func (s *session) shuffle(t *testing.T, addr, app string) {
 		t.Fatal(err)
 	}
 	if answer, err := wire.NewReader(bufio.NewReader(conn), 1<<20, nil).Next(); err != nil || answer.Type != wire.RPCResponse {
-		t.Fatalf("%+v, %v", answer, err)
+		t.Fatalf("the shuffle service answered RegisterExecutor with %+v, %v; want an RPC response", answer, err)
 	}
 }
 

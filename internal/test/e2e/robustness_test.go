@@ -252,7 +252,7 @@ func (c *campaign) heals(t *testing.T) {
 	eventually(t, "all states to be compared", func() string {
 		out, err := c.operator(t.Context(), "ha-dispatcher cluster verify")
 		if strings.Contains(out, "differs") {
-			t.Fatal(out)
+			t.Fatalf("want the same state on all nodes, but 'cluster verify' printed:\n%s", out)
 		}
 		if err != nil {
 			return fmt.Sprint(err, ": ", out)

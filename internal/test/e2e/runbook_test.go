@@ -67,10 +67,10 @@ func restoreByTheBook(t *testing.T, opts devcluster.Options) {
 	}
 	c.ready(t)
 	if out := c.shell(t, "ha-dispatcher cluster snapshot restore "+c.operator(t, 1)+"/backup.snap", false); !strings.Contains(out, "--yes") {
-		t.Error(out)
+		t.Errorf("want an unconfirmed restore to ask for --yes, got:\n%s", out)
 	}
 	if out := c.runbook(t, "Restore a backup", 1); !strings.Contains(out, "3 running") {
-		t.Error(out)
+		t.Errorf("want the restore to report '3 running', got:\n%s", out)
 	}
 	c.ready(t)
 	c.in(t, u, known, "RUNNING")
@@ -265,7 +265,7 @@ func TestCertificatesAreRenewedByTheBook(t *testing.T) {
 	create := func(ca string, to func(id string) string) {
 		t.Helper()
 		if code, out := run(t, "tls", "create", "--dir", filepath.Join(dir, ca), "n1=127.0.0.1", "n2=127.0.0.1", "n3=127.0.0.1"); code != 0 {
-			t.Fatal(out)
+			t.Fatalf("'tls create' exited with %d, want 0:\n%s", code, out)
 		}
 		for _, id := range []string{"n1", "n2", "n3"} {
 			if err := errors.Join(os.RemoveAll(to(id)), os.CopyFS(to(id), os.DirFS(filepath.Join(dir, ca, id)))); err != nil {
@@ -295,7 +295,7 @@ func TestCertificatesAreRenewedByTheBook(t *testing.T) {
 	})
 	for _, sub := range s.subs {
 		if sub.outcome != acknowledged {
-			t.Errorf("%s: %v", sub.name, sub.err)
+			t.Errorf("outcome of submission %s = %s (%v), want it acknowledged", sub.name, sub.outcome, sub.err)
 		}
 	}
 	for i := range c.nodes() { // with only the new files

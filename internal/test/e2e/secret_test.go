@@ -86,7 +86,7 @@ func page(t *testing.T, url string) string {
 	defer r.Body.Close()
 	raw, err := io.ReadAll(r.Body)
 	if err != nil || r.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v", url, r.Status, err)
+		t.Fatalf("GET %s = %s, %v; want 200", url, r.Status, err)
 	}
 	return string(raw)
 }

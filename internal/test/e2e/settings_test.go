@@ -34,7 +34,7 @@ func TestRealSettingsOfFineGrainedMode(t *testing.T) {
 	}
 	archive := filepath.Join(dir, "archive.tgz")
 	if out, err := exec.Command("tar", "-czf", archive, "-C", dir, filepath.Base(file("archived.txt", "archived"))).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("create %s: %v\n%s", archive, err, out)
 	}
 	job := runSpark(t, c, spark, dir, []string{
 		"spark.mesos.coarse=false", "spark.mesos.role=etl", "spark.mesos.constraints=rack:b", "spark.mesos.mesosExecutor.cores=0.5", "spark.task.cpus=2",

@@ -58,7 +58,7 @@ func TestPasswordsAreShownNowhere(t *testing.T) {
 			"command line": c.shell(t, "ha-dispatcher status "+id+"; ha-dispatcher list -o wide", true),
 		} {
 			if at := strings.Index(text, hush); at >= 0 {
-				t.Errorf("%s: %s", what, text[max(0, at-200):at+len(hush)])
+				t.Errorf("%s: want the password hidden, got: %s", what, text[max(0, at-200):at+len(hush)])
 			}
 			if (what == "API" || what == "page") && !strings.Contains(text, "visible") {
 				t.Errorf("%s hides too much: %s", what, text)

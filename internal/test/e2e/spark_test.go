@@ -146,7 +146,7 @@ func TestRealSparkSubmit3OnEachMesos(t *testing.T) {
 		// understand.
 		for _, verb := range []string{"--status", "--kill"} {
 			if output := client.run(t, "--master", mesos, verb, long); strings.Contains(output, "ERROR") || strings.Contains(output, "Error") {
-				t.Errorf("%s:\n%s", verb, output)
+				t.Errorf("want no error from spark-submit %s, got:\n%s", verb, output)
 			}
 		}
 		c.waitState(t, u, long, "KILLED")

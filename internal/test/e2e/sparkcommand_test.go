@@ -101,7 +101,7 @@ func TestRealSparkCommandChangesNothingElse(t *testing.T) {
 			read := func(file string) string {
 				text, err := os.ReadFile(filepath.Join(dir, file))
 				if err != nil {
-					t.Fatalf("%v\n%s", err, out)
+					t.Fatalf("read what the driver recorded: %v\noutput:\n%s", err, out)
 				}
 				return string(text)
 			}
@@ -139,14 +139,14 @@ func sparkCommand(t *testing.T, script string, env ...string) string {
 	cmd.Env = append(env, "PATH="+filepath.Dir(binary(t))+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME=/nonexistent")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("'ha-dispatcher spark' failed to run %q: %v\n%s", script, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }
 
 func TestSparkCommandSetsNoVariableOfSpark(t *testing.T) {
 	if out := sparkCommand(t, `env | grep -E '^(SPARK|PYSPARK|MASTER)'`, "SPARK_CONF_DIR=/etc/spark"); out != "SPARK_CONF_DIR=/etc/spark" {
-		t.Error(out)
+		t.Errorf("Spark's variables = %q, want only SPARK_CONF_DIR=/etc/spark", out)
 	}
 }
 
@@ -175,8 +175,9 @@ func TestSparkCommandReadsAStartupFileThatAScriptNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "modules")
 	check(t, os.WriteFile(file, []byte("echo read"), 0o600))
 	const script = `export BASH_ENV=$FILE; ! false | true || echo "${PIPESTATUS[0]}"; echo last; echo "$_"; bash -c 'echo "$MASTER"'`
-	if out := sparkCommand(t, script, "FILE="+file); out != "1\nlast\nlast\nread\nspark+mesos://127.0.0.1:1" {
-		t.Error(out)
+	const want = "1\nlast\nlast\nread\nspark+mesos://127.0.0.1:1"
+	if out := sparkCommand(t, script, "FILE="+file); out != want {
+		t.Errorf("the script printed %q, want %q", out, want)
 	}
 }
 
@@ -186,7 +187,7 @@ func TestSparkCommandKeepsTheStartupFileOfBash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out := sparkCommand(t, `ha-dispatcher spark bash -c 'echo inner'`, "BASH_ENV=$HOME/my env", "HOME="+dir); out != "read\nread\ninner" {
-		t.Error(out)
+		t.Errorf("the nested shells printed %q, want the lines read, read and inner", out)
 	}
 }
 

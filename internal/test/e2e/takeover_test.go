@@ -75,7 +75,7 @@ func TestRealSparkDispatcherIsTakenOverWithItsRunningDrivers(t *testing.T) {
 		})
 	}
 	if d := c.waitState(t, u, queued, "QUEUED"); len(d.Attempts) != 0 {
-		t.Errorf("%+v", d)
+		t.Errorf("queued driver = %+v, want no attempts", d)
 	}
 
 	// The cluster controls them: one ends by itself, one is killed, and the

@@ -70,7 +70,7 @@ func installThreeHosts(t *testing.T, place func(k int) (addr string, before []st
 		t.Helper()
 		out, err := on(t.Context(), "", commands).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s\n%v\n%s", commands, err, out)
+			t.Fatalf("commands failed with %v:\n%s\noutput:\n%s", err, commands, out)
 		}
 		return string(out)
 	}
@@ -87,7 +87,7 @@ func installThreeHosts(t *testing.T, place func(k int) (addr string, before []st
 		t.Cleanup(func() {
 			syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 			if err := cmd.Wait(); err != nil || t.Failed() {
-				t.Errorf("%s: %v\n%s", host, err, log)
+				t.Errorf("the node on %s ended with error %v; its log:\n%s", host, err, log)
 			}
 		})
 	}
@@ -121,6 +121,6 @@ func installThreeHosts(t *testing.T, place func(k int) (addr string, before []st
 		return ""
 	})
 	if out := run(ask + block(t, page, "ha-dispatcher submit ")); !strings.Contains(out, "\nhello from ") {
-		t.Error(out)
+		t.Errorf("want 'hello from' in the first driver's output, got:\n%s", out)
 	}
 }

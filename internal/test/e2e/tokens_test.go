@@ -34,7 +34,7 @@ func TestTokensByTheBook(t *testing.T) {
 			}
 			out := c.shell(t, "ha-dispatcher submit --server "+c.rest(i)+" --token-file "+c.operator(t, 0)+"/ci.token --command date", good)
 			if !good && !strings.Contains(out, "revoked") {
-				t.Errorf("%s: %s", when, out)
+				t.Errorf("%s: want node %d to say that the token was revoked, got:\n%s", when, i, out)
 			}
 		}
 	}

@@ -17,7 +17,7 @@ func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 	pack := exec.CommandContext(t.Context(), "sh", "-c", `mkdir bin && printf '#!/bin/sh\nORIGIN=archive exec python3 "$@"\n' > bin/python && chmod +x bin/python && tar -czf venv.tar.gz bin`)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("pack the Python environment: %v\n%s", err, out)
 	}
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
@@ -40,7 +40,7 @@ func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), command[0], append(append(command[1:], options...), app)...)
 			cmd.Dir, cmd.Env = dir, spark.Env()
 			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PYTHON archive") {
-				t.Errorf("%v:\n%s", err, out)
+				t.Errorf("want the job to succeed and print 'PYTHON archive', got error %v and output:\n%s", err, out)
 			}
 		})
 	}

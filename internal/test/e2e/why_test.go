@@ -36,13 +36,18 @@ done
 	out = c.shell(t, crash, false)
 	const reason = "status 3: java.lang.Error: no *********(redacted)"
 	if !strings.Contains(out, "ended as FAILED") || !strings.Contains(out, reason) {
-		t.Error(out)
+		t.Errorf("want 'ended as FAILED' and the reason %q, got:\n%s", reason, out)
 	}
 	id := out[:strings.IndexByte(out, ' ')]
 	out = c.shell(t, "ha-dispatcher status "+id+"; ha-dispatcher status --json "+id, true)
-	if strings.Count(out, reason) != 4 || // of the driver and of its attempt
-		!strings.Contains(out, "      at Main.main(Main.java:1)\n") || strings.Contains(out, "tiger") {
-		t.Error(out)
+	if strings.Count(out, reason) != 4 {
+		t.Errorf("want the reason %q 4 times (for the driver and its attempt, in both formats), got:\n%s", reason, out)
+	}
+	if !strings.Contains(out, "      at Main.main(Main.java:1)\n") {
+		t.Errorf("want the stack trace in the status, got:\n%s", out)
+	}
+	if strings.Contains(out, "tiger") {
+		t.Errorf("want the secret hidden in the status, got:\n%s", out)
 	}
 
 	// Like Spark, this one writes the errors of Python to stdout.
@@ -52,6 +57,6 @@ printf '#!/bin/sh\necho "Traceback (most recent call last):\n  File job.py\nKeyE
 chmod +x spark/bin/spark-submit
 ha-dispatcher submit --wait --conf spark.mesos.executor.home=$PWD/spark $PWD/job.py`, false)
 	if !strings.Contains(out, "status 1: KeyError: 1") {
-		t.Error(out)
+		t.Errorf("want the reason 'status 1: KeyError: 1', got:\n%s", out)
 	}
 }

@@ -87,7 +87,7 @@ func report(t T, record reflect.Type, problem string, paths []string, except str
 		}
 	}
 	if len(paths) > 0 {
-		t.Errorf("%s: %s: %s", record, problem, strings.Join(paths, " "))
+		t.Errorf("fields of %s: %s: %s", record, problem, strings.Join(paths, " "))
 	}
 }
 

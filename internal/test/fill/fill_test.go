@@ -31,10 +31,10 @@ func TestMistakesAreFound(t *testing.T) {
 	Written(&got, forgetful(New[record]()), "")
 	want := complaints{
 		"fill.record: Name no longer needs to be an exception",
-		"fill.record: lost: Parts.size",
-		"fill.record: lost: Paused Up",
-		"fill.record: ignored: Parts.size",
-		"fill.record: not set: Parts",
+		"fields of fill.record: lost: Parts.size",
+		"fields of fill.record: lost: Paused Up",
+		"fields of fill.record: ignored: Parts.size",
+		"fields of fill.record: not set: Parts",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)

@@ -41,7 +41,7 @@ func TestCompatibilityTableNamesTests(t *testing.T) {
 		for _, r := range table.rows {
 			rows++
 			if problem := known.problemOf(table.header, r.cells, here, test); problem != "" {
-				t.Errorf("%s:%d: %s", rulesDoc, r.line, problem)
+				t.Errorf("%s:%d: invalid row: %s", rulesDoc, r.line, problem)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func testsOfModule(t *testing.T) packageTests {
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, content, parser.SkipObjectResolution)
 		if err != nil {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("parse %s: %v", path, err)
 			return
 		}
 		dir := filepath.ToSlash(filepath.Dir(path))

@@ -31,7 +31,7 @@ func TestPublicAPINeedsNoInternalType(t *testing.T) {
 		if Within(p.ImportPath, Module) && !isInternal(p.ImportPath) && p.Name != "main" && len(p.GoFiles) > 0 {
 			checked, err := imports.Import(p.ImportPath)
 			if err != nil {
-				t.Fatalf("%s: %v", p.Short(), err)
+				t.Fatalf("import %s: %v", p.Short(), err)
 			}
 			public = append(public, checked)
 		}

@@ -88,7 +88,7 @@ func TestOnlyRequireSkips(t *testing.T) {
 	eachGoFile(t, func(path string, content []byte) {
 		file, err := parser.ParseFile(token.NewFileSet(), path, content, parser.SkipObjectResolution)
 		if err != nil {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("parse %s: %v", path, err)
 			return
 		}
 		for _, declaration := range file.Decls {

@@ -32,7 +32,7 @@ func TestBuildFailureNamesWhatIsMissing(t *testing.T) {
 		t.Run(rule, func(t *testing.T) {
 			err := buildFailure(tc.ctx, tc.err, "noise\nneeds root to install packages: g++\n")
 			if errors.Is(err, ErrUnavailable) != tc.unavailable || !strings.Contains(err.Error(), tc.says) {
-				t.Errorf("got %v", err)
+				t.Errorf("buildFailure = %v, want %q in it and unavailable = %t", err, tc.says, tc.unavailable)
 			}
 		})
 	}
@@ -72,7 +72,7 @@ func TestStragglersAreKnownByTheirEnvironment(t *testing.T) {
 		"zombie":             {"", false},
 	} {
 		if got := belongs([]byte(tc.environ), "/w/x"); got != tc.want {
-			t.Errorf("%s: %v", rule, got)
+			t.Errorf("%s: belongs = %t, want %t", rule, got, tc.want)
 		}
 	}
 }

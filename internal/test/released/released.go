@@ -36,12 +36,12 @@ func Keeps(t TB, name string, today []string) {
 	slices.Sort(today)
 	if Updating() {
 		if err := os.WriteFile(path, []byte(strings.Join(slices.Compact(today), "\n")+"\n"), 0o644); err != nil {
-			t.Fatalf("%v", err)
+			t.Fatalf("record the released names: %v", err)
 		}
 	}
 	released, err := os.ReadFile(path)
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("read the released names: %v", err)
 	}
 	for line := range strings.Lines(string(released)) {
 		if line = strings.TrimSuffix(line, "\n"); !slices.Contains(today, line) {
@@ -101,7 +101,7 @@ func testdata(t TB, name string) string {
 	t.Helper()
 	root, err := lint.Root(t.Context())
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("find the module's root: %v", err)
 	}
 	return filepath.Join(root, "internal/test/released/testdata", name)
 }

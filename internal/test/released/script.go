@@ -35,7 +35,7 @@ func Scripts(t TB) (scripts []*Script) {
 	for _, path := range paths {
 		s, err := readScript(path)
 		if err != nil {
-			t.Fatalf("%v", err)
+			t.Fatalf("read a script: %v", err)
 		}
 		scripts = append(scripts, s)
 	}

@@ -40,11 +40,11 @@ func Subscribe(t T, master string) *Framework {
 	t.Helper()
 	info, err := scheduler.Framework{User: "root", Name: t.Name(), FailoverTimeout: time.Hour, Checkpoint: true}.Info()
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("describe the framework: %v", err)
 	}
 	f := &Framework{t: t, last: make(map[string]mesos.TaskStatus)}
 	if f.Client, err = scheduler.New(scheduler.Config{Master: master, Framework: info, Logger: slog.New(slog.DiscardHandler)}); err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("create the scheduler client: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -92,7 +92,7 @@ func (f *Framework) note(ev scheduler.Event) {
 		f.last[st.TaskID.Value] = st
 		if st.UUID != nil {
 			if err := f.Acknowledge(context.Background(), st.AgentID.GetValue(), st.TaskID.Value, st.UUID); err != nil {
-				f.t.Errorf("%v", err)
+				f.t.Errorf("acknowledge an update of task %s: %v", st.TaskID.Value, err)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (f *Framework) Launch(id string, task mesos.TaskInfo) {
 	f.offers, f.Agent = f.offers[1:], o.AgentID.Value
 	task.Name, task.TaskID.Value, task.AgentID, task.Resources = id, id, o.AgentID, few()
 	if err := f.Accept(context.Background(), []string{o.ID.Value}, []mesos.TaskInfo{task}, 0); err != nil {
-		f.t.Fatalf("%v", err)
+		f.t.Fatalf("launch task %s: %v", id, err)
 	}
 }
 
@@ -134,7 +134,7 @@ func (f *Framework) AwaitOffer(cpus float64) {
 			return
 		}
 		if err := f.Decline(context.Background(), []string{f.offers[0].ID.Value}, 0); err != nil {
-			f.t.Fatalf("%v", err)
+			f.t.Fatalf("decline an offer: %v", err)
 		}
 		f.offers = f.offers[1:]
 	}
@@ -199,6 +199,6 @@ func (f *Framework) Reaches(id string, want mesos.TaskState) mesos.TaskStatus {
 func (f *Framework) KillTask(id string, grace time.Duration) {
 	f.t.Helper()
 	if err := f.Kill(context.Background(), id, f.Agent, &grace); err != nil {
-		f.t.Fatalf("%v", err)
+		f.t.Fatalf("kill task %s: %v", id, err)
 	}
 }

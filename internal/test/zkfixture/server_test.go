@@ -42,7 +42,7 @@ func TestRealServerKeepsItsDataOverACrash(t *testing.T) {
 	}
 	defer c.Close()
 	if data, _, err := c.Get("/a"); err != nil || string(data) != "kept" {
-		t.Errorf("got %q, %v", data, err)
+		t.Errorf("/a after the crash = %q, %v; want 'kept'", data, err)
 	}
 	if err := server.Restart(t.Context()); err == nil {
 		t.Error("a running server was restarted")
@@ -52,6 +52,6 @@ func TestRealServerKeepsItsDataOverACrash(t *testing.T) {
 func TestAMissingServerIsUnavailable(t *testing.T) {
 	t.Setenv(zkfixture.JarsEnv, t.TempDir())
 	if _, err := zkfixture.Start(t.Context(), t.TempDir()); !errors.Is(err, fixture.ErrUnavailable) {
-		t.Errorf("got %v", err)
+		t.Errorf("Start without jars returned %v, want ErrUnavailable", err)
 	}
 }

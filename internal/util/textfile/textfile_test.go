@@ -32,7 +32,7 @@ func TestLinesAreTheSameHoweverTheFileWasSaved(t *testing.T) {
 		"UTF-16BE":     inUTF16(binary.BigEndian, "\ufeff"+crlf),
 	} {
 		if got, err := Lines([]byte(saved)); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: %v, %v", name, got, err)
+			t.Errorf("%s: Lines = %v, %v; want %v", name, got, err, want)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestOtherEncodingsAreRefusedWithoutQuotingTheLine(t *testing.T) {
 	} {
 		_, err := Lines([]byte(c.saved))
 		if want := c.line + ": the encoding is not supported; save the file as UTF-8"; err == nil || err.Error() != want {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("%s: got error %v, want %q", c.name, err, want)
 		}
 	}
 }
@@ -53,6 +53,6 @@ func TestOtherEncodingsAreRefusedWithoutQuotingTheLine(t *testing.T) {
 // 0.3.0 accepted tokens and values in any 8-bit encoding.
 func TestBytesThatAreNotUTF8StayAsTheyAre(t *testing.T) {
 	if got, err := Lines([]byte("# caf\xe9\n\xe9t\xe9\n")); err != nil || !slices.Equal(got, []Line{{2, "\xe9t\xe9"}}) {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Lines = %#v, %v; want only line 2, with its bytes unchanged", got, err)
 	}
 }

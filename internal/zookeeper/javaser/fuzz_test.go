@@ -28,7 +28,7 @@ func FuzzDecode(f *testing.F) {
 		v, err := Decode(data, Limits{Values: 100_000})
 		if err != nil {
 			if !errors.As(err, new(*SyntaxError)) {
-				t.Fatalf("%T: %v", err, err)
+				t.Fatalf("Decode failed with %T (%v), want a SyntaxError", err, err)
 			}
 			return
 		}

@@ -29,7 +29,7 @@ func decoded(t testing.TB, name string) Value {
 	t.Helper()
 	v, err := Decode(sample(t, name), Limits{})
 	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("decode %s: %v", name, err)
 	}
 	return v
 }
@@ -58,7 +58,7 @@ func at(t testing.TB, v Value, path string) Value {
 
 func TestAStringIsRead(t *testing.T) {
 	if got := decoded(t, "framework-id-3.5.1"); got != "11111111-2222-3333-4444-555555555555-0000" {
-		t.Errorf("got %#v", got)
+		t.Errorf("framework ID = %#v, want 11111111-2222-3333-4444-555555555555-0000", got)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestAQueuedDriverOfSparkIsRead(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			v := decoded(t, "queued-"+version)
 			if ClassName(v) != "org.apache.spark.deploy.mesos.MesosDriverDescription" {
-				t.Fatal(ClassName(v))
+				t.Fatalf("class = %s, want Spark's MesosDriverDescription", ClassName(v))
 			}
 			if at(t, v, "name") != "python" || at(t, v, "jarUrl") != "http://repo.example/jobs/job.py" ||
 				at(t, v, "supervise") != false || at(t, v, "cores") != 1.0 || at(t, v, "command.mainClass") != "" {
@@ -118,7 +118,7 @@ func TestALaunchedDriverOfSparkIsRead(t *testing.T) {
 	}
 	for field, want := range map[string]int{"classPathEntries": 2, "libraryPathEntries": 2, "javaOpts": 11} {
 		if got, err := StringSlice(at(t, v, "driverDescription.command."+field)); err != nil || len(got) != want {
-			t.Errorf("%s: %q, %v", field, got, err)
+			t.Errorf("%s = %q, %v; want %d strings", field, got, err, want)
 		}
 	}
 	env, err := StringMap(at(t, v, "driverDescription.command.environment"))
@@ -159,7 +159,7 @@ func TestTheCollectionsOfScala213AreRead(t *testing.T) {
 		"array with text": {at(t, launched, "driverDescription.command.arguments"), []string{"--date", "2026-11-22", "x y z", "$HOME"}},
 	} {
 		if got, err := StringSlice(c.v); err != nil || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s: %q, %v", what, got, err)
+			t.Errorf("%s: StringSlice = %q, %v; want %q", what, got, err, c.want)
 		}
 	}
 	if opts, err := StringSlice(at(t, launched, "driverDescription.command.javaOpts")); err != nil || len(opts) != 11 || opts[10] != "-Dquoted=a b" {
@@ -200,7 +200,7 @@ func TestADamagedCollectionOfScala213IsRefused(t *testing.T) {
 		"smaller than any": proxy([]byte{128, 0, 0, 0}, "a"),
 	} {
 		if got, err := StringSlice(v); !errors.As(err, new(*TypeError)) {
-			t.Errorf("%s: %q, %v", what, got, err)
+			t.Errorf("%s: StringSlice = %q, %v; want a TypeError", what, got, err)
 		}
 		if got, err := StringMap(v); !errors.As(err, new(*TypeError)) {
 			t.Errorf("%s as a map: %q, %v", what, got, err)
@@ -300,7 +300,7 @@ func TestModifiedUTF8(t *testing.T) {
 		{"lone surrogate", "\uFFFDx", []byte{0xed, 0xa0, 0xbd, 'x'}},
 	} {
 		if got, ok := decodeUTF(c.raw); !ok || got != c.want {
-			t.Errorf("%s: %q, %v", c.name, got, ok)
+			t.Errorf("%s: decodeUTF = %q, %t; want %q", c.name, got, ok, c.want)
 		}
 	}
 	for _, raw := range [][]byte{{0}, {0xc3}, {0xe2, 0x82}, {0xff}, {0xf0, 0x9f, 0x98, 0x80}} {
@@ -366,7 +366,7 @@ func TestLimitsHold(t *testing.T) {
 	data := sample(t, "launched-3.5.1")
 	for name, l := range map[string]Limits{"bytes": {Bytes: 100}, "depth": {Depth: 3}, "values": {Values: 50}} {
 		if _, err := Decode(data, l); !errors.Is(err, ErrLimit) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Decode with a low limit on %s returned %v, want ErrLimit", name, err)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func TestAValueOfAnotherClassIsATypeError(t *testing.T) {
 		"numbers in a sequence": second(StringSlice(&Array{Class: &Class{Name: "[I"}, Items: []Value{int32(1)}})),
 	} {
 		if !errors.As(err, new(*TypeError)) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got error %v, want a TypeError", name, err)
 		}
 	}
 }

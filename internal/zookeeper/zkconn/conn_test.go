@@ -23,12 +23,12 @@ func TestASilentServerIsGivenUp(t *testing.T) {
 	defer l.Close()
 	_, err = zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{l.Addr().String()}, Wait: 100 * time.Millisecond})
 	if !errors.Is(err, zkconn.ErrUnreachable) {
-		t.Errorf("got %v", err)
+		t.Errorf("dialing a silent server returned %v, want ErrUnreachable", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
 	if _, err := zkconn.Dial(ctx, zkconn.Config{Servers: []string{l.Addr().String()}}); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("a canceled Dial returned %v, want context.Canceled", err)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestRequestsToARealZooKeeperEndWithTheContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := c.Get("/nothing"); !errors.Is(err, zkconn.ErrNoNode) {
-		t.Errorf("got %v", err)
+		t.Errorf("Get of a missing node returned %v, want ErrNoNode", err)
 	}
 	server.Freeze()
 	defer server.Thaw()

@@ -139,7 +139,7 @@ func TestElectionInARealZooKeeperIsFollowed(t *testing.T) {
 	changes = follow(ctx, d, leader)
 	cancel()
 	if o := <-changes; !errors.Is(o.err, context.Canceled) {
-		t.Errorf("got %v, %v", o.masters, o.err)
+		t.Errorf("canceled detection = %v, %v; want context.Canceled", o.masters, o.err)
 	}
 }
 
@@ -235,7 +235,7 @@ func TestLostRealServerIsAnErrorAndAskingAgainGoesOn(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		if o := <-follow(ctx, d, nil); !errors.Is(o.err, context.DeadlineExceeded) && !errors.Is(o.err, zkconn.ErrUnreachable) {
-			t.Errorf("got %v, %v", o.masters, o.err)
+			t.Errorf("detection without a server = %v, %v; want a timeout or ErrUnreachable", o.masters, o.err)
 		}
 	})
 }

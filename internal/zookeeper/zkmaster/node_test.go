@@ -114,7 +114,7 @@ func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
 		_, checks := n.Ready(t.Context())
 		text := fmt.Sprint(checks)
 		if strings.Contains(text, password) {
-			t.Fatal(text)
+			t.Fatalf("readiness checks = %s, want the password hidden", text)
 		}
 		return strings.Contains(text, "not subscribed to mesos at zk://user:***@")
 	})

@@ -138,6 +138,6 @@ func TestAnImportThatLosesItsLeaderIsRepeatedAndNothingIsLostOrTwice(t *testing.
 		t.Errorf("%d runs of %d drivers", len(runs), small)
 	}
 	if n := leader.Inside().State().Counts(); n.Waiting != large || n.Finished != small {
-		t.Errorf("%+v", n)
+		t.Errorf("counts = %+v, want %d waiting and %d finished", n, large, small)
 	}
 }

@@ -42,7 +42,7 @@ func checkPython(t *testing.T, p *Plan, further map[string]string) {
 	}
 	maps.Copy(want.SparkProperties, further)
 	if diff := cmp.Diff(want, find(t, p, "python").Submission); diff != "" {
-		t.Error(diff)
+		t.Errorf("submission of the Python driver (-want +got):\n%s", diff)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestATreeOfScala213IsUnderstood(t *testing.T) {
 	p := planOf(t, sample(t, "3.5.1-scala2.13"))
 	if len(p.Quarantine)+len(p.Notes) > 0 || len(p.Drivers) != 7 {
 		for _, q := range p.Quarantine {
-			t.Error(q.Path, q.Reason)
+			t.Errorf("%s was quarantined, want it decoded: %s", q.Path, q.Reason)
 		}
 		t.Fatalf("%d drivers, notes %v", len(p.Drivers), p.Notes)
 	}
@@ -141,7 +141,7 @@ func TestNodesThatCannotBeUnderstoodAreKeptApart(t *testing.T) {
 	}
 	for _, q := range p.Quarantine {
 		if q.Reason == "" || !reflect.DeepEqual(q.Data, damaged[strings.TrimPrefix(q.Path, "/d/")]) {
-			t.Errorf("%+v", q)
+			t.Errorf("quarantined node = %+v, want a reason and its original data", q)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func TestTheAttemptIsReadFromTheTask(t *testing.T) {
 	for task, want := range map[string]int{"d": 0, "d-retry-1": 1, "d-retry-17": 17, "d-retry-0": -1, "d-retry-": -1, "d-retry-x": -1, "e": -1, "e-retry-1": -1, "d-retry-99999999999": -1} {
 		got, err := attemptOf("d", task, nil)
 		if (err == nil) != (want >= 0) || err == nil && int(got) != want {
-			t.Errorf("%s: %d, %v", task, got, err)
+			t.Errorf("attemptOf(%q) = %d, %v; want %d (-1 means an error)", task, got, err, want)
 		}
 	}
 }
@@ -179,7 +179,7 @@ func TestSources(t *testing.T) {
 		{"zk://u:p/@w@h1", "/x", Source{Servers: []string{"h1:2181"}, User: "u", Password: "p/@w", Dir: "/x"}},
 	} {
 		if got, err := ParseSource(c.url, c.dir); err != nil || !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s %s: %+v, %v", c.url, c.dir, got, err)
+			t.Errorf("ParseSource(%q, %q) = %+v, %v; want %+v", c.url, c.dir, got, err, c.want)
 		}
 	}
 	for _, c := range [][2]string{{"h1:2181", ""}, {"zk://", ""}, {"zk://h1", "relative"}, {"zk://h1", "/"}, {"zk://h1", "/a/"}, {"zk://h1", "/a//b"}, {"zk://h1//x", ""}, {"zk://u@h1", ""}} {

@@ -55,14 +55,14 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	o.DryRun = false
 	r, err = Run(ctx, o, c)
 	if err != nil || !r.Complete || r.Already || r.FrameworkID != framework || len(r.Quarantine) > 0 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run = %+v, %v; want a complete first import of framework %s, with nothing quarantined", r, err, framework)
 	}
 	want := strings.Fields("0001 0002 0003 0004 0005 0006 0007 0008 0009 0010 0011")
 	if got := lines(r.Imported); !reflect.DeepEqual(got, want) {
 		t.Errorf("imported %v", got)
 	}
 	if text := textOf(t, r); !strings.Contains(text, "taken over: 11") || !strings.Contains(text, "not in ZooKeeper") {
-		t.Error(text)
+		t.Errorf("want 'taken over: 11' and 'not in ZooKeeper' in the report, got:\n%s", text)
 	}
 
 	// Running tasks are adopted under the old framework id.
@@ -73,15 +73,15 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 		})
 	}
 	if fw := n.State().Framework(); fw.ID != framework || fw.State != fsm.FrameworkSubscribed {
-		t.Errorf("%+v", fw)
+		t.Errorf("framework = %+v, want %s to be subscribed", fw, framework)
 	}
 	if d, _ := n.State().Driver(relaunched); d.Current().TaskID != relaunched+"-retry-1" || d.Retries != 1 || d.Current().Number != 1 {
-		t.Errorf("%+v", d)
+		t.Errorf("relaunched driver has %d retries and attempt %+v, want 1 retry and attempt 1 with task %s-retry-1", d.Retries, d.Current(), relaunched)
 	}
 	// A supervised driver whose task is unknown to Mesos is retried. Its two
 	// CPUs are not available.
 	if d := awaitState(t, n, vanished, fsm.DriverRetrying); d.Retries != 1 || d.Current().TaskID != vanished {
-		t.Errorf("%+v", d)
+		t.Errorf("driver with an unknown task has %d retries and task %s, want 1 and %s", d.Retries, d.Current().TaskID, vanished)
 	}
 	checkWaiting(t, n.State().View())
 
@@ -136,7 +136,7 @@ func checkWaiting(t *testing.T, v *fsm.View) {
 		t.Errorf("retries %v, want %v", retries, want)
 	}
 	if d, _ := v.Driver("driver-20261122141146-0003"); d.WaitSeconds != 32 || d.LastStatus().Message != "Command exited with status 1" {
-		t.Errorf("%+v", d)
+		t.Errorf("retrying driver waits %ds after %+v, want 32s after 'Command exited with status 1'", d.WaitSeconds, d.LastStatus())
 	}
 }
 
@@ -150,27 +150,36 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 	n, c := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
 	o := options(server, DefaultDir)
 	r, err := Run(t.Context(), o, c)
-	if !errors.Is(err, ErrQuarantine) || len(r.Quarantine) != 2 || r.Complete || n.State().Counts() != (fsm.Counts{}) {
-		t.Fatalf("%+v, %v", r, err)
+	if !errors.Is(err, ErrQuarantine) || len(r.Quarantine) != 2 || r.Complete {
+		t.Fatalf("Run = %+v, %v; want an incomplete import with 2 quarantined drivers, and ErrQuarantine", r, err)
+	}
+	if n.State().Counts() != (fsm.Counts{}) {
+		t.Fatalf("counts after the refused import = %+v, want no drivers", n.State().Counts())
 	}
 	if text := textOf(t, r); !strings.Contains(text, "driver-bad  the node cannot be read") || !strings.Contains(text, "has not taken over") {
-		t.Error(text)
+		t.Errorf("want the report to say that driver-bad cannot be read and that the cluster has not taken over, got:\n%s", text)
 	}
 	o.Partial = true
 	full := errors.New("no space")
 	o.Quarantined = func([]Quarantined) error { return full }
-	if r, err := Run(t.Context(), o, c); !errors.Is(err, full) || r.Complete || n.State().Counts() != (fsm.Counts{}) {
-		t.Fatalf("%+v, %v", r, err)
+	r, err = Run(t.Context(), o, c)
+	if !errors.Is(err, full) || r.Complete {
+		t.Fatalf("Run = %+v, %v; want an incomplete import and the error %q", r, err, full)
+	}
+	if n.State().Counts() != (fsm.Counts{}) {
+		t.Fatalf("counts after the quarantine could not be saved = %+v, want no drivers", n.State().Counts())
 	}
 	var kept []Quarantined
 	o.Quarantined = func(q []Quarantined) error { kept = q; return nil }
 	r, err = Run(t.Context(), o, c)
 	if err != nil || !r.Complete || len(kept) != len(r.Quarantine) || len(r.Imported) != r.Drivers-len(kept) {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run = %+v, %v; want a complete import of all but the %d drivers that were saved in quarantine", r, err, len(kept))
 	}
-	if string(kept[0].Data) != "garbage" || kept[1].Driver == nil || kept[1].Driver.Submission.SparkProperties["spark.app.name"] != "urgent one" ||
-		!strings.Contains(kept[1].Reason, "queue") {
-		t.Errorf("%+v", kept)
+	if string(kept[0].Data) != "garbage" {
+		t.Errorf("data of the first quarantined node = %q, want 'garbage'", kept[0].Data)
+	}
+	if kept[1].Driver == nil || kept[1].Driver.Submission.SparkProperties["spark.app.name"] != "urgent one" || !strings.Contains(kept[1].Reason, "queue") {
+		t.Errorf("second quarantined node = %+v, want the driver 'urgent one', refused for its queue", kept[1])
 	}
 }
 
@@ -181,12 +190,17 @@ func TestARunningDriverIsAdoptedEvenIfItCouldNotBeLaunchedHere(t *testing.T) {
 	running := api.ImportDriver{ID: "driver-1", Submission: odd, State: "RUNNING", TaskID: "driver-1", Cores: 2, MemoryMiB: 500}
 	queued := api.ImportDriver{ID: "driver-2", Submission: odd, State: "QUEUED"}
 	reply, err := c.Import(t.Context(), api.ImportRequest{FrameworkID: "fw", Complete: true, Drivers: []api.ImportDriver{running, queued}})
-	if err != nil || reply.Complete || reply.Drivers[0].Outcome != api.ImportImported || len(reply.Drivers[0].Warnings) == 0 ||
-		reply.Drivers[1].Outcome != api.ImportRefused || !strings.Contains(reply.Drivers[1].Reason, "queue") {
-		t.Fatalf("%+v, %v", reply, err)
+	if err != nil || reply.Complete {
+		t.Fatalf("Import = %+v, %v; want an incomplete import and no error", reply, err)
+	}
+	if reply.Drivers[0].Outcome != api.ImportImported || len(reply.Drivers[0].Warnings) == 0 {
+		t.Fatalf("running driver = %+v, want it imported with a warning", reply.Drivers[0])
+	}
+	if reply.Drivers[1].Outcome != api.ImportRefused || !strings.Contains(reply.Drivers[1].Reason, "queue") {
+		t.Fatalf("queued driver = %+v, want it refused for its queue", reply.Drivers[1])
 	}
 	if d, _ := n.State().Driver("driver-1"); d.State != fsm.DriverRunning || d.Cores != 2 || d.MemMiB != 500 || d.Name != "odd" {
-		t.Errorf("%+v", d)
+		t.Errorf("adopted driver = %+v, want 'odd' running with 2 cores and 500 MiB", d)
 	}
 }
 
@@ -198,7 +212,7 @@ func TestAnotherFrameworkInARealZooKeeperIsRefused(t *testing.T) {
 	must(t, n.Service().CompleteImport(t.Context(), "another"))
 	r, err := Run(t.Context(), options(server, DefaultDir), c)
 	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "awaitMigration") || len(r.Imported) > 0 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Run = %+v, %v; want nothing imported, and ErrInUse with a mention of awaitMigration", r, err)
 	}
 	if _, err := c.Import(t.Context(), api.ImportRequest{FrameworkID: oldUUID, Complete: true}); err == nil || !strings.Contains(err.Error(), "another") {
 		t.Errorf("complete: %v", err)
@@ -235,7 +249,7 @@ func TestLivingDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 	} {
 		answer, status = c.answer, c.status
 		if alive, err := o.Connected(t.Context(), oldUUID+"-0000"); err != nil || alive != c.alive {
-			t.Errorf("%s: %v, %v", name, alive, err)
+			t.Errorf("%s: Connected = %t, %v; want %t", name, alive, err, c.alive)
 		}
 	}
 	answer, status = "no", http.StatusForbidden
@@ -272,7 +286,7 @@ func TestLivingDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 func TestEmptyRealZooKeeperIsSaid(t *testing.T) {
 	server := zkfixture.Require(t)
 	if _, err := Run(t.Context(), options(server, "/nothing"), &memory{}); !errors.Is(err, ErrNoTree) {
-		t.Errorf("got %v", err)
+		t.Errorf("Run on a missing directory returned %v, want ErrNoTree", err)
 	}
 }
 

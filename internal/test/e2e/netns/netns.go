@@ -47,7 +47,7 @@ func Require(t TB, hosts int) *Network {
 	n := fixture.Require(t, func() (*Network, error) { return New(hosts) })
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
-			t.Errorf("%v", err)
+			t.Errorf("remove the network namespaces: %v", err)
 		}
 	})
 	return n

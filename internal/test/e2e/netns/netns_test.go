@@ -101,6 +101,6 @@ func TestForward(t *testing.T) {
 	defer c.Close()
 	c.Write([]byte("hello\n"))
 	if got, err := bufio.NewReader(c).ReadString('\n'); got != "echo hello\n" {
-		t.Errorf("%q %v", got, err)
+		t.Errorf("forwarded reply = %q, %v; want the line 'echo hello'", got, err)
 	}
 }
