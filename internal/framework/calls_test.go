@@ -70,7 +70,7 @@ func TestLaunchesAndKillsAreFollowedIfTheirChangesWereMissed(t *testing.T) {
 }
 
 // Only its own status can report that an unknown task has ended.
-func TestATaskThatNobodyKnowsIsKilledForABoundedTime(t *testing.T) {
+func TestKillsOfAnUnknownTaskAreRetriedForALimitedTime(t *testing.T) {
 	run(t, nil, func(r *rig) {
 		m := r.subscribe()
 		const silent = "not even \xff is known"

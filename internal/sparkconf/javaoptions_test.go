@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestJavaProperties(t *testing.T) {
+func TestPropertiesAreParsedFromJavaOptions(t *testing.T) {
 	for options, want := range map[string]map[string]string{
 		"":                                            {},
 		"-Xmx1g -Dother=1 -verbose":                   {},

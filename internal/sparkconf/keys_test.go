@@ -133,7 +133,7 @@ func TestRemarksNameKeysThatAreUnknownOrReplaced(t *testing.T) {
 	}
 }
 
-func TestEdits(t *testing.T) {
+func TestEditsReturnsTheEditDistance(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		want int
@@ -144,7 +144,7 @@ func TestEdits(t *testing.T) {
 	}
 }
 
-func TestADefaultOfTheDriversIsCheckedAsWhatItStandsFor(t *testing.T) {
+func TestADriverDefaultIsValidatedLikeThePropertyItSets(t *testing.T) {
 	got := Check(New(map[string]string{
 		"spark.mesos.dispatcher.driverDefault.spark.mesos.coarse":        "maybe",
 		"spark.mesos.dispatcher.driverDefault.spark.mesos.containerizer": "mesos",

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestParsePropertiesSyntax(t *testing.T) {
+func TestParsePropertiesAcceptsJavasSyntax(t *testing.T) {
 	for name, tc := range map[string]struct {
 		text string
 		want map[string]string

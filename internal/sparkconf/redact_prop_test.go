@@ -119,7 +119,7 @@ func check(t *rapid.T, write func(name, secret string) string, secret string) {
 	}
 }
 
-func TestWhatHoldsNoSecretIsUnchanged(t *testing.T) {
+func TestTextWithoutSecretsIsUnchanged(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := anyWords(t, "text")
 		if got := Redact(DefaultRedaction, text); got != text {

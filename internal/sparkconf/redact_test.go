@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSecretsInTexts(t *testing.T) {
+func TestSecretsInTextAreHidden(t *testing.T) {
 	const hidden = RedactedText
 	for text, want := range map[string]string{
 		"":                           "",
@@ -113,7 +113,7 @@ func TestPasswordsAndSignaturesOfURLsAreHidden(t *testing.T) {
 	}
 }
 
-func TestSecretsInCommandLines(t *testing.T) {
+func TestSecretsInCommandLinesAreHidden(t *testing.T) {
 	const hidden = RedactedText
 	for line, want := range map[string]string{
 		"":                                 "",

@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestParseMemory(t *testing.T) {
+func TestMemorySizesAreParsedWithTheirUnits(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "1": 1, "1048576": 1 << 20, "1k": 1 << 10, "1KB": 1 << 10, "512m": 512 << 20, "2g": 2 << 30, "2GB": 2 << 30,
 		"1t": 1 << 40, "1pb": 1 << 50, " 5b ": 5,
@@ -34,7 +34,7 @@ func TestParseMemory(t *testing.T) {
 	}
 }
 
-func TestParseTime(t *testing.T) {
+func TestDurationsAreParsedWithTheirUnits(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"120": 120 * time.Second, "120s": 120 * time.Second, "10ms": 10 * time.Millisecond, "7us": 7 * time.Microsecond,
 		"2m": 2 * time.Minute, "2MIN": 2 * time.Minute, "3h": 3 * time.Hour, "1d": 24 * time.Hour, " 1s ": time.Second,
@@ -53,7 +53,7 @@ func TestParseTime(t *testing.T) {
 	}
 }
 
-func TestParseNumbersBooleansLists(t *testing.T) {
+func TestNumbersBooleansAndListsAreParsed(t *testing.T) {
 	for text, want := range map[string]float64{
 		"1": 1, " 0.5 ": 0.5, "-2": -2, "+2": 2, "1e3": 1000, ".5": 0.5, "5.": 5, "1.5d": 1.5, "2F": 2, "1e1f": 10, "0x1p3": 8, "0x1p3d": 8,
 	} {

@@ -11,7 +11,7 @@ import (
 )
 
 // An agent restarts while it fetches the files of a driver, which is then launched again.
-func TestAgentRestartsBeforeADriverHasItsFilesOnEachMesos(t *testing.T) {
+func TestADriverIsRelaunchedIfItsAgentRestartsDuringTheFetchOnEachMesos(t *testing.T) {
 	t.Run("embedded", func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		interruptFetch(t, c, func(d *fsm.Driver) {

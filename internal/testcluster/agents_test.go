@@ -12,9 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
-// TestAgentsWithoutLeaderAndWithoutMesos: every node lists the agents with what runs there, also when two
+// Every node lists the agents with what runs there, also when two
 // nodes of three are gone, and when the Mesos master is.
-func TestAgentsWithoutLeaderAndWithoutMesos(t *testing.T) {
+func TestAgentsAreListedWithoutALeaderAndWithoutMesos(t *testing.T) {
 	h := newHosting(t, testcluster.Options{})
 	leader := h.Ready()
 	id := h.Submit(leader, testcluster.Submission{Key: "d", Command: h.Journal.Until("d")})

@@ -250,9 +250,9 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 	h.Same()
 }
 
-// TestAClientThatStaysAway checks that a silent driver loses its executors, and
+// TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats checks that a silent driver loses its executors, and
 // that one that returns in time keeps them.
-func TestAClientThatStaysAway(t *testing.T) {
+func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	stays, goes := application("stays"), application("goes")
@@ -292,9 +292,9 @@ func TestAClientThatStaysAway(t *testing.T) {
 	}
 }
 
-// TestNoApplicationEndsBecauseTheClusterWasAway stops all nodes for longer than
+// TestAClusterOutageDoesNotCountTowardTheFailoverTimeout stops all nodes for longer than
 // the failover timeout.
-func TestNoApplicationEndsBecauseTheClusterWasAway(t *testing.T) {
+func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	a := application("app")

@@ -23,7 +23,7 @@ func hoursApart(d *dispatcher.Config, r *raftstore.Config) {
 // The clocks of the nodes are hours apart. A driver fails under one leader, and
 // the next one retries it after its back-off of a second or two, whichever
 // nodes they are.
-func TestClocksOfTheNodesDiffer(t *testing.T) {
+func TestClockSkewDoesNotDelayARetry(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: hoursApart})
 	c.Ready()
 	for i, pair := range [][2]int{{0, 2}, {2, 0}, {0, 1}} {

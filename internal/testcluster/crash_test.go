@@ -31,9 +31,9 @@ func TestDriversOutliveTheirLeader(t *testing.T) {
 	})
 }
 
-// TestLeaderCrashAtEveryPlaceOfALaunch crashes the leader at each step of a
+// TestADriverRunsOnceWhereverTheLeaderCrashesInItsLaunch crashes the leader at each step of a
 // launch, and expects exactly one process in the end.
-func TestLeaderCrashAtEveryPlaceOfALaunch(t *testing.T) {
+func TestADriverRunsOnceWhereverTheLeaderCrashesInItsLaunch(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{
 		dispatcher.FailSubmitted,       // acknowledged, nothing launched
@@ -82,9 +82,9 @@ func startedAttempts(d *fsm.Driver) int {
 	return n
 }
 
-// TestLeaderCrashAfterStatusOfTheEnd crashes the leader when a driver's last
+// TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless crashes the leader when a driver's last
 // update is committed but not acknowledged; the next leader gets it again.
-func TestLeaderCrashAfterStatusOfTheEnd(t *testing.T) {
+func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{dispatcher.FailStatusReceived, dispatcher.FailStatusCommitted} {
 		t.Run(place, func(t *testing.T) {
@@ -107,9 +107,9 @@ func TestLeaderCrashAfterStatusOfTheEnd(t *testing.T) {
 	}
 }
 
-// TestLeaderCrashBetweenKillAndKILL crashes the leader when the kill is
+// TestTheNextLeaderSendsACommittedKillOfADriver crashes the leader when the kill is
 // committed but not sent.
-func TestLeaderCrashBetweenKillAndKILL(t *testing.T) {
+func TestTheNextLeaderSendsACommittedKillOfADriver(t *testing.T) {
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		c := testcluster.New(t, opts)
 		leader := c.Ready()

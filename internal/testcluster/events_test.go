@@ -24,8 +24,8 @@ func tell(c *testcluster.Cluster, events ...string) {
 	}
 }
 
-// TestEveryNodeTellsWhatHappened: the leader is killed and comes back.
-func TestEveryNodeTellsWhatHappened(t *testing.T) {
+// The leader is killed and comes back.
+func TestEveryNodeReportsTheEvents(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	old := c.Ready()
 	tell(c, "leader elected: "+old.ID+", term ")

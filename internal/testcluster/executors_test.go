@@ -51,7 +51,7 @@ func (h *hosting) runs(executor string) {
 
 // An acknowledged request to scale takes effect wherever the leader dies, and no
 // executor is started twice.
-func TestLeaderCrashAtEveryPlaceOfScaling(t *testing.T) {
+func TestScalingTakesEffectWhereverTheLeaderCrashes(t *testing.T) {
 	h, before := scaled(t, 1)
 	n := int64(1)
 	for _, place := range []string{
@@ -67,7 +67,7 @@ func TestLeaderCrashAtEveryPlaceOfScaling(t *testing.T) {
 	}
 }
 
-func TestLeaderCrashBetweenKillOfAnExecutorAndKILL(t *testing.T) {
+func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
 	h, before := scaled(t, 3)
 	h.scale("a", 2)
 	h.crashes(backend.FailKillCommitted, func() {
@@ -78,7 +78,7 @@ func TestLeaderCrashBetweenKillOfAnExecutorAndKILL(t *testing.T) {
 }
 
 // Its last status is not lost, and it is replaced once.
-func TestLeaderCrashWhenAnExecutorEnds(t *testing.T) {
+func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 	for _, place := range []string{backend.FailStatusReceived, backend.FailStatusCommitted} {
 		t.Run(place, func(t *testing.T) {
 			h, before := scaled(t, 2)
@@ -95,7 +95,7 @@ func TestLeaderCrashWhenAnExecutorEnds(t *testing.T) {
 	}
 }
 
-func TestTheEndOfAnApplicationGoesOnWithTheNextLeader(t *testing.T) {
+func TestTheNextLeaderFinishesStoppingAnApplication(t *testing.T) {
 	h, pids := scaled(t, 2)
 	h.crashes(backend.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
 	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Live == 0 })
@@ -103,7 +103,7 @@ func TestTheEndOfAnApplicationGoesOnWithTheNextLeader(t *testing.T) {
 }
 
 // The old executor ends although it has been replaced.
-func TestAnAgentThatComesBackWithAnExecutorThatWasReplaced(t *testing.T) {
+func TestAReplacedExecutorIsKilledWhenItsAgentReturns(t *testing.T) {
 	h, before := scaled(t, 1)
 	old, _ := h.Ready().State().Executor("a", "0")
 	h.Do(h.Mesos.LoseAgent(old.AgentID))

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
-// TestNextLeaderExplainsAFailure: the leader dies when it has read why a driver failed, but has
+// The leader dies when it has read why a driver failed, but has
 // not committed it.
 func TestNextLeaderExplainsAFailure(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{})
@@ -23,8 +23,8 @@ func TestNextLeaderExplainsAFailure(t *testing.T) {
 	c.Same()
 }
 
-// TestAFailureMayBeInStdout: many programs print their errors there.
-func TestAFailureMayBeInStdout(t *testing.T) {
+// Many programs print their errors there.
+func TestTheReasonForAFailureIsAlsoFoundInStdout(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{})
 	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "echo ERROR: no database; exit 3"})
 	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })

@@ -25,7 +25,7 @@ func frameworks(t *testing.T, c *testcluster.Cluster) {
 }
 
 // Mesos knows the framework, but the leader dies before this is committed.
-func TestLeaderDiesWhileTheFrameworkIsRegistered(t *testing.T) {
+func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
 	var trap *testcluster.Trap
 	c := testcluster.New(t, testcluster.Options{Memory: true, Before: func(c *testcluster.Cluster) {
 		trap = c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
@@ -36,7 +36,7 @@ func TestLeaderDiesWhileTheFrameworkIsRegistered(t *testing.T) {
 }
 
 // The same for the framework of an application.
-func TestLeaderDiesWhileAnApplicationIsRegistered(t *testing.T) {
+func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	trap := h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)

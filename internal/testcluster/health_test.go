@@ -18,7 +18,7 @@ func ready(t *testing.T, n *testcluster.Node) bool {
 
 // The next leader cannot reach Mesos, and no node still reports that it is
 // ready.
-func TestNobodyIsReadyWithoutASubscription(t *testing.T) {
+func TestNoNodeIsReadyWithoutASubscription(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{})
 	leader := c.Ready()
 	others := c.Others(leader)

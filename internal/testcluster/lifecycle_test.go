@@ -9,9 +9,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
-// TestKillInEveryState checks the response and the effect of a kill in each
+// TestADriverCanBeKilledInEveryState checks the response and the effect of a kill in each
 // state of a driver.
-func TestKillInEveryState(t *testing.T) {
+func TestADriverCanBeKilledInEveryState(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
 	follower := c.Others(leader)[0]
@@ -80,9 +80,9 @@ func TestRetryOutlivesTheLeader(t *testing.T) {
 	c.Consistent()
 }
 
-// TestFrameworkRemoved: Mesos has removed the framework. Nothing is launched or
+// Mesos has removed the framework. Nothing is launched or
 // accepted until an operator intervenes; then it continues with a new id.
-func TestFrameworkRemoved(t *testing.T) {
+func TestARemovedFrameworkRefusesSubmissionsUntilItIsReset(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{
 		Memory: true, Conf: map[string]string{"spark.mesos.dispatcher.failoverTimeout": "300ms"},
 		Steady: true, // an election would outlast the timeout again

@@ -11,9 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
-// TestLogsWhileTheAgentIsAway: every node says clearly that the output cannot be read, and shows it
+// Every node says clearly that the output cannot be read, and shows it
 // when the agent is back.
-func TestLogsWhileTheAgentIsAway(t *testing.T) {
+func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "echo hello; " + c.Journal.Until("d")})
 	agent := c.In(id, fsm.DriverRunning).Current().AgentID
@@ -36,7 +36,7 @@ func TestLogsWhileTheAgentIsAway(t *testing.T) {
 	everywhere(200, "hello\n")
 }
 
-// TestTheOutputOfExecutorsOutlivesTheLeader: each node that is left shows what an executor has
+// Each node that is left shows what an executor has
 // written, on both ports, while it runs and after its end.
 func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
 	h := newHosting(t, testcluster.Options{})

@@ -28,8 +28,8 @@ func first(n int32, typ scheduler.Call_Type, action localmesos.Action) localmeso
 	}}
 }
 
-// TestAcceptGoesWrong: whatever happens to an ACCEPT, the driver runs once.
-func TestAcceptGoesWrong(t *testing.T) {
+// Whatever happens to an ACCEPT, the driver runs once.
+func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		action   localmesos.Action
@@ -55,8 +55,8 @@ func TestAcceptGoesWrong(t *testing.T) {
 	}
 }
 
-// TestAcceptHeldUp: an ACCEPT arrives long after its leader has given up on it.
-func TestAcceptHeldUp(t *testing.T) {
+// An ACCEPT arrives long after its leader has given up on it.
+func TestADriverRunsOnceIfItsAcceptIsDelayed(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
 	c.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, localmesos.Hold))
@@ -71,9 +71,9 @@ func TestAcceptHeldUp(t *testing.T) {
 	}
 }
 
-// TestOfferGoneBeforeAccept: the agent's offers are rescinded between the
+// The agent's offers are rescinded between the
 // decision and the ACCEPT.
-func TestOfferGoneBeforeAccept(t *testing.T) {
+func TestADriverIsRelaunchedIfItsOfferIsGoneBeforeTheAccept(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true, Mesos: localmesos.Options{Agents: 1}})
 	leader := c.Ready()
 	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
@@ -92,9 +92,9 @@ func TestOfferGoneBeforeAccept(t *testing.T) {
 	c.Consistent()
 }
 
-// TestUpdatesTwiceAndLate: every update arrives twice, and some arrive after
+// Every update arrives twice, and some arrive after
 // the end.
-func TestUpdatesTwiceAndLate(t *testing.T) {
+func TestDuplicateAndLateUpdatesAreHarmless(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
 	isUpdate := func(e *scheduler.Event, s mesos.TaskState) bool {
@@ -125,7 +125,7 @@ func TestUpdatesTwiceAndLate(t *testing.T) {
 	c.Consistent()
 }
 
-// TestLostKillIsSentAgain: two KILLs are lost.
+// Two KILLs are lost.
 func TestLostKillIsSentAgain(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
@@ -144,8 +144,8 @@ func attempts(d *fsm.Driver) (text string) {
 	return text
 }
 
-// TestAgentLostAndBack checks both policies for unreachable agents.
-func TestAgentLostAndBack(t *testing.T) {
+// TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy checks both policies for unreachable agents.
+func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 	t.Parallel()
 	const wait = "spark.mesos.dispatcher.unreachable"
 	for _, tc := range []struct {

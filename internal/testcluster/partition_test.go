@@ -15,10 +15,10 @@ import (
 
 func impatient(d *dispatcher.Config, _ *raftstore.Config) { d.SubmitWait = time.Second }
 
-// TestLeaderInTheMinority: a leader that is cut off from the other nodes, but
+// A leader that is cut off from the other nodes, but
 // not from Mesos and its clients, accepts nothing, stops acting, and does not
 // regain its subscription.
-func TestLeaderInTheMinority(t *testing.T) {
+func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		opts.Tune = impatient
 		c := testcluster.New(t, opts)
@@ -61,9 +61,9 @@ func TestLeaderInTheMinority(t *testing.T) {
 	})
 }
 
-// TestSilentMesosOfTheOldLeader: calls of the deposed leader reach Mesos late,
+// Calls of the deposed leader reach Mesos late,
 // and have no effect.
-func TestSilentMesosOfTheOldLeader(t *testing.T) {
+func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "warm", Command: c.Journal.For("warm", 0, 0)}), fsm.DriverFinished)
 	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
@@ -93,9 +93,9 @@ func TestSilentMesosOfTheOldLeader(t *testing.T) {
 	}
 }
 
-// TestSubscriptionOfTheOldLeaderComesLate: the SUBSCRIBE of a deposed leader
+// The SUBSCRIBE of a deposed leader
 // reaches Mesos after that of its successor, who retakes the subscription.
-func TestSubscriptionOfTheOldLeaderComesLate(t *testing.T) {
+func TestTheLeaderResubscribesAfterALateSubscribeOfItsPredecessor(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	old := c.Ready()
 	old.CutMesos()
@@ -125,7 +125,7 @@ func TestSubscriptionOfTheOldLeaderComesLate(t *testing.T) {
 }
 
 // A leader that cannot reach Mesos hands over to a node that can.
-func TestMesosCutOffFromTheLeader(t *testing.T) {
+func TestALeaderThatCannotReachMesosHandsOver(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
 	id := c.Submit(leader, testcluster.Submission{Key: "d"})
@@ -141,7 +141,7 @@ func TestMesosCutOffFromTheLeader(t *testing.T) {
 }
 
 // If no node can reach Mesos, the leader remains the leader.
-func TestMesosCutOffFromAll(t *testing.T) {
+func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
 	leader := c.Ready()
 	_, term, _ := leader.Store().Leader()
@@ -165,9 +165,9 @@ func TestMesosCutOffFromAll(t *testing.T) {
 	c.Consistent()
 }
 
-// TestLeadershipBounces: leadership is transferred repeatedly while clients
+// Leadership is transferred repeatedly while clients
 // submit.
-func TestLeadershipBounces(t *testing.T) {
+func TestSubmissionsSucceedWhileTheLeaderKeepsChanging(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	c.Ready()
 	done := make(chan []string)
@@ -195,9 +195,9 @@ func TestLeadershipBounces(t *testing.T) {
 	c.Consistent()
 }
 
-// TestDiskOfTheLeader: if the leader's disk hangs or fails, it loses leadership,
+// If the leader's disk hangs or fails, it loses leadership,
 // but no submission is lost.
-func TestDiskOfTheLeader(t *testing.T) {
+func TestNoSubmissionIsLostWhenTheLeadersDiskFails(t *testing.T) {
 	t.Parallel()
 	for name, harm := range map[string]func(*testcluster.Node){
 		"hangs": func(n *testcluster.Node) { n.Disk.Hang() },

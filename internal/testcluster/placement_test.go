@@ -17,10 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// TestPlacementOnEveryKindOfResource: Mesos accepts what Decide does with
+// Mesos accepts what Decide does with
 // offers: reserved resources first, GPUs, ports, attributes of each type, and
 // all offers of one agent together.
-func TestPlacementOnEveryKindOfResource(t *testing.T) {
+func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{
 		Memory: true,
 		Conf:   map[string]string{"spark.mesos.role": "spark", "spark.mesos.gpus.max": "1"},
@@ -105,9 +105,9 @@ func (r *tasksOf) used(task string) (map[string]float64, []mesos.Value_Range) {
 	return out, mesosutil.RangeValues(rs, mesosutil.PortsResource)
 }
 
-// TestMasterFailoverInMidLaunch: the master fails between the committed intent
+// The master fails between the committed intent
 // and its ACCEPT, and between the ACCEPT and the first status.
-func TestMasterFailoverInMidLaunch(t *testing.T) {
+func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(*testcluster.Cluster, *testcluster.Node) string{
 		"before the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
@@ -148,8 +148,8 @@ func TestMasterFailoverInMidLaunch(t *testing.T) {
 	}
 }
 
-// TestAgentGoneForGood: when an agent is removed, its drivers end.
-func TestAgentGoneForGood(t *testing.T) {
+// When an agent is removed, its drivers end.
+func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"relaunch", "wait"} {
 		t.Run(policy, func(t *testing.T) {
@@ -181,9 +181,9 @@ func TestAgentGoneForGood(t *testing.T) {
 	}
 }
 
-// TestKillGracePeriod: a driver gets its requested time between SIGTERM and
+// A driver gets its requested time between SIGTERM and
 // SIGKILL. In this Mesos, the default is 1 s.
-func TestKillGracePeriod(t *testing.T) {
+func TestAKillHonorsTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		grace  string

@@ -125,9 +125,9 @@ func (s *storm) client(id int, r *rand.Rand, stop <-chan struct{}) {
 
 func (s *storm) any3(r *rand.Rand) *testcluster.Node { return s.Node(r.IntN(3)) }
 
-// TestRandomFaults injects random faults while clients continue; in the end,
+// TestRandomFaultsLoseAndDuplicateNoDriver injects random faults while clients continue; in the end,
 // everything must agree. Use -seed to repeat a run.
-func TestRandomFaults(t *testing.T) {
+func TestRandomFaultsLoseAndDuplicateNoDriver(t *testing.T) {
 	n := *seed
 	if n == 0 {
 		n = rand.Uint64()

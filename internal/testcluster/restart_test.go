@@ -15,9 +15,9 @@ import (
 // huge fits on no agent.
 var huge = map[string]string{"spark.driver.cores": "1000"}
 
-// TestFullRestart restarts all nodes while one driver is running, one is
+// TestDriversSurviveARestartOfAllNodes restarts all nodes while one driver is running, one is
 // waiting and one is between two attempts.
-func TestFullRestart(t *testing.T) {
+func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 	t.Parallel()
 	for _, crash := range []bool{true, false} {
 		t.Run(fmt.Sprintf("crash=%v", crash), func(t *testing.T) {
@@ -60,9 +60,9 @@ func TestFullRestart(t *testing.T) {
 	}
 }
 
-// TestRejoinFromSnapshot: a node that is behind the start of the log gets a
+// A node that is behind the start of the log gets a
 // snapshot, then has the same bytes and can lead.
-func TestRejoinFromSnapshot(t *testing.T) {
+func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		opts.Tune = func(_ *dispatcher.Config, r *raftstore.Config) {
 			r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5

@@ -53,11 +53,11 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 	return c, m
 }
 
-// TestLargeState runs complete nodes with a fifth of the size they are designed
+// TestALargeStateSurvivesCrashesAndSnapshots runs complete nodes with a fifth of the size they are designed
 // for. Every driver is placed, snapshots do not block submissions, and the data
 // is complete after a crash, after a snapshot was sent to a node, and in the
 // lists.
-func TestLargeState(t *testing.T) {
+func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
 	d, agents := scale.Drivers{Finished: 20_000, Queued: 4_000}, 400
 	if raceDetector {
 		d, agents = scale.Drivers{Finished: 2_000, Queued: 600}, 60

@@ -65,7 +65,7 @@ func endedRuns(n *testcluster.Node) (runs int) {
 }
 
 // The leader dies at each step of a run. Each second still has one run, and none is left out.
-func TestEachTimeHasOneRunWhoeverDies(t *testing.T) {
+func TestEachScheduledTimeRunsOnceWhicheverNodeDies(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	c.Ready()
 	cl := clientOf(t, c)
@@ -99,7 +99,7 @@ func TestEachTimeHasOneRunWhoeverDies(t *testing.T) {
 }
 
 // All nodes are down for three days. Afterwards there is one run, for the latest time.
-func TestAfterAnOutageThereIsOneRun(t *testing.T) {
+func TestAScheduleCatchesUpWithOneRunAfterAnOutage(t *testing.T) {
 	var away atomic.Int64
 	clock := func() time.Time { return time.Now().Add(time.Duration(away.Load())) }
 	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(d *dispatcher.Config, _ *raftstore.Config) { d.Clock = clock }})
@@ -139,7 +139,7 @@ func TestAfterAnOutageThereIsOneRun(t *testing.T) {
 }
 
 // Whoever leads, runs start when most clocks say so, and none of them early or twice.
-func TestRunsUnderLeadersWithWrongClocks(t *testing.T) {
+func TestScheduledRunsStayInOrderUnderLeadersWithWrongClocks(t *testing.T) {
 	by := map[string]time.Duration{"n1": 0, "n2": 5 * time.Minute, "n3": -4 * time.Second}
 	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(d *dispatcher.Config, r *raftstore.Config) {
 		d.Clock = func() time.Time { return time.Now().Add(by[r.NodeID]) }
@@ -171,7 +171,7 @@ func TestRunsUnderLeadersWithWrongClocks(t *testing.T) {
 }
 
 // Everybody's nightly job is due at once, and there is room for a few.
-func TestManySchedulesAtMidnight(t *testing.T) {
+func TestManySchedulesThatAreDueTogetherEachRunOnce(t *testing.T) {
 	const schedules = 60
 	var away atomic.Int64
 	c := testcluster.New(t, testcluster.Options{Alone: true, Memory: true, Conf: map[string]string{"spark.mesos.maxDrivers": "10"}, Tune: func(d *dispatcher.Config, _ *raftstore.Config) {

@@ -125,7 +125,7 @@ func TestLostSubmissionsAreFound(t *testing.T) {
 	}
 }
 
-func TestMixedAndStatus(t *testing.T) {
+func TestMixedAndStatusModesQueryDrivers(t *testing.T) {
 	url := start(t, &server{})
 	r := mustRun(t, loadgen.Config{Servers: []string{url}, Mode: loadgen.Mixed, StatusShare: 0.5, Load: loadgen.Load{Clients: 2, Count: 200}})
 	if r.Submit == nil || r.Status == nil || r.Submit.OK+r.Status.OK != 200 {
@@ -137,7 +137,7 @@ func TestMixedAndStatus(t *testing.T) {
 	}
 }
 
-func TestOutcomes(t *testing.T) {
+func TestFailedRequestsCountAsRefusedOrUnknown(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer           http.HandlerFunc
 		refused, unknown int
@@ -173,7 +173,7 @@ func TestAClientOfADeadServerGoesOnToTheNext(t *testing.T) {
 	}
 }
 
-func TestARateIsKept(t *testing.T) {
+func TestRequestsAreSentAtTheConfiguredRate(t *testing.T) {
 	r := mustRun(t, loadgen.Config{Servers: []string{start(t, &server{})}, Load: loadgen.Load{Clients: 8, Rate: 400, Count: 100}})
 	if r.Submit.OK != 100 || r.Seconds < 0.125 { // 0.25 s is the mean, and the seed is fixed
 		t.Errorf("%d requests within %v s at 400 a second", r.Submit.OK, r.Seconds)
@@ -194,7 +194,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestWrongConfigurations(t *testing.T) {
+func TestInvalidConfigurationsAreRefused(t *testing.T) {
 	ok := loadgen.Config{Servers: []string{"http://127.0.0.1:1"}, Load: loadgen.Load{Count: 1}}
 	for want, change := range map[string]func(*loadgen.Config){
 		"set a server":                                 func(c *loadgen.Config) { c.Servers = nil },
@@ -217,7 +217,7 @@ func TestWrongConfigurations(t *testing.T) {
 	}
 }
 
-func TestTableAndJSONTellTheSame(t *testing.T) {
+func TestTableAndJSONShowTheSameFigures(t *testing.T) {
 	cfg := loadgen.Config{Servers: []string{start(t, &server{})}, Load: loadgen.Load{Count: 25}}
 	r := mustRun(t, cfg)
 	r.Verified, _ = loadgen.Verify(t.Context(), cfg, r.IDs)

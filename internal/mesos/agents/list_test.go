@@ -72,7 +72,7 @@ func (l *List) must(t *testing.T, query string) api.AgentList {
 	return list
 }
 
-func TestOneQuestionForAllWhoLook(t *testing.T) {
+func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMaster(10)
 		m.takes = 100 * time.Millisecond
@@ -114,7 +114,7 @@ func TestOneQuestionForAllWhoLook(t *testing.T) {
 	})
 }
 
-func TestAMasterThatNeverAnswered(t *testing.T) {
+func TestAgentsComeFromTheLogIfTheMasterNeverAnswered(t *testing.T) {
 	m := newMaster(10)
 	m.err = errors.New("connection refused")
 	if list := listOf(t, m).must(t, ""); !list.FromLog || list.Problem == "" || list.Agents == nil {
@@ -122,7 +122,7 @@ func TestAMasterThatNeverAnswered(t *testing.T) {
 	}
 }
 
-func TestFilters(t *testing.T) {
+func TestAgentsAreFilteredSortedAndSummed(t *testing.T) {
 	l := listOf(t, newMaster(2000))
 	all := l.must(t, "")
 	if all.Matching != 1999 || len(all.Agents) != 100 || all.States["ACTIVE"] != 1997 || all.States["UNREACHABLE"] != 1 || all.States["GONE"] != 0 {

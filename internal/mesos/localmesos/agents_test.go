@@ -16,7 +16,7 @@ import (
 // If a task ends during the partition, the update arrives afterwards. If a
 // framework is removed during the partition, its tasks are killed when the
 // agent returns.
-func TestPartitionOutlastsTaskAndFramework(t *testing.T) {
+func TestAPartitionedAgentCatchesUpWhenItReturns(t *testing.T) {
 	m, f := start(t, localmesos.Options{Agents: 1})
 	f.run(shell("ends", "while ! test -f go; do sleep 0.01; done"))
 	f.decline(f.offer(), refuseFor(time.Hour))

@@ -52,7 +52,7 @@ func wantAgent(t *testing.T, m eachMesos, id string, state operator.State) (foun
 }
 
 // Three agents, each with a task: one is lost and returns, one is drained, and one is gone.
-func TestAgentsOnEachMesos(t *testing.T) {
+func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: checkpointing, agents: 3, lossy: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		taskOn := map[string]string{}
 		for agent, o := range f.offersOfAll(3) {
@@ -144,7 +144,7 @@ func TestAgentsOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestMaintenanceOnEachMesos(t *testing.T) {
+func TestMaintenanceIsAnnouncedToFrameworksOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
 		o := f.launch(shell("t", forever))
 		f.until("t", mesos.TASK_STARTING, mesos.TASK_RUNNING)
@@ -189,7 +189,7 @@ func TestMaintenanceOnEachMesos(t *testing.T) {
 }
 
 // Unlike Mesos, the built-in one applies such a window. Its offers and its list of agents must agree on that.
-func TestAWindowWithOnlyAHostNameOrAnAddress(t *testing.T) {
+func TestAMaintenanceWindowMatchesByHostNameOrAddressAlone(t *testing.T) {
 	for _, field := range []string{"hostname", "ip"} {
 		m := localmesos.ForTest(t, localmesos.Options{})
 		first := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, rooted())

@@ -147,7 +147,7 @@ func TestExecutorThatEndedBlocksItsIDOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestExecutorThatDoesNotEndOnEachMesos(t *testing.T) {
+func TestAnExecutorThatIgnoresShutdownIsKilledOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: rooted}, func(t *testing.T, m eachMesos, f *framework) {
 		e := executorInfo("e", "deaf")
 		e.ShutdownGracePeriod = &mesos.DurationInfo{Nanoseconds: int64(50 * time.Millisecond)}
@@ -159,7 +159,7 @@ func TestExecutorThatDoesNotEndOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestExecutorIsRefusedOnEachMesos(t *testing.T) {
+func TestInvalidExecutorsAreRefusedOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: rooted}, func(t *testing.T, m eachMesos, f *framework) {
 		f.hold(executorInfo("e", "plain"), "a")
 		for text, change := range map[string]func(*mesos.ExecutorInfo){
@@ -193,7 +193,7 @@ func TestExecutorIsRefusedOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestAgentRestartWithCheckpointsOnEachMesos(t *testing.T) {
+func TestCheckpointedExecutorsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: checkpointing, reregistration: patience, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		e := executorInfo("e", "plain")
 		o := f.hold(e, "a")
@@ -213,7 +213,7 @@ func TestAgentRestartWithCheckpointsOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestAgentRestartWithoutCheckpointsOnEachMesos(t *testing.T) {
+func TestAnAgentRestartLosesTasksWithoutCheckpointsOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: rooted}, func(t *testing.T, m eachMesos, f *framework) {
 		f.hold(executorInfo("e", "plain"), "a")
 		m.stopAgent(t, 0)
@@ -225,7 +225,7 @@ func TestAgentRestartWithoutCheckpointsOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestExecutorDoesNotComeBackToItsAgentOnEachMesos(t *testing.T) {
+func TestAnExecutorThatDoesNotReregisterLosesItsTasksOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: checkpointing, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		e := executorInfo("e", "plain")
 		o := f.hold(e, "a")
@@ -260,7 +260,7 @@ func TestFrameworkTeardownShutsExecutorsDownOnEachMesos(t *testing.T) {
 }
 
 // Both set the same variables for an executor, though some values differ.
-func TestExecutorEnvironmentOnEachMesos(t *testing.T) {
+func TestExecutorsGetTheirSettingsFromTheEnvironmentOnEachMesos(t *testing.T) {
 	var seen []map[string]string
 	onEachMesos(t, setting{info: checkpointing}, func(t *testing.T, m eachMesos, f *framework) {
 		file := filepath.Join(t.TempDir(), "env")

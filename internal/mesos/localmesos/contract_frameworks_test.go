@@ -13,7 +13,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-func TestFrameworkFailoverOnEachMesos(t *testing.T) {
+func TestTasksSurviveAFrameworkFailoverOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
 		f.run(shell("t", forever))
 		f.launch(shell("unacknowledged", forever))
@@ -55,7 +55,7 @@ func TestFrameworkFailoverOnEachMesos(t *testing.T) {
 
 // Nobody can wait for a framework to be refused: a master remembers only the latest 50
 // that were removed, and none from before its start.
-func TestRemovedFrameworkOnEachMesos(t *testing.T) {
+func TestARemovedFrameworkIsRefusedWhileTheMasterRemembersItOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.launch(shell("t", forever))
 		pid := int(f.until("t", mesos.TASK_STARTING, mesos.TASK_RUNNING).ContainerStatus.GetExecutorPID())

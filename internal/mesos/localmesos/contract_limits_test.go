@@ -12,7 +12,7 @@ import (
 )
 
 // What mesossize lets through starts, and what it rules out does not.
-func TestTheLimitOfAnArgumentOnEachMesos(t *testing.T) {
+func TestOnlyTasksWithinTheArgumentLimitStartOnEachMesos(t *testing.T) {
 	variable := func(c *mesos.CommandInfo, v mesos.Environment_Variable) {
 		v.Name = "BIG"
 		c.Environment = &mesos.Environment{Variables: append(c.GetEnvironment().GetVariables(), v)}

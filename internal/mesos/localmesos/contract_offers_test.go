@@ -38,7 +38,7 @@ func (f *framework) declineOne() (declined, other string) {
 	return declined, other
 }
 
-func TestOffersOnEachMesos(t *testing.T) {
+func TestOffersObeyFiltersSuppressAndReviveOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{agents: 2}, func(t *testing.T, m eachMesos, f *framework) {
 		f.teardown()
 		test := func(name string, story func(t *testing.T, f *framework)) {
@@ -128,7 +128,7 @@ func TestOffersOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestRefusedTasksOnEachMesos(t *testing.T) {
+func TestInvalidTasksAreRefusedOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{agents: 2}, func(t *testing.T, m eachMesos, f *framework) {
 		for text, change := range map[string]func(*mesos.TaskInfo){
 			"Task uses no resources": func(t *mesos.TaskInfo) { t.Resources = nil },

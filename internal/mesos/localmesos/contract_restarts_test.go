@@ -12,7 +12,7 @@ import (
 )
 
 // A new master does not know which tasks run on agents that have not registered with it yet.
-func TestMasterRestartOnEachMesos(t *testing.T) {
+func TestTasksSurviveAMasterRestartOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: checkpointing, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.run(shell("t", forever))
 		f.launch(shell("unacknowledged", forever))
@@ -81,7 +81,7 @@ func TestARestartedMasterKeepsAFrameworkForGoodOnEachMesos(t *testing.T) {
 	})
 }
 
-func TestAgentRestartOnEachMesos(t *testing.T) {
+func TestUpdatesAndKillsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{info: checkpointing, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.run(shell("t", forever))
 		f.launch(shell("unacknowledged", forever))

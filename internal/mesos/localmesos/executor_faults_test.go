@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
-func TestExecutorThatNeverSubscribes(t *testing.T) {
+func TestTasksFailIfTheirExecutorNeverSubscribes(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{ExecutorRegistrationTimeout: 100 * time.Millisecond})
 	f := subscribe(t, m.Addr(), codecs.MediaTypeJSON, aware())
 	f.launch(onExecutor(executorInfo("e", "silent"), "a", "hold"))
@@ -37,7 +37,7 @@ func TestTaskIsKilledBeforeItsExecutorSubscribes(t *testing.T) {
 	f.failure("e", 0) // it has nothing left to do
 }
 
-func TestExecutorThatCannotStart(t *testing.T) {
+func TestTasksFailIfTheirExecutorCannotStart(t *testing.T) {
 	m, f := start(t, localmesos.Options{})
 	for text, change := range map[string]func(*mesos.ExecutorInfo){
 		"not Docker": func(e *mesos.ExecutorInfo) {
@@ -68,7 +68,7 @@ func TestExecutorThatCannotStart(t *testing.T) {
 
 // A new master learns about executors from their agents: their resources stay
 // in use, and messages reach them.
-func TestMasterFailoverWithExecutors(t *testing.T) {
+func TestANewMasterLearnsAboutExecutorsFromTheirAgents(t *testing.T) {
 	m, f := start(t, localmesos.Options{})
 	o := f.hold(executorInfo("e", "plain"), "a")
 	must(t, m.FailoverMaster(t.Context()))
@@ -87,7 +87,7 @@ func TestMasterFailoverWithExecutors(t *testing.T) {
 
 // An update that the agent has not acknowledged is repeated with the next
 // subscription.
-func TestExecutorThatReconnects(t *testing.T) {
+func TestAReconnectingExecutorRepeatsUnacknowledgedUpdates(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, checkpointing())
 	f.hold(executorInfo("e", "plain"), "a")
@@ -115,7 +115,7 @@ func TestExecutorThatReconnects(t *testing.T) {
 	wait.Until(t, "the executor is back", func() bool { return m.Executors()[0].Connected })
 }
 
-func TestExecutorToken(t *testing.T) {
+func TestExecutorsAuthenticateWithAToken(t *testing.T) {
 	m, f := start(t, localmesos.Options{AuthenticateExecutors: true, WorkDir: t.TempDir()})
 	e := executorInfo("e", "plain")
 	f.launch(onExecutor(e, "a", "finish"))

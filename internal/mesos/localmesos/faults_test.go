@@ -36,7 +36,7 @@ func onState(want mesos.TaskState, action localmesos.Action) localmesos.Faults {
 	}}
 }
 
-func TestCallFaults(t *testing.T) {
+func TestFaultsCanBeInjectedIntoCalls(t *testing.T) {
 	m, f := start(t, localmesos.Options{})
 	kill := &scheduler.Call{Type: scheduler.Call_KILL, Kill: &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: "t"}}}
 
@@ -84,7 +84,7 @@ func TestCallFaults(t *testing.T) {
 	f.until("t", mesos.TASK_KILLING, mesos.TASK_KILLED)
 }
 
-func TestEventFaults(t *testing.T) {
+func TestFaultsCanBeInjectedIntoEvents(t *testing.T) {
 	m, f := start(t, localmesos.Options{UpdateRetry: 30 * time.Millisecond})
 	m.SetFaults(onState(mesos.TASK_STARTING, localmesos.Drop))
 	f.launch(shell("t", "while ! test -f go; do sleep 0.01; done"))
@@ -109,7 +109,7 @@ func TestEventFaults(t *testing.T) {
 	f.until("t", mesos.TASK_FINISHED)
 }
 
-func TestSilence(t *testing.T) {
+func TestASilencedMasterSendsNoHeartbeats(t *testing.T) {
 	m, f := start(t, localmesos.Options{HeartbeatInterval: 10 * time.Millisecond})
 	f.next(scheduler.Event_HEARTBEAT)
 	m.Silence(true)

@@ -75,7 +75,7 @@ func zipOf(t *testing.T, entries ...entry) []byte {
 	return b.Bytes()
 }
 
-func TestFetch(t *testing.T) {
+func TestURIsAreFetchedIntoTheSandbox(t *testing.T) {
 	dir := t.TempDir()
 	tree := []entry{{name: "top/run.sh", content: "#!/bin/sh\necho ran", mode: 0o755}, {name: "top/data", content: "data", mode: 0o644}}
 	escape := tarOf(t, entry{name: "../../escaped", content: "x", mode: 0o644})

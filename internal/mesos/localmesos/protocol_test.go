@@ -19,7 +19,7 @@ import (
 const subscribeJSON = `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"}}}`
 
 // These texts are from a real Mesos 1.11.
-func TestRefusedCalls(t *testing.T) {
+func TestInvalidCallsAreRefused(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	f := subscribe(t, m.Addr(), codecs.MediaTypeJSON, aware())
 	id := fmt.Sprintf(`"framework_id":{"value":%q}`, f.id)
@@ -66,7 +66,7 @@ func TestRefusedCalls(t *testing.T) {
 }
 
 // A page can point its own host name at this machine, and then talk to Mesos like any client.
-func TestWebPagesAreKeptOut(t *testing.T) {
+func TestRequestsFromWebPagesAreRefused(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	for _, c := range []struct {
 		host, origin string
@@ -95,7 +95,7 @@ func TestWebPagesAreKeptOut(t *testing.T) {
 	}
 }
 
-func TestRefusedSubscriptions(t *testing.T) {
+func TestInvalidSubscriptionsAreRefused(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	role := func(r string) *mesos.FrameworkInfo { i := plainInfo(); i.Role = &r; return i }
 	roles := func(r ...string) *mesos.FrameworkInfo { i := aware(); i.Roles = r; return i }
@@ -120,7 +120,7 @@ func TestRefusedSubscriptions(t *testing.T) {
 	}
 }
 
-func TestSubscribedThenHeartbeats(t *testing.T) {
+func TestHeartbeatsFollowTheSubscribedEvent(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{HeartbeatInterval: 30 * time.Millisecond})
 	for _, media := range bothMedia {
 		t.Run(string(media), func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestAcceptHeaderChoosesTheEncoding(t *testing.T) {
 	}
 }
 
-func TestCredentials(t *testing.T) {
+func TestSchedulersNeedValidCredentials(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{Credentials: map[string]string{"spark": "secret", "other": "word"}})
 	info := `{"user":"u","name":"n","principal":"other"}`
 	for _, c := range []struct {

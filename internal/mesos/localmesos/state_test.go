@@ -40,7 +40,7 @@ func getJSON(t *testing.T, url string, into any) {
 	}
 }
 
-func TestStateDocuments(t *testing.T) {
+func TestStateEndpointsDescribeAgentsFrameworksAndTasks(t *testing.T) {
 	m, f := start(t, localmesos.Options{Agents: 2, Attributes: "rack:a;level:2;span:[1-5]", Resources: "cpus:4;mem:1000;cpus(eng):1;ports:[1-5]"})
 	f.run(shell("t", "echo hello; "+forever))
 	f.launch(shell("past", "true"))
@@ -142,7 +142,7 @@ func TestStateDocuments(t *testing.T) {
 	}
 }
 
-func TestFiles(t *testing.T) {
+func TestSandboxFilesCanBeReadAndListed(t *testing.T) {
 	dir := t.TempDir()
 	m, f := start(t, localmesos.Options{WorkDir: dir})
 	outside := filepath.Join(t.TempDir(), "outside")

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
-func TestEndsOfCommands(t *testing.T) {
+func TestATasksFinalStatusSaysHowItsCommandEnded(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	command := func(value string, args ...string) *mesos.CommandInfo {
 		no := false
@@ -52,7 +52,7 @@ func TestEndsOfCommands(t *testing.T) {
 	}
 }
 
-func TestCommandsThatCannotStart(t *testing.T) {
+func TestTasksFailIfTheirCommandCannotStart(t *testing.T) {
 	_, f := start(t, localmesos.Options{})
 	no, name := false, "no-such-program"
 	task := shell("t", "")
@@ -91,7 +91,7 @@ func TestCommandsThatCannotStart(t *testing.T) {
 	f.until("plain", mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FINISHED)
 }
 
-func TestTaskEnvironment(t *testing.T) {
+func TestTasksGetTheirEnvironmentVariables(t *testing.T) {
 	t.Setenv("LOCALMESOS_PRIVATE", "must not be seen")
 	m, f := start(t, localmesos.Options{})
 	value, path := "a b\n$c'", "/own/path"
@@ -155,7 +155,7 @@ func TestSecretsAreFilesInTheSandbox(t *testing.T) {
 	}
 }
 
-func TestKill(t *testing.T) {
+func TestKillSendsSIGTERMAndThenSIGKILL(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{})
 	for _, c := range []struct {
 		name, command string
@@ -191,7 +191,7 @@ func TestSecondKillShortensTheGracePeriod(t *testing.T) {
 	f.until("t", mesos.TASK_KILLED) // no TASK_KILLING, which it did not request
 }
 
-func TestKillWhileFetching(t *testing.T) {
+func TestATaskCanBeKilledWhileItsFilesAreFetched(t *testing.T) {
 	asked, release := make(chan struct{}), make(chan struct{})
 	url := serveSlowly(t, asked, release)
 	defer close(release)
@@ -206,7 +206,7 @@ func TestKillWhileFetching(t *testing.T) {
 	}
 }
 
-func TestMaxCompletionTime(t *testing.T) {
+func TestATaskFailsAfterItsMaxCompletionTime(t *testing.T) {
 	_, f := start(t, localmesos.Options{})
 	task := shell("t", "sleep 1000")
 	task.MaxCompletionTime = &mesos.DurationInfo{Nanoseconds: int64(20 * time.Millisecond)}

@@ -51,7 +51,7 @@ func write(t *testing.T, path, content string) {
 	}
 }
 
-func TestItUsesTheJavaThatSparkWill(t *testing.T) {
+func TestTheDownloadUsesTheSameJavaAsSpark(t *testing.T) {
 	const sets = "echo noise; JAVA_HOME=\"$PWD/my jdk\"\n"
 	type files = map[string]string
 	for rule, tc := range map[string]struct {
@@ -91,7 +91,7 @@ func TestItUsesTheJavaThatSparkWill(t *testing.T) {
 	}
 }
 
-func TestDownloadsWithRealJava(t *testing.T) {
+func TestThePluginIsDownloadedWithRealJava(t *testing.T) {
 	spark := sparkfixture.Require(t)
 	hash := func(jar []byte) string { sum := sha256.Sum256(jar); return hex.EncodeToString(sum[:]) }
 	serve := func(start func(http.Handler) *httptest.Server, h http.HandlerFunc) string {

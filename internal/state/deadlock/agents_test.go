@@ -35,7 +35,7 @@ func TestRememberedHostsAgreeWithAFullSearch(t *testing.T) {
 	}
 }
 
-func TestTheSearchForAHostEndsAtTheFirst(t *testing.T) {
+func TestTheSearchForAHostStopsAtTheFirstMatch(t *testing.T) {
 	all, p := NewAgents(slices.Repeat([]Agent{{Total: Room{Cores: 4}}}, 1000)), wanting(1)
 	for range 3 {
 		all.anyHost(p, func(*Agent) bool { return true })

@@ -126,7 +126,7 @@ func (w *world) report(passed time.Duration) string {
 	return strings.NewReplacer(w.names...).Replace(strings.Join(lines, "\n"))
 }
 
-func TestFind(t *testing.T) {
+func TestDeadlocksAreFoundAndExplained(t *testing.T) {
 	const (
 		onAgents = " for executors, but waiting drivers hold the room for them on the agents; "
 		xAndY    = "deadlock: x and y wait" + onAgents + "kill y first, or add agents"

@@ -31,7 +31,7 @@ func (s *script) Propose(_ context.Context, data []byte) ([]byte, error) {
 
 func (s *script) WaitLeader(ctx context.Context) error { return ctx.Err() }
 
-func TestUntilTheOutcomeIsKnown(t *testing.T) {
+func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 	other := errors.New("another error")
 	for _, c := range []struct {
 		name    string

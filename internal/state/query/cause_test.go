@@ -29,7 +29,7 @@ func TestFailuresWithTheSameCauseAreAlike(t *testing.T) {
 }
 
 // A driver that has been started again still has its cause.
-func TestTheCauseOfADriver(t *testing.T) {
+func TestADriverKeepsTheCauseOfItsLastFailure(t *testing.T) {
 	lost := func(host string) *fsm.Attempt {
 		return &fsm.Attempt{TaskID: "d-1", AgentHost: host, Last: &fsm.Status{State: int32(fsm.TaskFailed), Message: "bad disk on " + host}}
 	}

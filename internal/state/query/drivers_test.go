@@ -79,7 +79,7 @@ func (n *node) in(state fsm.DriverState) string {
 // For any requested states, and with any way to look them up, the pages
 // together contain all matching drivers once, latest first, even while drivers
 // are submitted.
-func TestPagesByStateAreWhatMatchesLatestFirst(t *testing.T) {
+func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 	states := []fsm.DriverState{
 		fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling, fsm.DriverRetrying,
 		fsm.DriverFinished, fsm.DriverKilled,

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-func TestWhyAnAttemptFailed(t *testing.T) {
+func TestAFailedAttemptHasAShortAndALongReason(t *testing.T) {
 	const oom = "Memory limit exceeded: Requested: 64MB Maximum Used: 64MB"
 	said := &fsm.Failure{Reason: "ValueError: no rows", Stderr: "ValueError: no rows"}
 	for name, c := range map[string]struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // What fails is trouble at once and for an hour; what waits is trouble only when it takes too long.
-func TestTroubleIsWhatFailsOrIsStuck(t *testing.T) {
+func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 	n := newNode()
 	of := make(map[fsm.DriverState]string)
 	for _, s := range []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverRunning, fsm.DriverKilling, fsm.DriverRetrying, fsm.DriverFinished, fsm.DriverKilled} {

@@ -96,7 +96,7 @@ func (b *table) replace(text string, share float64) error {
 	return os.WriteFile(b.file, []byte(head+begin+text+end+tail), 0o644)
 }
 
-func TestARatioIsThatOfTheFiguresBesideIt(t *testing.T) {
+func TestARatioIsComputedFromThePrintedFigures(t *testing.T) {
 	a, b := []float64{5.4, 4, 9}, []float64{4, 5.6, 6} // the median of the turns' ratios is 1.35
 	got := []string{figure(median(a)), figure(median(b)), ratio(a, b), figure(7449.4), figure(0.01234), figure(0)}
 	if want := []string{"5.40", "5.60", "0.964 (0.714–1.50)", "7449", "0.0123", "0"}; !slices.Equal(got, want) {

@@ -21,7 +21,7 @@ var airflow = []string{"apache-airflow-core==3.3.2", "apache-airflow-task-sdk==1
 const airflowProvider = "apache-airflow-providers-apache-spark==6.3.4"
 
 // Airflow must see the failure of a driver, and its polling must end.
-func TestRealAirflowHearsWhatBecameOfItsDrivers(t *testing.T) {
+func TestRealAirflowReportsTheOutcomesOfItsDrivers(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require(t)
 	python := fixture.Require(t, func() (string, error) { return airflowEnvironment(t.Context()) })

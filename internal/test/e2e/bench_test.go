@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
 )
 
-func TestBenchVerb(t *testing.T) {
+func TestTheBenchCommandCountsAndVerifiesItsRequests(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{Resources: "cpus:0.1;mem:16"}) // too small for any driver
 	servers := strings.Join([]string{c.rest(0), c.rest(1), c.rest(2)}, ",")

@@ -19,7 +19,7 @@ import (
 
 // Every node warns of the certificates of all nodes, even of one that is down. The command in a warning
 // renews them without a restart.
-func TestNodesWarnOfCertificatesThatEndSoon(t *testing.T) {
+func TestNodesWarnOfCertificatesThatExpireSoon(t *testing.T) {
 	t.Parallel()
 	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t)}, "127.0.0.0/8"))
 	c.ready(t)

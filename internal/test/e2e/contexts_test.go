@@ -49,7 +49,7 @@ func TestRealDriverCreatesOneContextAfterTheOtherOverIPv6(t *testing.T) {
 }
 
 // People have copied the plug-in to Spark's jars/. There, it hides the one that comes with the driver's task.
-func TestRealReleasedPluginInSparksJars(t *testing.T) {
+func TestRealReleasedPluginWorksFromSparksJarsDirectory(t *testing.T) {
 	t.Parallel()
 	for _, r := range released.Since("87dd0c1") {
 		t.Run(r.Commit, func(t *testing.T) { pluginInSparksJars(t, r.Commit) })

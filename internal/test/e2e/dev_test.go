@@ -134,7 +134,7 @@ func TestDevStartsAKilledNodeAgain(t *testing.T) {
 
 // If a port is in use, the start fails, even if the program on that port is a
 // cluster that responds.
-func TestDevTellsOfAPortInUse(t *testing.T) {
+func TestDevReportsAPortInUse(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	_, port, err := net.SplitHostPort(address(c.rest(0)))
@@ -151,7 +151,7 @@ func TestDevTellsOfAPortInUse(t *testing.T) {
 
 // The first commands of a new user: only PATH points to Spark, and there is no
 // libmesos.
-func TestRealSparkSubmitToDev(t *testing.T) {
+func TestRealSparkSubmitRunsAJobOnADevCluster(t *testing.T) {
 	spark := sparkfixture.Require(t)
 	t.Setenv("PATH", filepath.Dir(spark.SubmitPath())+":"+os.Getenv("PATH"))
 	_, info, _ := startDev(t)

@@ -16,7 +16,7 @@ import (
 
 // A driver is submitted with a password. Then the nodes are told to encrypt their data, and later get
 // another key. Each time, no file of a node and no backup shows the password any more.
-func TestDataIsEncryptedByTheBook(t *testing.T) {
+func TestTheRunbookEncryptsTheData(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	etc := func(k int) string { return filepath.Join(dir, "etc", fmt.Sprint("n", k+1)) }

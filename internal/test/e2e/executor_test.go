@@ -22,7 +22,7 @@ import (
 
 // Tasks succeed, fail and are killed; the agent dies while they are running; an
 // executor is killed. With the embedded Mesos and the real one.
-func TestExecutorAsAProcessOnEachMesos(t *testing.T) {
+func TestTheExecutorCommandRunsTasksOnEachMesos(t *testing.T) {
 	t.Parallel()
 	t.Run("local", func(t *testing.T) {
 		m := localmesos.ForTest(t, localmesos.Options{ExecutorReregistrationTimeout: patience})
@@ -123,7 +123,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 }
 
 // If a user starts it by hand, it explains what it is for.
-func TestExecutorWithoutAnAgent(t *testing.T) {
+func TestTheExecutorCommandRefusesToStartWithoutAnAgent(t *testing.T) {
 	cmd := exec.Command(binary(t), "executor")
 	cmd.Env = []string{"MESOS_CHECKPOINT=1"}
 	out, err := cmd.CombinedOutput()

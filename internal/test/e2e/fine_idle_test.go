@@ -14,7 +14,7 @@ import (
 
 // Between its jobs, a session in fine-grained mode has executors but no tasks. Its user and the operators see what it
 // holds, and operators get it back. The nodes have TLS and tokens.
-func TestRealIdleSessionInFineGrainedMode(t *testing.T) {
+func TestRealIdleFineGrainedExecutorsAreShownAndCanBeReclaimed(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.RequireNewest(t)
 	m := realmesos.Require(t, realmesos.Options{Agents: 2, Separate: true, Resources: "cpus:2;mem:4096;disk:4096"})

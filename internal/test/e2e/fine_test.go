@@ -52,7 +52,7 @@ func finishedTasks(t *testing.T, master string) int {
 
 // Each task of Spark 3 and 4 is a task of Mesos. The leader and an executor die in the middle of a job, and
 // its user does not notice. Executors end with their driver.
-func TestRealPySparkInFineGrainedModeOnEachMesos(t *testing.T) {
+func TestRealPySparkRunsInFineGrainedModeOnEachMesos(t *testing.T) {
 	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		embedded, require := opts.MesosURL == "", sparkfixture.Require4
@@ -105,7 +105,7 @@ func TestRealPySparkInFineGrainedModeOnEachMesos(t *testing.T) {
 }
 
 // Tasks and their ends pass through the nodes and Mesos, which have other limits than Spark.
-func TestRealFineGrainedTasksAndResultsOfAnySize(t *testing.T) {
+func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 	t.Parallel()
 	m := realmesos.Require(t, realmesos.Options{Resources: "cpus:4;mem:4096;disk:4096"})
 	c := start(t, devcluster.Options{MesosURL: m.URL()})

@@ -20,7 +20,7 @@ const (
 // The leader is killed three times in a row while four clients submit, and
 // restarted each time: first in dev, then installed as documented. Everything acknowledged is there, and has run exactly as
 // often as it reports.
-func TestLeaderIsKilledWhileClientsSubmitOnEachMesos(t *testing.T) {
+func TestNoSubmissionIsLostWhenTheLeaderIsKilledOnEachMesos(t *testing.T) {
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		opts.DataDir = shortDir(t)
 		s := &story{journal: newJournal(opts.DataDir), think: 60 * time.Millisecond, spark: installSpark(t, opts.DataDir)}

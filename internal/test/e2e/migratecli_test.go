@@ -71,7 +71,7 @@ func storeTree(t *testing.T, zk *zkfixture.Server, dir string) {
 // Run the program like a user, with a real ZooKeeper that contains the tree of
 // Spark's dispatcher. Check its output, its exit codes, that it can be
 // repeated, and that no password is visible.
-func TestMigrateCommandOnARealZooKeeper(t *testing.T) {
+func TestTheMigrateCommandImportsFromARealZooKeeper(t *testing.T) {
 	t.Parallel()
 	zk := zkfixture.Require(t)
 	storeTree(t, zk, "/spark/old")

@@ -8,7 +8,7 @@ import (
 
 // Test the checker of the campaigns: histories of one driver, with the operations in
 // order, and whether the dispatcher may produce them.
-func TestTheModelOfADriverKnowsRightFromWrong(t *testing.T) {
+func TestTheDriverModelAcceptsOnlyValidHistories(t *testing.T) {
 	submit := func(id string) deed { return deed{what: "submit", known: true, id: id} }
 	read := func(state string, attempts int) deed {
 		return deed{what: "read", known: true, found: true, state: state, attempts: attempts}

@@ -19,7 +19,7 @@ const schemathesis = "schemathesis==4.32.5"
 var openAPITools = []string{schemathesis, "hypothesis==6.178.0", "jsonschema-rs==0.60.3", "openapi-spec-validator==0.9.0", "PyYAML==6.0.5"}
 
 // Standard tools read the API description, and a node responds to generated requests as described.
-func TestRealSchemathesis(t *testing.T) {
+func TestRealSchemathesisFindsNoViolationOfTheAPISpec(t *testing.T) {
 	t.Parallel()
 	python := fixture.Require(t, func() (string, error) { return pythonWith(t.Context(), "schemathesis", schemathesis, openAPITools) })
 	document, config := must(filepath.Abs("../../../docs/openapi.yaml")), must(filepath.Abs("testdata/schemathesis.toml"))

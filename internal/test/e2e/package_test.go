@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-// packageTools finds what TestRealPackage needs: a Debian, and the right to boot a copy of it.
+// packageTools finds what TestRealPackageInstallsAndRunsUnderSystemd needs: a Debian, and the right to boot a copy of it.
 func packageTools() (struct{}, error) {
 	for _, program := range []string{"dpkg", "rpm", "systemd-nspawn", "curl", "unshare"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -61,7 +61,7 @@ func bootWithReleaseIn(t *testing.T, dir string) {
 
 // Somebody installs the package, starts the node with the configuration in it, upgrades and
 // removes it.
-func TestRealPackage(t *testing.T) {
+func TestRealPackageInstallsAndRunsUnderSystemd(t *testing.T) {
 	t.Parallel()
 	fixture.Require(t, packageTools)
 	dir := release(t, "1.2.3")

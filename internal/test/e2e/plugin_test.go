@@ -267,7 +267,7 @@ func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
 
 // PySpark 4 asks for executors when it has work, and lets them go. When its driver dies,
 // its application ends.
-func TestRealPySpark4ScalesAndDies(t *testing.T) {
+func TestRealPySpark4ScalesItsExecutorsAndEndsWithItsDriver(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	c := start(t, devcluster.Options{})

@@ -16,7 +16,7 @@ import (
 )
 
 // The Java program and the commands for Spark Connect in applications.md run as printed, except for the addresses.
-func TestRealJavaProgramAndSparkConnect(t *testing.T) {
+func TestRealJavaAndSparkConnectExamplesRunAsPrinted(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require4(t)
 	pythonPath := fixture.Require(t, func() (string, error) { return spark.ConnectPath(t.Context()) })

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 )
 
-func TestCommandsBehindAProxyWithAPathPrefix(t *testing.T) {
+func TestCommandsWorkBehindAProxyWithAPathPrefix(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{NodeArgs: withTokens(t)})
 	c.ready(t)

@@ -13,7 +13,7 @@ import (
 
 // The README's commands for dev run as printed, except for the ports, and for the examples, which
 // the fixture lacks.
-func TestRealReadme(t *testing.T) {
+func TestRealReadmeCommandsRunAsPrinted(t *testing.T) {
 	spark := sparkfixture.Require4(t) // as pip installs it
 	t.Setenv("PATH", filepath.Dir(binary(t))+":"+filepath.Dir(spark.SubmitPath())+":"+os.Getenv("PATH"))
 	_, info, _ := startDev(t)

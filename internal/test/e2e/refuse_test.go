@@ -28,7 +28,7 @@ func run(t *testing.T, args ...string) (code int, output string) {
 
 // If something cannot work, the program exits at once, explains how to fix it,
 // and returns an exit code for scripts: 2 for usage errors, 1 for all others.
-func TestServeRefuses(t *testing.T) {
+func TestServeRefusesAnUnusableConfigurationAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	used, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

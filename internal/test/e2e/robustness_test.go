@@ -96,7 +96,7 @@ func makePlan(seed uint64) (plan []step) {
 	return plan
 }
 
-func TestPlansAreFair(t *testing.T) {
+func TestFaultPlansAreRepeatableSurvivableAndVaried(t *testing.T) {
 	for seed := range uint64(200) {
 		plan := makePlan(seed)
 		if !slices.EqualFunc(plan, makePlan(seed), func(a, b step) bool { return a == b }) {

@@ -20,12 +20,12 @@ import (
 // All disks are lost, and three new nodes get the last backup. Drivers that the
 // backup contains keep running, including one that was still waiting at the time,
 // and the others are killed.
-func TestABackupIsRestoredByTheBookOnEachMesos(t *testing.T) {
+func TestTheRunbookRestoresABackupOnEachMesos(t *testing.T) {
 	t.Parallel()
-	onEachMesos(t, restoreByTheBook)
+	onEachMesos(t, followRestoreRunbook)
 }
 
-func restoreByTheBook(t *testing.T, opts devcluster.Options) {
+func followRestoreRunbook(t *testing.T, opts devcluster.Options) {
 	c := start(t, opts)
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
@@ -99,7 +99,7 @@ func restoreByTheBook(t *testing.T, opts devcluster.Options) {
 
 // A byte of a node's log changes on disk. The node reports that and exits, and one
 // command repairs it.
-func TestADamagedNodeIsRepairedByTheBook(t *testing.T) {
+func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -148,7 +148,7 @@ func TestADamagedNodeIsRepairedByTheBook(t *testing.T) {
 
 // Two of three nodes and their disks are lost. The third one has everything that was
 // acknowledged, because it belonged to the majority.
-func TestALostMajorityIsReplacedByTheBook(t *testing.T) {
+func TestTheRunbookReplacesALostMajority(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -198,7 +198,7 @@ func TestALostMajorityIsReplacedByTheBook(t *testing.T) {
 // A node is started without --peers and should join the cluster. Because it has
 // founded its own cluster, it is refused, and the error explains how to proceed.
 // When it is removed again, it reports that.
-func TestANodeIsAddedAndRemovedByTheBook(t *testing.T) {
+func TestTheRunbookAddsAndRemovesANode(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -236,7 +236,7 @@ func TestANodeIsAddedAndRemovedByTheBook(t *testing.T) {
 
 // The node with the new disk gets its vote back, so the cluster can tolerate another
 // failure.
-func TestADiskIsReplacedByTheBook(t *testing.T) {
+func TestTheRunbookReplacesADisk(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -257,7 +257,7 @@ func TestADiskIsReplacedByTheBook(t *testing.T) {
 
 // The nodes get new certificates and then a new CA, while clients submit without
 // interruption.
-func TestCertificatesAreRenewedByTheBook(t *testing.T) {
+func TestTheRunbookRenewsCertificates(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	hosts := func(id string) string { return filepath.Join(dir, "etc", id) }
@@ -308,7 +308,7 @@ func TestCertificatesAreRenewedByTheBook(t *testing.T) {
 	s.check(t)
 }
 
-func TestANodeMovesByTheBook(t *testing.T) {
+func TestTheRunbookMovesANode(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)

@@ -76,7 +76,7 @@ func (k clocks) runs(name string) (times []time.Time) {
 }
 
 // Clocks jump while a schedule runs each second, and for nights in which they change on purpose.
-func TestRealSchedulesWhenClocksChange(t *testing.T) {
+func TestRealClockChangesNeitherSkipNorRepeatScheduledRuns(t *testing.T) {
 	c, k := startWithClocks(t)
 	leader := c.ready(t)
 	k.schedule("seconds", "@every 1s", "")

@@ -15,7 +15,7 @@ import (
 
 // Settings of Spark's own backend have their effect in fine-grained mode, on an agent that has just enough for one task
 // at a time. Those that cannot work are refused, and tell users what to do.
-func TestRealSettingsOfFineGrainedMode(t *testing.T) {
+func TestRealFineGrainedModeAppliesItsSettings(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require(t)
 	m := realmesos.Require(t, realmesos.Options{Separate: true, PerAgent: []realmesos.AgentOptions{

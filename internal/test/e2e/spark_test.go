@@ -120,7 +120,7 @@ func (c *cluster) waitState(t *testing.T, u *user, id string, states ...string) 
 // Its first attempt fails, and the second one writes pi to its sandbox. Another
 // driver, submitted with a spark:// URL, is queried and killed. The output must
 // be the same as with Spark's own dispatcher.
-func TestRealSparkSubmit3OnEachMesos(t *testing.T) {
+func TestRealSparkSubmit3SubmitsQueriesAndKillsOnEachMesos(t *testing.T) {
 	t.Parallel()
 	spark := sparkfixture.Require(t)
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {

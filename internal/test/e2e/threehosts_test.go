@@ -18,14 +18,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
-func TestTheInstallationOfThreeHosts(t *testing.T) {
+func TestTheInstallationGuideSetsUpThreeNodes(t *testing.T) {
 	t.Parallel()
 	subnet := loopbackSubnet()
 	installThreeHosts(t, func(k int) (string, []string) { return fmt.Sprint(subnet, k+1), nil })
 }
 
 // Here, Mesos and the nodes have addresses that other machines could reach.
-func TestRealInstallationOfThreeHosts(t *testing.T) {
+func TestRealHostsAreSetUpByTheInstallationGuide(t *testing.T) {
 	t.Parallel()
 	net := netns.Require(t, 4)
 	installThreeHosts(t, func(k int) (string, []string) { return net.Addr(k), net.Command(k) })

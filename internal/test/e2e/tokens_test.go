@@ -12,7 +12,7 @@ import (
 
 // An operator creates a token with the one in the file. It works on all nodes, outlives
 // them, and ends everywhere when it is revoked.
-func TestTokensByTheBook(t *testing.T) {
+func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	const first = "first-token-0123456789"

@@ -38,7 +38,7 @@ func (c *cluster) release(t *testing.T, i int, program string) {
 // is downgraded in between, while clients submit. Once all have been upgraded,
 // the cluster has an id. From then on, it refuses a release with an older command
 // set, which would ignore unknown entries.
-func TestRollingUpgradeFromRealReleases(t *testing.T) {
+func TestARollingUpgradeFromRealReleasesLosesNothing(t *testing.T) {
 	t.Parallel()
 	for _, r := range released.All {
 		t.Run(r.Commit, func(t *testing.T) { rollingUpgrade(t, r) })

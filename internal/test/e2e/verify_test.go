@@ -50,7 +50,7 @@ func replayWithABug(t *testing.T, dir, word string) {
 	}
 }
 
-func TestANodeWhoseStateDiffersIsRepairedByTheBook(t *testing.T) {
+func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)

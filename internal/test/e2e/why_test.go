@@ -9,7 +9,7 @@ import (
 
 // The first two questions of an operator, asked on the command line: why does my driver wait, and
 // why did it fail?
-func TestWhyADriverWaitsAndWhyItFailed(t *testing.T) {
+func TestCommandsSayWhyADriverWaitsAndWhyItFailed(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{Attributes: "rack:a"})
 	c.ready(t)

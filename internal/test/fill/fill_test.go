@@ -20,7 +20,7 @@ type record struct {
 	Parts      []*struct{ size int }
 }
 
-func TestMistakesAreFound(t *testing.T) {
+func TestLostIgnoredAndUnsetFieldsAreReported(t *testing.T) {
 	forgetful := func(r *record) *record { return &record{Name: r.Name, Up: r.Up, Paused: r.Paused} }
 	var got complaints
 	RoundTrip(&got, func(r *record) *record { return r }, "")

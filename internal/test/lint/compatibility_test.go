@@ -177,7 +177,7 @@ func markdownCells(line string) []string {
 	return cells
 }
 
-func TestTheCompatibilityCheckFindsWhatIsWrong(t *testing.T) {
+func TestInvalidRowsOfTheCompatibilityTableAreFound(t *testing.T) {
 	known := packageTests{"a/b": {functions: map[string]bool{"TestX": true}, strings: map[string]bool{"one_way": true}}}
 	for row, wrong := range map[string]bool{
 		"| r | same | `a/b.TestX` |":                             false,

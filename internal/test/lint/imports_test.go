@@ -118,7 +118,7 @@ func ours(t *testing.T) []*Package {
 
 // CONTRIBUTING.md lists every package, except those that only one other package
 // uses.
-func TestTheMapNamesEveryPackage(t *testing.T) {
+func TestThePackageTableNamesEveryPackage(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(moduleRoot(t), "CONTRIBUTING.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestTheMapNamesEveryPackage(t *testing.T) {
 	}
 }
 
-func TestImportsPointDown(t *testing.T) {
+func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 	packages := ours(t)
 	for _, p := range packages {
 		for _, dependency := range p.Deps {
@@ -169,7 +169,7 @@ func TestTopLevelIsFixed(t *testing.T) {
 	}
 }
 
-func TestLargeDependenciesHaveOneDoor(t *testing.T) {
+func TestOnlyListedPackagesImportLargeDependencies(t *testing.T) {
 	for _, p := range ours(t) {
 		for _, imported := range p.Imports {
 			for _, door := range doors {

@@ -59,7 +59,7 @@ func TestFilesForMacOSUseNothingThatOnlyLinuxHas(t *testing.T) {
 	})
 }
 
-func TestWhatOnlyLinuxHasIsFound(t *testing.T) {
+func TestLinuxOnlyFeaturesAreFound(t *testing.T) {
 	for text, want := range map[string]bool{
 		"/proc/%d/stat": true, "for f in /proc/*": true, "/bin/true": true, "127.0.0.2:80": true, "127.77.%d.%d": true,
 		"date +%%s%%3N": true, "timeout 5 sleep 9": true, "setsid sleep 9": true,

@@ -128,7 +128,7 @@ func isSkip(call *ast.CallExpr) bool {
 	return false
 }
 
-func TestPins(t *testing.T) {
+func TestVersionsStayPinned(t *testing.T) {
 	for _, pin := range []struct{ file, want, why string }{
 		{"go.mod", "github.com/hashicorp/go-metrics v0.5.4",
 			"v0.7.0 and later have no compat package, which raft v1.7.3 and raft-boltdb import"},

@@ -38,7 +38,7 @@ func TestBuildFailureNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestRealBuildersAtOnceShareOneBuild(t *testing.T) {
+func TestRealConcurrentBuildersShareOneBuild(t *testing.T) {
 	fixture.Require(t, build)
 	var group sync.WaitGroup
 	dirs := make([]string, 4)
@@ -59,7 +59,7 @@ func TestRealBuildersAtOnceShareOneBuild(t *testing.T) {
 	}
 }
 
-func TestStragglersAreKnownByTheirEnvironment(t *testing.T) {
+func TestLeftoverProcessesAreRecognizedByTheirEnvironment(t *testing.T) {
 	for rule, tc := range map[string]struct {
 		environ string
 		want    bool

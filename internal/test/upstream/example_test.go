@@ -31,7 +31,7 @@ func Example() {
 	d.Stop() // its drivers keep running
 }
 
-func TestADispatcherWithoutMesosIsNotTakenForStarted(t *testing.T) {
+func TestADispatcherWithoutMesosDoesNotCountAsStarted(t *testing.T) {
 	d, err := upstream.Start(cancelled(t), upstream.Options{Master: "127.0.0.1:1", ZooKeeper: "127.0.0.1:1", Dir: "/d", WorkDir: t.TempDir()})
 	if err == nil {
 		d.Kill()

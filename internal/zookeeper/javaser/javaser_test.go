@@ -287,7 +287,7 @@ func TestEveryKindOfValueIsRead(t *testing.T) {
 	}
 }
 
-func TestModifiedUTF8(t *testing.T) {
+func TestModifiedUTF8IsDecoded(t *testing.T) {
 	for _, c := range []struct {
 		name, want string
 		raw        []byte
@@ -310,7 +310,7 @@ func TestModifiedUTF8(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoStreamIsRefused(t *testing.T) {
+func TestMalformedStreamsAreRefused(t *testing.T) {
 	self := newStream(tcObject).raw(tcClassDesc).text("A").raw(0, 0, 0, 0, 0, 0, 0, 1, scSerializable, 0, 0, tcEndBlockData, tcReference).u32(baseHandle)
 	deep := newStream()
 	for range 300 {
@@ -353,7 +353,7 @@ func TestWhatIsNoStreamIsRefused(t *testing.T) {
 	}
 }
 
-func TestEveryCutOfAStreamIsRefused(t *testing.T) {
+func TestEveryTruncationOfAStreamIsRefused(t *testing.T) {
 	data := sample(t, "launched-3.5.1")
 	for n := range data {
 		if _, err := Decode(data[:n], Limits{}); !errors.As(err, new(*SyntaxError)) {
@@ -362,7 +362,7 @@ func TestEveryCutOfAStreamIsRefused(t *testing.T) {
 	}
 }
 
-func TestLimitsHold(t *testing.T) {
+func TestStreamsBeyondALimitAreRefused(t *testing.T) {
 	data := sample(t, "launched-3.5.1")
 	for name, l := range map[string]Limits{"bytes": {Bytes: 100}, "depth": {Depth: 3}, "values": {Values: 50}} {
 		if _, err := Decode(data, l); !errors.Is(err, ErrLimit) {

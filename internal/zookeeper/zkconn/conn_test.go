@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestASilentServerIsGivenUp(t *testing.T) {
+func TestDialGivesUpOnASilentServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts into the backlog, nobody responds
 	if err != nil {
 		t.Fatal(err)

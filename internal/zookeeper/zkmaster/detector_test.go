@@ -168,7 +168,7 @@ func TestAnyNumberOfCallersShareARealSession(t *testing.T) {
 	}
 }
 
-func TestLostRealServerIsAnErrorAndAskingAgainGoesOn(t *testing.T) {
+func TestDetectionFailsWhileARealServerIsDownAndThenRecovers(t *testing.T) {
 	server := zkfixture.Require(t)
 	m := stand(t, server, "/json.info_", info("127.0.0.1", 5050))
 	setup := dial(t, server, time.Second)
@@ -270,7 +270,7 @@ func TestAMasterIsNamedByItsInfo(t *testing.T) {
 		}
 	}
 }
-func TestTheLowestNumberLeads(t *testing.T) {
+func TestTheMasterWithTheLowestSequenceNumberLeads(t *testing.T) {
 	for names, want := range map[string]string{
 		"":                   "",
 		"log_replicas,other": "",

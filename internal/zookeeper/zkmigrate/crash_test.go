@@ -78,7 +78,7 @@ func (k *killing) Import(ctx context.Context, r api.ImportRequest) (*api.ImportR
 	return nil, errLost
 }
 
-func TestAnImportThatLosesItsLeaderIsRepeatedAndNothingIsLostOrTwice(t *testing.T) {
+func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T) {
 	c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.awaitMigration": "true"}})
 	p := &Plan{FrameworkID: "00000000-0000-0000-0000-000000000001-0000"}
 	const small, large = 20, 2*batchDrivers + 100

@@ -50,7 +50,7 @@ func checkPython(t *testing.T, p *Plan, further map[string]string) {
 // drivers, some launched ones, of which one is at its second attempt, and some
 // that wait for their next attempt.
 
-func TestTheTreesOfSparksDispatchersAreUnderstood(t *testing.T) {
+func TestTheTreesOfSparksDispatchersAreDecoded(t *testing.T) {
 	for version, want := range map[string]map[string]int{
 		"3.5.1": {"QUEUED": 5, "RUNNING": 3, "RETRYING": 3},
 		"2.4.8": {"QUEUED": 5, "RUNNING": 2, "RETRYING": 2},
@@ -88,7 +88,7 @@ func TestTheTreesOfSparksDispatchersAreUnderstood(t *testing.T) {
 }
 
 // The same classes as serialised by Scala 2.13; see the samples of javaser.
-func TestATreeOfScala213IsUnderstood(t *testing.T) {
+func TestATreeOfScala213IsDecoded(t *testing.T) {
 	p := planOf(t, sample(t, "3.5.1-scala2.13"))
 	if len(p.Quarantine)+len(p.Notes) > 0 || len(p.Drivers) != 7 {
 		for _, q := range p.Quarantine {
@@ -108,7 +108,7 @@ func TestATreeOfScala213IsUnderstood(t *testing.T) {
 	}
 }
 
-func TestWhatIsInTwoPlacesIsTakenFromWhereItRan(t *testing.T) {
+func TestADriverThatIsStoredTwiceIsImportedFromTheRecordOfItsRun(t *testing.T) {
 	files := sample(t, "3.5.1")
 	for _, name := range slices.Collect(maps.Keys(files)) {
 		if id, launched := strings.CutPrefix(name, dirLaunched+"/"); launched {
@@ -121,7 +121,7 @@ func TestWhatIsInTwoPlacesIsTakenFromWhereItRan(t *testing.T) {
 	}
 }
 
-func TestNodesThatCannotBeUnderstoodAreKeptApart(t *testing.T) {
+func TestNodesThatCannotBeDecodedAreQuarantined(t *testing.T) {
 	files := sample(t, "3.5.1")
 	whole := files[dirQueue+"/driver-20261122141233-0007"]
 	framework := files["scheduler/frameworkId"]
@@ -168,7 +168,7 @@ func TestTheAttemptIsReadFromTheTask(t *testing.T) {
 	}
 }
 
-func TestSources(t *testing.T) {
+func TestSourcesAreParsedFromZooKeeperURLs(t *testing.T) {
 	for _, c := range []struct {
 		url, dir string
 		want     Source
@@ -189,7 +189,7 @@ func TestSources(t *testing.T) {
 	}
 }
 
-func TestAChangeOfTheTreeIsASignOfLife(t *testing.T) {
+func TestAChangingTreeMeansThatTheOldDispatcherStillRuns(t *testing.T) {
 	before, same := treeOf(sample(t, "3.5.1")), treeOf(sample(t, "3.5.1"))
 	sort := func(t *Tree) {
 		for _, part := range [][]Node{t.Queued, t.Launched, t.Retrying} {

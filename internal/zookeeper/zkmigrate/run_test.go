@@ -219,7 +219,7 @@ func TestAnotherFrameworkInARealZooKeeperIsRefused(t *testing.T) {
 	}
 }
 
-func TestLivingDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
+func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 	server := zkfixture.Require(t)
 	files := sample(t, "3.5.1")
 	store(t, server, DefaultDir, files)
@@ -283,7 +283,7 @@ func TestLivingDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 	<-busy
 }
 
-func TestEmptyRealZooKeeperIsSaid(t *testing.T) {
+func TestMigratingFromAnEmptyRealZooKeeperIsAnError(t *testing.T) {
 	server := zkfixture.Require(t)
 	if _, err := Run(t.Context(), options(server, "/nothing"), &memory{}); !errors.Is(err, ErrNoTree) {
 		t.Errorf("Run on a missing directory returned %v, want ErrNoTree", err)

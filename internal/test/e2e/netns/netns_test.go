@@ -74,7 +74,7 @@ func TestRealConnectionsAreBlockedInOneDirection(t *testing.T) {
 	}
 }
 
-func TestForward(t *testing.T) {
+func TestForwardRelaysAConnection(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

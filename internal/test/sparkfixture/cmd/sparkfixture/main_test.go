@@ -26,7 +26,7 @@ func TestRealPathsExist(t *testing.T) {
 	}
 }
 
-func TestUnavailableHasAStatusOfItsOwn(t *testing.T) {
+func TestAnUnavailableSparkHasItsOwnExitStatus(t *testing.T) {
 	t.Setenv("JAVA_HOME", "/no/such/jdk")
 	var stdout, stderr bytes.Buffer
 	if status := run(t.Context(), nil, &stdout, &stderr); status != 3 || stdout.Len() > 0 || stderr.Len() == 0 {
