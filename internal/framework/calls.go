@@ -51,14 +51,14 @@ func newPendingCalls(s *Session) pendingCalls {
 func (p *pendingCalls) begin() {
 	now := p.session.engine.cfg.Clock()
 	p.due.moveAll(now, func(e *pendingCall) { e.wait = p.first(e.kill) })
-	p.ask(now)
+	p.startRound(now)
 	if p.complete = false; !p.reported && p.session.engine.cfg.Record.Framework().Restored {
 		p.put(Task{ID: firstTask, State: TaskLive}, now)
 	}
 }
 
-// answered handles the status of a sentinel task, and reports whether task is a sentinel.
-func (p *pendingCalls) answered(task string) bool {
+// onSentinelStatus handles the status of a sentinel task, and reports whether task is a sentinel.
+func (p *pendingCalls) onSentinelStatus(task string) bool {
 	switch task {
 	case firstTask:
 		p.due.drop(firstTask)
@@ -71,8 +71,8 @@ func (p *pendingCalls) answered(task string) bool {
 	return true
 }
 
-// ask starts a round of reconciliation.
-func (p *pendingCalls) ask(now time.Time) {
+// startRound starts a round of reconciliation.
+func (p *pendingCalls) startRound(now time.Time) {
 	p.implicit, p.round = true, now.Add(p.session.engine.cfg.ReconcileEvery)
 	p.session.engine.cfg.Record.Live(func(t Task) bool {
 		if e := p.due.get(t.ID); e == nil || !e.value.kill {
@@ -123,8 +123,8 @@ func (p *pendingCalls) follow(t Task) {
 	}
 }
 
-// heard handles a status update for a task: it cancels the pending call, unless that is a kill of a known task.
-func (p *pendingCalls) heard(task string) {
+// onStatus handles a status update for a task: it cancels the pending call, unless that is a kill of a known task.
+func (p *pendingCalls) onStatus(task string) {
 	if e := p.due.get(task); e != nil && (!e.value.kill || e.value.unknown) {
 		p.due.drop(task)
 	}
@@ -142,7 +142,7 @@ func (p *pendingCalls) run(ctx context.Context) error {
 	cfg := &p.session.engine.cfg
 	now := cfg.Clock()
 	if !now.Before(p.round) {
-		p.ask(now)
+		p.startRound(now)
 	}
 	var kills, questions []scheduler.Task
 	for _, d := range p.due.take(now) {
@@ -157,13 +157,13 @@ func (p *pendingCalls) run(ctx context.Context) error {
 		}
 		again := now.Add(e.wait)
 		e.tries++
-		e.wait = min(2*e.wait, p.most(e.kill))
+		e.wait = min(2*e.wait, p.maxBackoff(e.kill))
 		p.due.put(d.task, again, e)
 	}
 	if err := p.sendKills(ctx, kills); err != nil {
 		return err
 	}
-	p.sendQuestions(ctx, questions)
+	p.sendReconcile(ctx, questions)
 	p.session.WakeIn(p.round.Sub(now))
 	if due, some := p.due.first(); some {
 		p.session.WakeIn(due.Sub(now))
@@ -171,8 +171,8 @@ func (p *pendingCalls) run(ctx context.Context) error {
 	return nil
 }
 
-// most returns the maximum delay between retries.
-func (p *pendingCalls) most(kill bool) time.Duration {
+// maxBackoff returns the maximum delay between retries.
+func (p *pendingCalls) maxBackoff(kill bool) time.Duration {
 	if kill {
 		return 32 * p.session.engine.cfg.KillAgain
 	}
@@ -199,7 +199,7 @@ func (p *pendingCalls) sendKills(ctx context.Context, tasks []scheduler.Task) er
 	return nil
 }
 
-func (p *pendingCalls) sendQuestions(ctx context.Context, tasks []scheduler.Task) {
+func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task) {
 	m, cfg := p.session.mesos, &p.session.engine.cfg
 	cfg.Metrics.asked.Add(float64(len(tasks)))
 	for len(tasks) > 0 {

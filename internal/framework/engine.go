@@ -153,8 +153,8 @@ type Status struct {
 // Engine runs one framework. Run may be called again after it has returned; the
 // other methods are safe for concurrent use.
 type Engine struct {
-	cfg  Config
-	poke chan struct{}
+	cfg    Config
+	wakeup chan struct{}
 
 	mu     sync.Mutex
 	status Status
@@ -162,7 +162,7 @@ type Engine struct {
 }
 
 // New returns an engine. It does nothing until Run is called.
-func New(cfg Config) *Engine { return &Engine{cfg: cfg, poke: make(chan struct{}, 1)} }
+func New(cfg Config) *Engine { return &Engine{cfg: cfg, wakeup: make(chan struct{}, 1)} }
 
 // Status returns the state of the subscription.
 func (e *Engine) Status() Status {
@@ -180,7 +180,7 @@ func (e *Engine) Status() Status {
 // Wake asks the session to take a step. It does not block.
 func (e *Engine) Wake() {
 	select {
-	case e.poke <- struct{}{}:
+	case e.wakeup <- struct{}{}:
 	default:
 	}
 }

@@ -81,7 +81,7 @@ func (s *Session) recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 		s.calls.killUnknown(task, agent)
 		return
 	}
-	s.calls.heard(task)
+	s.calls.onStatus(task)
 }
 
 // AcknowledgeLater defers the acknowledgment of the status that Recorded has just received until the returned

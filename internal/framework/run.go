@@ -94,14 +94,14 @@ func (l *leadership) session(ctx context.Context) {
 	log := e.cfg.Logger
 	switch {
 	case errors.Is(err, errTornDown):
-		err = l.leave(ctx, fsm.FrameworkTearDown, "")
+		err = l.recordEnd(ctx, fsm.FrameworkTearDown, "")
 	case errors.Is(err, scheduler.ErrFrameworkRemoved):
 		log.Error("mesos has removed the framework and its tasks", "framework", e.cfg.Record.Framework().ID)
-		err = l.leave(ctx, fsm.FrameworkRemove, err.Error())
+		err = l.recordEnd(ctx, fsm.FrameworkRemove, err.Error())
 	case errors.Is(err, errFence), errors.Is(err, ErrSubscribeAgain), errors.Is(err, scheduler.ErrGate):
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
-	case errors.Is(err, scheduler.ErrFailedOver) && l.takeBack(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
+	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
 		log.Warn("a delayed older subscription has taken over the framework; taking it back")
 	case isLogError(err):
 		// The next session rereads the state. If leadership was lost, ctx is about to be canceled.
@@ -137,7 +137,7 @@ func (l *leadership) subscribe(ctx context.Context) error {
 	e := l.engine
 	m, err := e.cfg.NewMesos(e.cfg.Record.Framework().ID, e.cfg.Log.VerifyLeader)
 	if err != nil {
-		if e.needless() {
+		if e.needsNoTeardown() {
 			return errTornDown
 		}
 		return err
@@ -149,17 +149,17 @@ func (l *leadership) subscribe(ctx context.Context) error {
 
 func (e *Engine) stopped() bool { return e.cfg.Stopped != nil && e.cfg.Stopped() }
 
-// needless reports whether the framework was stopped before it could launch anything, and so needs no TEARDOWN.
+// needsNoTeardown reports whether the framework was stopped before it could launch anything, and so needs no TEARDOWN.
 // Any other framework does, because a Mesos master that has restarted in the meantime would keep its tasks
 // forever.
-func (e *Engine) needless() bool {
+func (e *Engine) needsNoTeardown() bool {
 	return e.stopped() && e.cfg.Record.Framework().State == fsm.FrameworkNew
 }
 
-// takeBack reports whether to resubscribe immediately after a takeover. The cause may be a deposed leader that
+// shouldResubscribe reports whether to resubscribe immediately after a takeover. The cause may be a deposed leader that
 // subscribed late, which its own gate will stop. An unrelated scheduler does not stop, so after a few short
-// sessions takeBack returns false, and the long pause keeps the two from constantly displacing each other.
-func (l *leadership) takeBack(lasted time.Duration) bool {
+// sessions shouldResubscribe returns false, and the long pause keeps the two from constantly displacing each other.
+func (l *leadership) shouldResubscribe(lasted time.Duration) bool {
 	if lasted >= l.engine.cfg.Resubscribe {
 		l.takeovers = 0
 	}
@@ -186,9 +186,9 @@ func (l *leadership) notSubscribed(ctx context.Context, why error) {
 	}
 }
 
-// leave commits that the framework is gone. If Mesos removed it and nothing has ever run under its ID, leave also
+// recordEnd commits that the framework is gone. If Mesos removed it and nothing has ever run under its ID, recordEnd also
 // resets it, so that it starts again with a new ID.
-func (l *leadership) leave(ctx context.Context, event, message string) error {
+func (l *leadership) recordEnd(ctx context.Context, event, message string) error {
 	record := l.engine.cfg.Record
 	fw, unused := record.Framework(), record.Unused()
 	if fw.State == fsm.FrameworkNew { // a new framework must be subscribed before it can leave

@@ -120,7 +120,7 @@ func (s *Session) loop(ctx context.Context) error {
 		case task := <-s.vetting.done:
 			s.vetted(ctx, task)
 		case <-wake:
-		case <-s.engine.poke:
+		case <-s.engine.wakeup:
 		case <-timer.C:
 		case <-ctx.Done():
 			return ctx.Err()
@@ -171,7 +171,7 @@ func (s *Session) handle(ctx context.Context, ev scheduler.Event) error {
 	case scheduler.EventInverseOffers:
 		s.inverse = append(s.inverse, e.Offers...)
 	case scheduler.EventUpdate:
-		if !s.calls.answered(e.Status.TaskID.Value) {
+		if !s.calls.onSentinelStatus(e.Status.TaskID.Value) {
 			s.receive(ctx, update{&e.Status, StatusOf(&e.Status)})
 		}
 	case scheduler.EventFailure:
@@ -233,7 +233,7 @@ func (s *Session) wait(ctx context.Context) error {
 	if !now.Before(s.lateAt) {
 		s.lateAt = now.Add(subscribeLimit)
 		s.late(ctx)
-		if s.engine.needless() {
+		if s.engine.needsNoTeardown() {
 			return errTornDown
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// mostEdits is the maximum number of edits between a misspelt name and a
+// maxEdits is the maximum number of edits between a misspelt name and a
 // suggestion.
-const mostEdits = 2
+const maxEdits = 2
 
 // Nearest returns the known name that was most likely meant, or "".
 func Nearest(name string, known iter.Seq[string]) string {
-	best, fewest := "", mostEdits+1
+	best, fewest := "", maxEdits+1
 	name = strings.ToLower(name)
 	for k := range known {
 		if n := edits(name, strings.ToLower(k), fewest); n < fewest {

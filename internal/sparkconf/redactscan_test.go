@@ -68,7 +68,7 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 
 // These patterns are tried at many positions, so searching the rest of the text would take quadratic time.
 func TestPatternsForValuesAreAnchored(t *testing.T) {
-	for _, pattern := range []*regexp.Regexp{assigns, pairs, element, inFile, nextWord, option, operator, another, closers} {
+	for _, pattern := range []*regexp.Regexp{assigns, pairs, element, inFile, nextWord, option, operator, nextAssignment, closers} {
 		parsed, _ := syntax.Parse(pattern.String(), syntax.Perl)
 		if program, err := syntax.Compile(parsed.Simplify()); err != nil || program.StartCond()&syntax.EmptyBeginText == 0 {
 			t.Errorf("%v is not anchored: %v", pattern, err)

@@ -11,8 +11,8 @@ var (
 	signature = regexp.MustCompile(`(?i)^(?:[?&]|&amp;)(?:sig|key|auth|[\w.-]*(?:signature|credential|secret|passw|token|api[_-]?key|access[._-]?key)[\w.-]*)=`)
 	// port matches what may follow a host.
 	port = regexp.MustCompile(`^\d*(?:[/?#,\s"'\x00]|$)`)
-	// alone matches a token that is used as the user name in a URL.
-	alone = regexp.MustCompile(`^\w*\d[\w-]{19,}$|^[\w-]{19,}\d\w*$`)
+	// tokenAsUser matches a token that is used as the user name in a URL.
+	tokenAsUser = regexp.MustCompile(`^\w*\d[\w-]{19,}$|^[\w-]{19,}\d\w*$`)
 	// tokens and shapes recognize secrets by their form; the capture group is the secret. For speed, a
 	// pattern only runs on texts that contain one of its markers (see begin). A token can be the whole text.
 	tokens = []shape{
@@ -234,7 +234,7 @@ func userEnd(rest string) int {
 		host = rest[:end]
 	}
 	if at := strings.LastIndexByte(host, '@'); at >= 0 {
-		if strings.Contains(host[:at], ":") || strings.Contains(strings.ToUpper(host[:at]), "%3A") || alone.MatchString(host[:at]) {
+		if strings.Contains(host[:at], ":") || strings.Contains(strings.ToUpper(host[:at]), "%3A") || tokenAsUser.MatchString(host[:at]) {
 			return at
 		}
 		return 0

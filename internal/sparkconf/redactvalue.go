@@ -23,8 +23,8 @@ var (
 	// option matches another option instead of the value.
 	option   = regexp.MustCompile(`^["']?--?[A-Za-z][\w-]*(?:[\s\x00=]|$)`)
 	operator = regexp.MustCompile(`^[|;&<>]+(?:[\s\x00]|$)`)
-	// another matches the beginning of another assignment, after a delimiter.
-	another = regexp.MustCompile(`^(?:[,;&\s]+["'\\{]*[A-Za-z][\w.-]*["'\\]*[ \t]*(?:=|:[^/])|[,;&]?\s*(?:\x00|$)|,\w+://)`)
+	// nextAssignment matches the beginning of another assignment, after a delimiter.
+	nextAssignment = regexp.MustCompile(`^(?:[,;&\s]+["'\\{]*[A-Za-z][\w.-]*["'\\]*[ \t]*(?:=|:[^/])|[,;&]?\s*(?:\x00|$)|,\w+://)`)
 	// closers matches the quotes and brackets that close the text around a value.
 	closers = regexp.MustCompile(`^(?:(?:\\*["'` + "`" + `])?[)\]}>,;.:'"` + "`" + `\\]*(?:[\s\x00]|$)|\\*["'][ \t]*[,;:)\]}>&|])`)
 )
@@ -133,11 +133,11 @@ func (s *scan) valueAt(i int, l limit) span {
 		}
 		switch c {
 		case ' ', '\t', '\n':
-			if l != endsAtNext || another.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n")) {
+			if l != endsAtNext || nextAssignment.MatchString(text[j:]) || option.MatchString(strings.TrimLeft(text[j:], " \t\n")) {
 				return span{i, j}
 			}
 		case ',', ';', '&':
-			if c == '&' && l == endsInURL || another.MatchString(text[j:]) {
+			if c == '&' && l == endsInURL || nextAssignment.MatchString(text[j:]) {
 				return span{i, j}
 			}
 		case '#', '<':

@@ -108,7 +108,7 @@ var (
 )
 
 func nearestOfSpark(name string) string {
-	near, fewest := "", mostEdits+1
+	near, fewest := "", maxEdits+1
 	name = strings.ToLower(name)
 	for i, known := range lowerCaseOfSpark {
 		if n := edits(name, known, fewest); n < fewest {

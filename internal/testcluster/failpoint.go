@@ -25,9 +25,9 @@ type Trap struct {
 	node    *Node
 }
 
-// snapped reports whether a node has reached the failpoint and, with
+// triggered reports whether a node has reached the failpoint and, with
 // CrashThere, is down.
-func (t *Trap) snapped() bool {
+func (t *Trap) triggered() bool {
 	over := t.caught
 	if t.action == CrashThere {
 		over = t.done

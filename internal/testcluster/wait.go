@@ -126,7 +126,7 @@ func (c *Cluster) Consistent() {
 // Snap waits until a trap has caught a node, and returns it. With CrashThere, the node is down by then.
 func (c *Cluster) Snap(trap *Trap) *Node {
 	c.t.Helper()
-	c.Until("a node to reach "+trap.name, trap.snapped)
+	c.Until("a node to reach "+trap.name, trap.triggered)
 	return trap.node
 }
 

@@ -27,11 +27,11 @@ type client struct {
 	at     int // index of the current server
 	random *rand.Rand
 
-	conn   net.Conn
-	undo   func() bool // stops watching ctx
-	reader *bufio.Reader
-	buf    []byte
-	body   bytes.Buffer
+	conn      net.Conn
+	stopWatch func() bool // stops watching ctx
+	reader    *bufio.Reader
+	buf       []byte
+	body      bytes.Buffer
 
 	ids    []string       // IDs of acknowledged submissions
 	states map[string]int // counts of the states in status responses
@@ -189,21 +189,21 @@ func (c *client) connect(ctx context.Context) error {
 		return err
 	}
 	c.conn, c.reader = conn, bufio.NewReaderSize(conn, 8<<10)
-	c.undo = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	c.stopWatch = context.AfterFunc(ctx, func() { _ = conn.Close() })
 	return nil
 }
 
 // Close implements Client.
 func (c *client) Close() {
 	if c.conn != nil {
-		c.undo()
+		c.stopWatch()
 		_ = c.conn.Close()
 		c.conn = nil
 	}
 }
 
-// insist retries a status query, because a server that has no leader yet has not lost anything.
-func (c *client) insist(ctx context.Context, id string) (r reply, err error) {
+// queryWithRetries retries a status query, because a server that has no leader yet has not lost anything.
+func (c *client) queryWithRetries(ctx context.Context, id string) (r reply, err error) {
 	for try := range 20 {
 		if r, err = c.status(ctx, id); err == nil || !sleepUntil(ctx, time.Now().Add(time.Duration(try+1)*10*time.Millisecond)) {
 			break

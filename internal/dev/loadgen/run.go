@@ -79,7 +79,7 @@ type verifier struct {
 
 // Send implements Client.
 func (c *verifier) Send(ctx context.Context, n int) (string, error) {
-	r, err := c.insist(ctx, c.ids[n-1])
+	r, err := c.queryWithRetries(ctx, c.ids[n-1])
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

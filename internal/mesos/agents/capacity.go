@@ -16,7 +16,7 @@ import (
 // which includes the time while agents register with a new master.
 func (l *List) Capacities(ctx context.Context) (all []deadlock.Agent) {
 	known, problem := l.latest(ctx)
-	if known == nil || problem != nil && l.cfg.Clock().Sub(known.at) > 2*restAtMost {
+	if known == nil || problem != nil && l.cfg.Clock().Sub(known.at) > 2*maxCacheTime {
 		return nil
 	}
 	for i := range known.agents {

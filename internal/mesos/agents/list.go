@@ -103,7 +103,7 @@ func (l *List) Agents(ctx context.Context, v url.Values) (api.AgentList, error) 
 	for i := range out.Agents {
 		run[out.Agents[i].ID].fill(&out.Agents[i])
 	}
-	tidy(out.Resources)
+	normalize(out.Resources)
 	return out, nil
 }
 

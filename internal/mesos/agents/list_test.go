@@ -92,7 +92,7 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 
 		m.takes = 3 * time.Second // it is busy
 		began := time.Now()
-		if old := l.must(t, ""); time.Since(began) != patience || len(old.Agents) == 0 || time.Since(old.AsOf) < time.Hour {
+		if old := l.must(t, ""); time.Since(began) != refreshWait || len(old.Agents) == 0 || time.Since(old.AsOf) < time.Hour {
 			t.Errorf("after %v: %+v", time.Since(began), old)
 		}
 		time.Sleep(20 * time.Second)

@@ -21,8 +21,8 @@ import (
 const (
 	// lostFor is how long a lost agent is listed. Masters remember them for weeks.
 	lostFor = 24 * time.Hour
-	// lookedAt is how many recent drivers are searched for a lost agent's host name.
-	lookedAt = 10_000
+	// driversSearched is how many recent drivers are searched for a lost agent's host name.
+	driversSearched = 10_000
 )
 
 // agent is the master's report on one agent, prepared for searching and sorting.
@@ -139,7 +139,7 @@ func (l *List) hosts(v *fsm.View, said []operator.Agent, run map[string]*usage) 
 		}
 		return true
 	})
-	left := lookedAt
+	left := driversSearched
 	v.Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		for _, a := range d.Attempts {
 			learn(a.AgentID, a.AgentHost)
@@ -181,11 +181,11 @@ func (l *List) count(a *api.Agent, all []operator.Resource, run *usage) {
 			r.Others -= r.Ours
 		}
 	}
-	tidy(a.Resources)
+	normalize(a.Resources)
 }
 
-// tidy rounds the amounts as Mesos does, and sorts the standard resources first.
-func tidy(all []api.AgentResource) {
+// normalize rounds the amounts as Mesos does, and sorts the standard resources first.
+func normalize(all []api.AgentResource) {
 	for i := range all {
 		for _, n := range []*float64{&all[i].Total, &all[i].Ours, &all[i].Others, &all[i].Free} {
 			*n = math.Round(*n*1000) / 1000

@@ -15,12 +15,12 @@ import (
 const (
 	// freshFor is how long the master's response is cached.
 	freshFor = 5 * time.Second
-	// share and restAtMost protect a slow master: its response is cached for share times as long as it took, up to
-	// restAtMost.
-	share      = 20
-	restAtMost = 30 * time.Second
-	// patience is how long a caller waits for a fresh response before it settles for a stale one.
-	patience = time.Second
+	// cacheFactor and maxCacheTime protect a slow master: its response is cached for cacheFactor times as long as it took, up to
+	// maxCacheTime.
+	cacheFactor  = 20
+	maxCacheTime = 30 * time.Second
+	// refreshWait is how long a caller waits for a fresh response before it settles for a stale one.
+	refreshWait = time.Second
 )
 
 // Config holds a List's data sources.
@@ -45,11 +45,11 @@ type List struct {
 	ctx  context.Context
 	work sync.WaitGroup
 
-	mu     sync.Mutex
-	known  *answer       // the latest response; nil before the first
-	asking chan struct{} // closed when the master responds; nil if no request is in flight
-	next   time.Time     // when the master may be asked again
-	err    error         // from the latest request
+	mu       sync.Mutex
+	known    *answer       // the latest response; nil before the first
+	inFlight chan struct{} // closed when the master responds; nil if no request is in flight
+	next     time.Time     // when the master may be asked again
+	err      error         // from the latest request
 }
 
 // answer is one response from the master, with resource usage split between this cluster and others.
@@ -81,28 +81,28 @@ func (l *List) Stop() {
 func (l *List) latest(ctx context.Context) (*answer, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.asking == nil && !l.cfg.Clock().Before(l.next) && l.ctx.Err() == nil {
-		l.asking = make(chan struct{})
-		l.work.Go(l.ask)
+	if l.inFlight == nil && !l.cfg.Clock().Before(l.next) && l.ctx.Err() == nil {
+		l.inFlight = make(chan struct{})
+		l.work.Go(l.refresh)
 	}
-	if l.asking == nil {
+	if l.inFlight == nil {
 		return l.known, l.err
 	}
-	asking, enough := l.asking, (<-chan time.Time)(nil)
+	inFlight, timeout := l.inFlight, (<-chan time.Time)(nil)
 	if l.known != nil {
-		enough = time.After(patience)
+		timeout = time.After(refreshWait)
 	}
 	l.mu.Unlock()
 	select {
-	case <-asking:
-	case <-enough:
+	case <-inFlight:
+	case <-timeout:
 	case <-ctx.Done():
 	}
 	l.mu.Lock()
 	return l.known, l.err
 }
 
-func (l *List) ask() {
+func (l *List) refresh() {
 	began := l.cfg.Clock()
 	said, err := l.cfg.Ask(l.ctx)
 	now := l.cfg.Clock()
@@ -115,7 +115,7 @@ func (l *List) ask() {
 	if a != nil {
 		l.known = a
 	}
-	l.err, l.next = err, now.Add(min(max(freshFor, share*now.Sub(began)), restAtMost))
-	close(l.asking)
-	l.asking = nil
+	l.err, l.next = err, now.Add(min(max(freshFor, cacheFactor*now.Sub(began)), maxCacheTime))
+	close(l.inFlight)
+	l.inFlight = nil
 }

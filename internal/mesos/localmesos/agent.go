@@ -30,9 +30,9 @@ type agent struct {
 	draining    bool // by an operator
 	drainingAt  time.Time
 	deactivated bool // by an operator; its tasks keep running
-	life        agentLife
+	phase       agentPhase
 	recovery    *timer // runs while recovering
-	door        endpoint
+	endpoint    endpoint
 
 	registered   bool // listed by the master
 	connected    bool // reachable from the master
@@ -99,7 +99,7 @@ func address(hostport string) mesos.Address {
 // reregister registers an agent and everything that runs on it with the leading
 // master.
 func (m *Mesos) reregister(a *agent) {
-	if m.leader < 0 || a.partitioned || a.life != agentUp || a.registered && a.connected || !m.master.gone[a.id].IsZero() {
+	if m.leader < 0 || a.partitioned || a.phase != agentUp || a.registered && a.connected || !m.master.gone[a.id].IsZero() {
 		return
 	}
 	wasKnown := m.master.recovered[a.id] || a.registered

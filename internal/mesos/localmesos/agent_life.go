@@ -6,11 +6,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// agentLife is the state of the agent's process.
-type agentLife int
+// agentPhase is the state of the agent's process.
+type agentPhase int
 
 const (
-	agentUp agentLife = iota
+	agentUp agentPhase = iota
 	agentDown
 	agentRecovering // waits for its executors before it re-registers
 )
@@ -22,13 +22,13 @@ const (
 func (m *Mesos) StopAgent(id string) error {
 	var err error
 	notFound := m.withAgent(id, func(a *agent) {
-		if a.life == agentDown {
+		if a.phase == agentDown {
 			err = fmt.Errorf("localmesos: agent %q is already stopped", id)
 			return
 		}
 		m.log.Info("agent stopped", "agent", id)
 		m.cancel(a.recovery)
-		a.life, a.connected = agentDown, false
+		a.phase, a.connected = agentDown, false
 		m.rescindAll(a)
 		for id, info := range a.frameworks {
 			if !info.GetCheckpoint() {
@@ -86,7 +86,7 @@ func (m *Mesos) disconnectFramework(a *agent, id string) {
 func (m *Mesos) StartAgent(id string) error {
 	var err error
 	notFound := m.withAgent(id, func(a *agent) {
-		if a.life != agentDown {
+		if a.phase != agentDown {
 			err = fmt.Errorf("localmesos: agent %q is not stopped", id)
 			return
 		}
@@ -94,9 +94,9 @@ func (m *Mesos) StartAgent(id string) error {
 		for _, e := range a.executors {
 			e.recover()
 		}
-		a.life = agentRecovering
+		a.phase = agentRecovering
 		a.recovery = m.after(m.opts.ExecutorReregistrationTimeout, func() {
-			a.condemnLost()
+			a.expireLostExecutors()
 			a.recoveryDone()
 		})
 		a.recoveredAll()
@@ -144,15 +144,15 @@ func (a *agent) recoveredAll() {
 }
 
 func (a *agent) recoveryDone() {
-	if a.life == agentRecovering {
+	if a.phase == agentRecovering {
 		a.m.cancel(a.recovery)
-		a.life = agentUp
+		a.phase = agentUp
 		a.m.reregister(a)
 	}
 }
 
-// condemnLost kills executors that did not reconnect to their restarted agent.
-func (a *agent) condemnLost() {
+// expireLostExecutors kills executors that did not reconnect to their restarted agent.
+func (a *agent) expireLostExecutors() {
 	state := func(e *executor) mesos.TaskState {
 		if (&framework{info: a.frameworks[e.frameworkID]}).partitionAware() {
 			return mesos.TASK_GONE
@@ -161,7 +161,7 @@ func (a *agent) condemnLost() {
 	}
 	for _, e := range a.executors {
 		if e.state == registering {
-			e.condemn(termination{state(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
+			e.expire(termination{state(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
 				"Executor did not reregister within " + formatDuration(a.m.opts.ExecutorReregistrationTimeout)})
 		}
 	}

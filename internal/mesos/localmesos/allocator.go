@@ -34,7 +34,7 @@ type filter struct {
 // round.
 func (m *Mesos) wakeAllocator() {
 	select {
-	case m.kick <- struct{}{}:
+	case m.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -51,7 +51,7 @@ func (m *Mesos) allocateLoop() {
 		select {
 		case <-m.ctx.Done():
 			return
-		case <-m.kick:
+		case <-m.wakeup:
 		}
 		m.allocate()
 		pause.Reset(m.opts.AllocationInterval)
@@ -95,7 +95,7 @@ func (m *Mesos) offerAgents(positions []int, fresh map[*framework][]mesos.Offer)
 		if !a.connected || a.draining || a.deactivated {
 			continue
 		}
-		m.askToLeave(a)
+		m.sendInverseOffers(a)
 		if len(clients) == 0 {
 			continue
 		}

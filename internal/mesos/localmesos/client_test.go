@@ -42,8 +42,8 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	patience = time.Minute // reached only if something is wrong
-	forever  = "sleep 1000"
+	waitTimeout = time.Minute // reached only if something is wrong
+	forever     = "sleep 1000"
 )
 
 var (
@@ -184,7 +184,7 @@ func (f *framework) event(what string) *scheduler.Event {
 	select {
 	case e := <-f.events:
 		return e
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		f.t.Fatalf("no %s", what)
 		return nil
 	}

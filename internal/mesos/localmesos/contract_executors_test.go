@@ -194,7 +194,7 @@ func TestInvalidExecutorsAreRefusedOnEachMesos(t *testing.T) {
 }
 
 func TestCheckpointedExecutorsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
-	onEachMesos(t, setting{info: checkpointing, reregistration: patience, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+	onEachMesos(t, setting{info: checkpointing, reregistration: waitTimeout, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		e := executorInfo("e", "plain")
 		o := f.hold(e, "a")
 		f.launch(onExecutor(e, "lost", "mute"))

@@ -23,15 +23,15 @@ type executor struct {
 	resources mesos.Resources
 	token     string // required in its calls, if not empty
 
-	state     executorState
-	stream    *stream // nil unless subscribed
-	heard     bool    // has received at least one task
-	tasks     []*run  // not ended or not acknowledged, in launch order
-	completed []*run
-	verdict   *termination  // the status for its tasks if the agent killed it
-	orphan    bool          // its framework has been removed
-	exit      int           // as in wait(2)
-	started   chan struct{} // closed once its pid is known
+	state      executorState
+	stream     *stream // nil unless subscribed
+	gotTask    bool    // has received at least one task
+	tasks      []*run  // not ended or not acknowledged, in launch order
+	completed  []*run
+	killStatus *termination  // the status for its tasks if the agent killed it
+	orphan     bool          // its framework has been removed
+	exit       int           // as in wait(2)
+	started    chan struct{} // closed once its pid is known
 
 	registration, grace *timer
 }
@@ -143,7 +143,7 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p *process, ok 
 	err := unsupported(e.info.Container)
 	var addr string
 	if err == nil {
-		addr, err = m.openDoor(e.agent)
+		addr, err = m.openEndpoint(e.agent)
 	}
 	if err == nil {
 		err = e.prepare(ctx, e.info.Command, e.info.Container)
@@ -153,8 +153,8 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p *process, ok 
 		defer m.mu.Unlock()
 		m.log.Info("executor launch failed", "executor", e.executorID, "err", err)
 		e.note(err)
-		if e.verdict == nil {
-			e.verdict = &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED, "Failed to launch container: " + err.Error()}
+		if e.killStatus == nil {
+			e.killStatus = &termination{mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED, "Failed to launch container: " + err.Error()}
 		}
 		e.ended(unknownStatus)
 		return nil, false
@@ -281,16 +281,16 @@ func (e *executor) destroy() {
 	e.signal(syscall.SIGKILL)
 }
 
-// condemn destroys an executor that did not subscribe in time.
-func (e *executor) condemn(t termination) {
+// expire destroys an executor that did not subscribe in time.
+func (e *executor) expire(t termination) {
 	e.agent.m.log.Info("executor did not subscribe", "executor", e.executorID, "reason", t.reason)
-	e.state, e.verdict = terminating, &t
+	e.state, e.killStatus = terminating, &t
 	e.destroy()
 }
 
 func (e *executor) notRegistered() {
 	if e.state == registering {
-		e.condemn(termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT,
+		e.expire(termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT,
 			"Executor did not register within " + formatDuration(e.agent.m.opts.ExecutorRegistrationTimeout)})
 	}
 }
@@ -304,7 +304,7 @@ func (e *executor) ended(status int) {
 		e.stream.finish()
 		e.stream = nil
 	}
-	if e.agent.life != agentDown {
+	if e.agent.phase != agentDown {
 		e.terminate()
 	}
 }
@@ -313,19 +313,19 @@ func (e *executor) ended(status int) {
 func (e *executor) terminate() {
 	e.state = terminated
 	e.agent.m.executorExited(e)
-	fate := e.verdict
-	if fate == nil {
-		fate = &termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated"}
+	outcome := e.killStatus
+	if outcome == nil {
+		outcome = &termination{mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated"}
 	}
 	for _, r := range slices.Clone(e.tasks) {
 		if !terminal(r.state) {
-			r.report(fate.state, mesos.SOURCE_AGENT, &fate.reason, fate.message)
+			r.report(outcome.state, mesos.SOURCE_AGENT, &outcome.reason, outcome.message)
 		}
 	}
 	if e.orphan || len(e.tasks) == 0 {
 		e.remove()
 	}
-	if e.agent.life == agentRecovering {
+	if e.agent.phase == agentRecovering {
 		e.agent.recoveredAll()
 	}
 }

@@ -26,11 +26,11 @@ type endpoint struct {
 	err  error
 }
 
-// openDoor opens the agent's endpoint. The caller does not hold mu and is
+// openEndpoint opens the agent's endpoint. The caller does not hold mu and is
 // tracked by Mesos.work.
-func (m *Mesos) openDoor(a *agent) (addr string, err error) {
-	a.door.once.Do(func() { a.door.addr, a.door.err = m.serveAgent(a) })
-	return a.door.addr, a.door.err
+func (m *Mesos) openEndpoint(a *agent) (addr string, err error) {
+	a.endpoint.once.Do(func() { a.endpoint.addr, a.endpoint.err = m.serveAgent(a) })
+	return a.endpoint.addr, a.endpoint.err
 }
 
 func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
@@ -47,7 +47,7 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 	mux.HandleFunc("/api/v1/executor", api)
 	mux.HandleFunc(fmt.Sprintf("/slave(%d)/api/v1/executor", a.number), api)
 	server := &http.Server{
-		Handler: noPages(mux), ReadHeaderTimeout: 30 * time.Second, MaxHeaderBytes: 64 << 10,
+		Handler: rejectBrowsers(mux), ReadHeaderTimeout: 30 * time.Second, MaxHeaderBytes: 64 << 10,
 		ErrorLog: slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 	}
 	context.AfterFunc(m.ctx, func() { server.Close() })
@@ -62,7 +62,7 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 // executorAPI serves POST /api/v1/executor of one agent, with the same checks in
 // the same order as src/slave/http.cpp.
 func (m *Mesos) executorAPI(a *agent, w http.ResponseWriter, r *http.Request) {
-	if m.agentLife(a) == agentDown {
+	if m.agentPhase(a) == agentDown {
 		panic(http.ErrAbortHandler) // there is no process that could respond
 	}
 	err := m.checkMethod(w, r)
@@ -82,10 +82,10 @@ func (m *Mesos) executorAPI(a *agent, w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (m *Mesos) agentLife(a *agent) agentLife {
+func (m *Mesos) agentPhase(a *agent) agentPhase {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return a.life
+	return a.phase
 }
 
 // validateExecutorCall mirrors Mesos' common::validation::validateExecutorCall.
@@ -148,7 +148,7 @@ func (m *Mesos) answerExecutor(a *agent, w http.ResponseWriter, r *http.Request,
 		return m.serveExecutor(a, w, r, call, media)
 	}
 	if action != Drop {
-		if err := m.obeyExecutor(a, r, call); err != nil {
+		if err := m.applyExecutorCall(a, r, call); err != nil {
 			return err
 		}
 	}
@@ -217,10 +217,10 @@ func (m *Mesos) serveExecutor(a *agent, w http.ResponseWriter, r *http.Request, 
 	return nil
 }
 
-func (m *Mesos) obeyExecutor(a *agent, r *http.Request, call *execproto.Call) error {
+func (m *Mesos) applyExecutorCall(a *agent, r *http.Request, call *execproto.Call) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if a.life != agentUp {
+	if a.phase != agentUp {
 		return refusal{http.StatusServiceUnavailable, "Agent has not finished recovery"}
 	}
 	e, err := a.findExecutor(r, call)

@@ -64,7 +64,7 @@ func (e *executor) dropUnknown(known []mesos.TaskInfo) {
 
 // everSent reports whether the executor has or had any work.
 func (e *executor) everSent() bool {
-	return e.heard || slices.ContainsFunc(e.tasks, func(r *run) bool { return !terminal(r.state) })
+	return e.gotTask || slices.ContainsFunc(e.tasks, func(r *run) bool { return !terminal(r.state) })
 }
 
 func (e *executor) subscribedEvent() *execproto.Event {
@@ -115,7 +115,7 @@ func (e *executor) update(s *mesos.TaskStatus) (acknowledge bool) {
 		a.m.log.Info("update dropped: the task has ended, or not begun", "task", r.id(), "state", s.GetState())
 		return true
 	}
-	e.heard = true
+	e.gotTask = true
 	r.received[string(s.UUID)] = true
 	s.ContainerStatus = r.containerStatus()
 	r.add(s)

@@ -80,7 +80,7 @@ func (m *Mesos) agentAPI(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	if m.agentLife(a) == agentDown {
+	if m.agentPhase(a) == agentDown {
 		panic(http.ErrAbortHandler) // there is no process that could respond
 	}
 	call := struct {

@@ -58,7 +58,7 @@ var public = map[string]bool{"/health": true, "/master/health": true, "/redirect
 // checked.
 func (m *Mesos) guard(next http.Handler) http.Handler {
 	if len(m.opts.Credentials) == 0 {
-		return noPages(next)
+		return rejectBrowsers(next)
 	}
 	var origins http.CrossOriginProtection // a browser may have cached credentials
 	return origins.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -72,9 +72,9 @@ func (m *Mesos) guard(next http.Handler) http.Handler {
 	}))
 }
 
-// noPages rejects requests from web pages in this machine's browsers, which could otherwise run commands. A page
+// rejectBrowsers rejects requests from web pages in this machine's browsers, which could otherwise run commands. A page
 // can point any host name at this machine, so only localhost and IP addresses are accepted.
-func noPages(next http.Handler) http.Handler {
+func rejectBrowsers(next http.Handler) http.Handler {
 	var origins http.CrossOriginProtection
 	return origins.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := r.Host

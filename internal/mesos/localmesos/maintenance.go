@@ -63,8 +63,8 @@ func (m *Mesos) maintenanceStatus() any {
 	return &out
 }
 
-// askToLeave sends inverse offers to the frameworks with tasks on an agent that is scheduled for maintenance.
-func (m *Mesos) askToLeave(a *agent) {
+// sendInverseOffers sends inverse offers to the frameworks with tasks on an agent that is scheduled for maintenance.
+func (m *Mesos) sendInverseOffers(a *agent) {
 	if a.unavailable == nil {
 		return
 	}

@@ -31,7 +31,7 @@ type Mesos struct {
 	work    sync.WaitGroup // all goroutines and timers
 	spawner *spawner
 	servers []*server
-	kick    chan struct{} // capacity 1: there may be resources to offer
+	wakeup  chan struct{} // capacity 1: there may be resources to offer
 
 	// These are outside mu, so that a hook sees a call as soon as it arrives.
 	faults   atomic.Pointer[Faults]
@@ -67,7 +67,7 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 	}
 	m := &Mesos{
 		opts: opts, log: opts.Logger, started: time.Now(),
-		kick:   make(chan struct{}, 1),
+		wakeup: make(chan struct{}, 1),
 		timers: map[*timer]struct{}{}, agentsByID: map[string]*agent{},
 	}
 	m.faults.Store(&Faults{})

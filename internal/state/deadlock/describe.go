@@ -19,7 +19,7 @@ const (
 )
 
 // describe describes a group of parties with the same cause.
-func (s *standstill) describe(group []*party, probable bool) api.Deadlock {
+func (s *reducedState) describe(group []*party, probable bool) api.Deadlock {
 	d := api.Deadlock{Probable: probable}
 	slices.SortFunc(group, func(a, b *party) int { return cmp.Compare(a.String(), b.String()) })
 	for _, p := range group {
@@ -32,7 +32,7 @@ func (s *standstill) describe(group []*party, probable bool) api.Deadlock {
 	where, grow := "on the agents", "add agents"
 	if c := group[0].cause; c != (cause{}) {
 		where = fmt.Sprintf("under the --%s limit of %s", c.limit, c.account)
-		grow = "raise the limit to at least " + s.enough(group)
+		grow = "raise the limit to at least " + s.sufficientLimit(group)
 	}
 	victim := s.victim(group)
 	switch {
@@ -71,8 +71,8 @@ func end(p *party) string {
 	return "stop " + p.String()
 }
 
-// enough returns the lowest limit that lets one of the group continue.
-func (s *standstill) enough(group []*party) string {
+// sufficientLimit returns the lowest limit that lets one of the group continue.
+func (s *reducedState) sufficientLimit(group []*party) string {
 	c, least := group[0].cause, group[0].needs
 	for _, p := range group {
 		least = fsm.UsageOf(min(least.TotalCores, p.needs.TotalCores), min(least.TotalMemMiB, p.needs.TotalMemMiB))
@@ -86,22 +86,22 @@ func (s *standstill) enough(group []*party) string {
 
 // victim chooses the party to end. It prefers one whose end is enough, then one that could never get an
 // executor anyway, then the newest, which has done the least work.
-func (s *standstill) victim(group []*party) *party {
+func (s *reducedState) victim(group []*party) *party {
 	c := group[0].cause
 	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool {
 		return len(p.holds) == 0 || c != (cause{}) && !slices.Contains(p.App.Accounts(), c.account)
 	})
 	slices.SortFunc(holders, func(a, b *party) int {
 		switch {
-		case a.hopeless == b.hopeless:
+		case a.unschedulable == b.unschedulable:
 			return cmp.Compare(b.App.Seq, a.App.Seq)
-		case a.hopeless:
+		case a.unschedulable:
 			return -1
 		}
 		return 1
 	})
 	for _, gone := range holders[:min(len(holders), victimsTried)] {
-		if slices.ContainsFunc(group, func(p *party) bool { return s.helps(gone, p) }) {
+		if slices.ContainsFunc(group, func(p *party) bool { return s.unblocks(gone, p) }) {
 			return gone
 		}
 	}

@@ -13,12 +13,12 @@ func Find(v *fsm.View, stalled []Stalled, agents *Agents) (found []api.Deadlock)
 	c := &cluster{view: v, Agents: agents}
 	all := partiesOf(v, stalled)
 	for _, p := range all {
-		p.hopeless = len(c.agents) > 0 && !c.fitsAlone(p)
+		p.unschedulable = len(c.agents) > 0 && !c.fitsAlone(p)
 	}
-	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.hopeless }) // it works with all that it can get
+	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.unschedulable }) // it works with all that it can get
 
 	reported := make(map[*party]bool)
-	certain := c.settle(slices.DeleteFunc(slices.Clone(all), isPartial))
+	certain := c.reduce(slices.DeleteFunc(slices.Clone(all), isPartial))
 	for _, group := range certain.groups() {
 		found = append(found, certain.describe(group, false))
 		for _, p := range group {
@@ -28,7 +28,7 @@ func Find(v *fsm.View, stalled []Stalled, agents *Agents) (found []api.Deadlock)
 	if !slices.ContainsFunc(all, isPartial) {
 		return found
 	}
-	probable := c.settle(all)
+	probable := c.reduce(all)
 	for _, group := range probable.groups() {
 		group = slices.DeleteFunc(group, func(p *party) bool { return reported[p] })
 		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 { // one alone has nobody's executors to wait for
@@ -56,18 +56,18 @@ func (c *cluster) fitsAlone(p *party) bool {
 	return c.anyHost(p, func(a *Agent) bool { return p.fitsOn(a, p.holds[a.ID]) })
 }
 
-// standstill is the cluster after all work has ended that can end.
-type standstill struct {
+// reducedState is the cluster after all work has ended that can end.
+type reducedState struct {
 	*cluster
 	parties []*party
 	taken   map[string]Room // by agent
 	used    map[fsm.Account]fsm.Usage
 }
 
-// settle lets each party finish that gets an executor once all other work has ended, until none is left that
+// reduce lets each party finish that gets an executor once all other work has ended, until none is left that
 // can.
-func (c *cluster) settle(parties []*party) *standstill {
-	s := &standstill{cluster: c, parties: slices.Clone(parties)}
+func (c *cluster) reduce(parties []*party) *reducedState {
+	s := &reducedState{cluster: c, parties: slices.Clone(parties)}
 	for {
 		s.taken, s.used = make(map[string]Room), make(map[fsm.Account]fsm.Usage)
 		for _, p := range s.parties {
@@ -79,7 +79,7 @@ func (c *cluster) settle(parties []*party) *standstill {
 			}
 		}
 		before, fitting := len(s.parties), make(map[string]bool)
-		s.parties = slices.DeleteFunc(s.parties, func(p *party) bool { return !p.hopeless && !s.blocked(p, fitting) })
+		s.parties = slices.DeleteFunc(s.parties, func(p *party) bool { return !p.unschedulable && !s.blocked(p, fitting) })
 		if len(s.parties) == before {
 			return s
 		}
@@ -88,7 +88,7 @@ func (c *cluster) settle(parties []*party) *standstill {
 
 // blocked reports whether a party gets no executor, and notes the cause. fitting caches whether each shape
 // fits an agent.
-func (s *standstill) blocked(p *party, fitting map[string]bool) bool {
+func (s *reducedState) blocked(p *party, fitting map[string]bool) bool {
 	p.cause, p.needs = cause{}, p.needsOn("").usage()
 	besideOwn := slices.ContainsFunc(p.App.AgentExecutors, func(x *fsm.AgentExecutor) bool {
 		return len(s.agents) == 0 || p.fitsOn(s.byID[x.AgentId], s.taken[x.AgentId])
@@ -113,10 +113,10 @@ func (s *standstill) blocked(p *party, fitting map[string]bool) bool {
 
 // groups returns the deadlocked parties by cause. It omits applications in client mode whose executors
 // exceed a limit under which nothing is held.
-func (s *standstill) groups() (groups [][]*party) {
+func (s *reducedState) groups() (groups [][]*party) {
 	index := make(map[cause]int)
 	for _, p := range s.parties {
-		if p.hopeless || p.cause != (cause{}) && s.used[p.cause.account] == (fsm.Usage{}) {
+		if p.unschedulable || p.cause != (cause{}) && s.used[p.cause.account] == (fsm.Usage{}) {
 			continue
 		}
 		if _, known := index[p.cause]; !known {
@@ -127,8 +127,8 @@ func (s *standstill) groups() (groups [][]*party) {
 	return groups
 }
 
-// helps reports whether the end of one party makes the room that another one waits for.
-func (s *standstill) helps(gone, p *party) bool {
+// unblocks reports whether the end of one party makes the room that another one waits for.
+func (s *reducedState) unblocks(gone, p *party) bool {
 	if gone == p {
 		return false
 	}

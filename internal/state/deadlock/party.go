@@ -14,11 +14,11 @@ type party struct {
 	usage  fsm.Usage
 	shape  string // equal for parties whose next executors fit the same agents
 
-	// hopeless means that its executor would fit no agent even if the others were gone. It holds its room for
+	// unschedulable means that its executor would fit no agent even if the others were gone. It holds its room for
 	// ever, but is not deadlocked itself.
-	hopeless bool
-	cause    cause
-	needs    fsm.Usage // the least that it needs under its limits
+	unschedulable bool
+	cause         cause
+	needs         fsm.Usage // the least that it needs under its limits
 }
 
 // cause is where the room is missing: under a limit of an account or, if zero, on the agents.

@@ -42,14 +42,14 @@ func Until(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.M
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
-	case maybeDone && forgotten(r):
+	case maybeDone && isTransientRejection(r):
 		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s", n.Name(), raftstore.ErrOutcomeUnknown, r.Message)
 	}
 	return r, nil
 }
 
-// forgotten reports whether r is a rejection that Apply does not remember, so the same request may succeed later.
-func forgotten(r *fsmpb.Result) bool {
+// isTransientRejection reports whether r is a rejection that Apply does not remember, so the same request may succeed later.
+func isTransientRejection(r *fsmpb.Result) bool {
 	code := fsm.Code(r.Code)
 	return code == fsm.CodeNotReady || code == fsm.CodeQueueFull
 }

@@ -16,9 +16,9 @@ func Cause(d *fsm.Driver) string {
 	}
 	for _, name := range []string{a.TaskID, d.ID, a.AgentHost, a.AgentID} {
 		if strings.ContainsAny(name, ".0123456789") { // cannot be mistaken for an ordinary word
-			text = strings.ReplaceAll(text, name, varies)
+			text = strings.ReplaceAll(text, name, placeholder)
 		} else if name != "" {
-			text = strings.ReplaceAll(text, "agent "+name, "agent "+varies)
+			text = strings.ReplaceAll(text, "agent "+name, "agent "+placeholder)
 		}
 	}
 	return Alike(text)
@@ -34,13 +34,13 @@ func Failed(d *fsm.Driver) string {
 func failed(d *fsm.Driver) (string, *fsm.Attempt) {
 	switch {
 	case d.State == fsm.DriverRetrying, d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled:
-		if a := d.Current(); over(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
+		if a := d.Current(); endReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
 			return Failure(a), a
 		}
 		return Text(d.Reason), &fsm.Attempt{}
 	case d.State.Active() && d.Retries > 0:
 		for _, a := range slices.Backward(d.Attempts) {
-			if over(a) {
+			if endReported(a) {
 				return Failure(a), a
 			}
 		}
@@ -69,11 +69,11 @@ func Grouped[D any](drivers []D, cause func(D) string) []Group[D] {
 	return groups
 }
 
-// varies is the placeholder for the parts that differ between equivalent messages.
-const varies = "…"
+// placeholder replaces the parts that differ between equivalent messages.
+const placeholder = "…"
 
-// telling is the set of words that introduce a meaningful number, such as an exit status.
-var telling = map[string]bool{"status": true, "code": true, "signal": true, "errno": true, "http": true}
+// codeLabels is the set of words that introduce a meaningful number, such as an exit status.
+var codeLabels = map[string]bool{"status": true, "code": true, "signal": true, "errno": true, "http": true}
 
 // Alike normalizes a message by masking numbers and the words that contain them, except for numbers that identify
 // the error, as in "exited with status 137". It is idempotent.
@@ -87,17 +87,17 @@ func Alike(text string) string {
 		shown := word
 		switch {
 		case varied && gap == "-" && hexadecimal(word): // the rest of a UUID
-			shown = varies
-		case strings.ContainsAny(word, "0123456789") && !telling[strings.ToLower(before)]:
+			shown = placeholder
+		case strings.ContainsAny(word, "0123456789") && !codeLabels[strings.ToLower(before)]:
 			shown = withoutNumbers(word)
 		}
 		// Use a single placeholder for all of 10.0.0.1:8080 or 2026/11/22.
-		if one := varied && shown == varies && len(gap) == 1 && gap != " "; !one {
+		if one := varied && shown == placeholder && len(gap) == 1 && gap != " "; !one {
 			out.WriteString(gap)
 			out.WriteString(shown)
 		}
 		end = prefix(text, false)
-		before, gap, varied = word, text[:end], shown == varies
+		before, gap, varied = word, text[:end], shown == placeholder
 		text = text[end:]
 	}
 	return out.String() + gap
@@ -130,9 +130,9 @@ func withoutNumbers(word string) string {
 	}
 	switch {
 	case digit(word[0]), groups > 2, len(word) >= 6 && hexadecimal(word):
-		return varies
+		return placeholder
 	case digit(word[len(word)-1]):
-		return strings.TrimRight(word, "0123456789") + varies
+		return strings.TrimRight(word, "0123456789") + placeholder
 	}
 	return word
 }

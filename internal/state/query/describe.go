@@ -43,7 +43,7 @@ func Driver(d *fsm.Driver) api.Driver {
 	}
 	for _, a := range d.Attempts {
 		reason := ""
-		if a.EndedMs != 0 && over(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
+		if a.EndedMs != 0 && endReported(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
 			reason = Text(end(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{

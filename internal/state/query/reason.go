@@ -17,7 +17,7 @@ var killed = regexp.MustCompile(`signal Killed$|status 137$`)
 // driver's own error message.
 func Reason(d *fsm.Driver) string {
 	a := d.Current()
-	if !over(a) || d.State != fsm.DriverFailed && d.State != fsm.DriverRetrying && d.State != fsm.DriverLost {
+	if !endReported(a) || d.State != fsm.DriverFailed && d.State != fsm.DriverRetrying && d.State != fsm.DriverLost {
 		return Text(d.Reason)
 	}
 	before, found := strings.CutSuffix(d.Reason, a.Last.Message)
@@ -27,8 +27,8 @@ func Reason(d *fsm.Driver) string {
 	return Text(before + end(a))
 }
 
-// over reports whether Mesos has reported the end of an attempt. It never will if it has removed the framework.
-func over(a *fsm.Attempt) bool {
+// endReported reports whether Mesos has reported the end of an attempt. It never will if it has removed the framework.
+func endReported(a *fsm.Attempt) bool {
 	return a != nil && a.Last != nil && !fsm.TaskState(a.Last.State).Alive()
 }
 

@@ -53,8 +53,8 @@ func Orphaned(s *fsm.Schedule) bool { return s.OwnerRevoked && !s.Paused }
 // delayed reports whether several regular runs are waiting for a run of another kind, or for each other since.
 func delayed(s *fsm.Schedule) bool { return len(s.DelayedMs) > 0 && !s.Paused && !s.Blocked }
 
-// troubled reports whether a schedule has problems, without the cost of describing them.
-func troubled(v *fsm.View, s *fsm.Schedule) bool {
+// hasProblems reports whether a schedule has problems, without the cost of describing them.
+func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
 	return s.Blocked || delayed(s) || Orphaned(s) || len(Uncertain(s)) > 0 || len(FailedInBackfill(s)) > 0 || Failing(v, s)
 }
 

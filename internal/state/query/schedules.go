@@ -107,7 +107,7 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	v.Schedules(func(s *fsm.Schedule) bool {
 		// A search must not reveal a secret in the application's name. Redacting is slow, so it comes last.
 		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || has(s.Driver.Name) && has(Text(s.Driver.Name))
-		if !matches || q.Troubled && !troubled(v, s) {
+		if !matches || q.Troubled && !hasProblems(v, s) {
 			return true
 		}
 		page.Matching++

@@ -20,12 +20,12 @@ var jobNames = []string{"first", "second", "supervised"}
 
 // sparkJobs run SparkPi, submitted by the real spark-submit.
 type sparkJobs struct {
-	story *story
-	spark *sparkfixture.Spark
+	scenario *scenario
+	spark    *sparkfixture.Spark
 }
 
 func (j *sparkJobs) submit(ctx context.Context) ([]string, error) {
-	nodes := j.story.cluster.Info().Nodes
+	nodes := j.scenario.cluster.Info().Nodes
 	ids := make([]string, len(jobNames))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(2) // each spark-submit is a JVM
@@ -48,16 +48,16 @@ func (j *sparkJobs) submitOne(ctx context.Context, address, job string) (string,
 	marker := "-"
 	if job == "supervised" {
 		args = append(args, "--supervise")
-		marker = j.story.journalFile("marker")
+		marker = j.scenario.journalFile("marker")
 	}
-	args = append(args, j.spark.AppJar(), "4", "0", j.story.journalFile(job), marker, j.story.releaseFile())
+	args = append(args, j.spark.AppJar(), "4", "0", j.scenario.journalFile(job), marker, j.scenario.releaseFile())
 	out, err := j.spark.Submit(ctx, args...)
 	found := submitted.FindStringSubmatch(out)
 	if err != nil || found == nil {
 		return "", fmt.Errorf("spark-submit of the %s driver: %w\n%s", job, err, out)
 	}
-	j.story.say("spark-submit %s … %s → %s", strings.Join(args[:4], " "), job, found[1])
-	return found[1], j.story.linkJournal(job, found[1])
+	j.scenario.say("spark-submit %s … %s → %s", strings.Join(args[:4], " "), job, found[1])
+	return found[1], j.scenario.linkJournal(job, found[1])
 }
 
 func (j *sparkJobs) output(stdout string) string {
@@ -65,29 +65,29 @@ func (j *sparkJobs) output(stdout string) string {
 }
 
 // plainJobs are shell commands.
-type plainJobs struct{ story *story }
+type plainJobs struct{ scenario *scenario }
 
 func (j *plainJobs) submit(ctx context.Context) ([]string, error) {
 	var ids []string
 	for _, job := range jobNames {
-		journal := j.story.journalFile(job)
+		journal := j.scenario.journalFile(job)
 		note := func(what string) string {
 			return fmt.Sprintf("echo %s $$ $(date +%%s)000 >> %s; ", what, journal)
 		}
-		work := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.2; done; ", j.story.releaseFile()) + note("end") + "echo work done"
+		work := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.2; done; ", j.scenario.releaseFile()) + note("end") + "echo work done"
 		command := note("start") + work
 		supervised := job == "supervised"
 		if supervised {
-			marker := j.story.journalFile("marker")
+			marker := j.scenario.journalFile("marker")
 			command = note("start") + fmt.Sprintf("if [ ! -e %s ]; then touch %s; ", marker, marker) + note("fail") +
 				"exit 1; fi; " + work
 		}
-		id, err := j.story.submit(ctx, "plain "+job, command, supervised)
+		id, err := j.scenario.submit(ctx, "plain "+job, command, supervised)
 		if err != nil {
 			return nil, err
 		}
-		j.story.say("submitted the %s driver → %s", job, id)
-		if err := j.story.linkJournal(job, id); err != nil {
+		j.scenario.say("submitted the %s driver → %s", job, id)
+		if err := j.scenario.linkJournal(job, id); err != nil {
 			return nil, err
 		}
 		ids = append(ids, id)
@@ -107,7 +107,7 @@ func lineWith(text, part string) string {
 }
 
 // submit submits a shell command and returns the id of its driver.
-func (s *story) submit(ctx context.Context, name, command string, supervise bool) (string, error) {
+func (s *scenario) submit(ctx context.Context, name, command string, supervise bool) (string, error) {
 	r, err := s.client.Submit(ctx, api.CreateRequest{SparkProperties: map[string]string{
 		"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.memory": "256m",
 		"spark.driver.supervise": strconv.FormatBool(supervise),

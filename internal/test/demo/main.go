@@ -55,7 +55,7 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 		}
 		os.RemoveAll(dir)
 	}()
-	s := newStory(dir)
+	s := newScenario(dir)
 	spark := s.findSpark(ctx, noSpark)
 
 	s.step("starting a small Mesos with 2 agents, and 3 dispatcher nodes")
@@ -78,15 +78,15 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 	}
 	defer s.client.Close()
 	if spark != nil {
-		s.work = &sparkJobs{story: s, spark: spark}
+		s.work = &sparkJobs{scenario: s, spark: spark}
 	} else {
-		s.work = &plainJobs{story: s}
+		s.work = &plainJobs{scenario: s}
 	}
-	return s.tell(ctx)
+	return s.run(ctx)
 }
 
 // findSpark returns the real Spark, or nil after explaining how to install it.
-func (s *story) findSpark(ctx context.Context, not bool) *sparkfixture.Spark {
+func (s *scenario) findSpark(ctx context.Context, not bool) *sparkfixture.Spark {
 	if not {
 		return nil
 	}

@@ -43,7 +43,7 @@ func TestRealAirflowReportsTheOutcomesOfItsDrivers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()
 	cmd := fixture.Command(ctx, python, "testdata/airflowtask.py", node.Port(), spark.AppJar())
 	cmd.Env = append(spark.Env(), "AIRFLOW_HOME="+t.TempDir(), "SPARK_CONF_DIR="+home,

@@ -47,7 +47,7 @@ func host(t *testing.T, c *cluster, a api.Application) *hosted {
 	for i := range c.nodes() {
 		servers = append(servers, c.rest(i))
 	}
-	cl, err := client.New(client.Config{Servers: servers, RetryFor: patience, Token: annsToken})
+	cl, err := client.New(client.Config{Servers: servers, RetryFor: waitTimeout, Token: annsToken})
 	if err != nil {
 		t.Fatal(err)
 	}

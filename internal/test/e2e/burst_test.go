@@ -21,7 +21,7 @@ func TestABurstOfRealSparkJobsFinishesOnARealMesos(t *testing.T) {
 	mesos := realmesos.Require(t, realmesos.Options{Agents: 2, Resources: fmt.Sprintf("cpus:%d;mem:8192;disk:8192;ports:[31000-31999]", cores/2)})
 	c := start(t, devcluster.Options{MesosURL: mesos.URL(), Conf: []string{"spark.home=" + spark.Home()}})
 	leader := c.ready(t)
-	cl, err := client.New(client.Config{Servers: []string{c.rest((leader + 1) % 3)}, RetryFor: patience})
+	cl, err := client.New(client.Config{Servers: []string{c.rest((leader + 1) % 3)}, RetryFor: waitTimeout})
 	check(t, err)
 	t.Cleanup(cl.Close)
 	script := filepath.Join(shortDir(t), "job.py")

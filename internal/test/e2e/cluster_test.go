@@ -51,7 +51,7 @@ func start(t *testing.T, opts devcluster.Options) *cluster {
 	// A killed process that has found a race can still log it, but not exit
 	// with this code.
 	opts.Env = append(opts.Env, "GORACE=exitcode=66 "+os.Getenv("GORACE"))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	c, err := devcluster.Start(ctx, opts)
 	if err != nil {
@@ -131,7 +131,7 @@ func (c *cluster) nodes() int { return len(c.Info().Nodes) }
 // ready waits until the cluster is ready, and returns its leader.
 func (c *cluster) ready(t *testing.T) int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	leader, err := c.WaitReady(ctx)
 	if err != nil {

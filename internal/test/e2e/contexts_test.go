@@ -95,7 +95,7 @@ func runContexts(t *testing.T, spark *sparkfixture.Spark, home, host string, con
 		Place: func(int) (string, []string) { return host, nil },
 	})
 	leader := c.ready(t)
-	cl, err := client.New(client.Config{Servers: []string{c.rest((leader + 1) % 3)}, Token: token, RetryFor: patience})
+	cl, err := client.New(client.Config{Servers: []string{c.rest((leader + 1) % 3)}, Token: token, RetryFor: waitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

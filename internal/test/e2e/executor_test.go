@@ -25,7 +25,7 @@ import (
 func TestTheExecutorCommandRunsTasksOnEachMesos(t *testing.T) {
 	t.Parallel()
 	t.Run("local", func(t *testing.T) {
-		m := localmesos.ForTest(t, localmesos.Options{ExecutorReregistrationTimeout: patience})
+		m := localmesos.ForTest(t, localmesos.Options{ExecutorReregistrationTimeout: waitTimeout})
 		agent := m.Agents()[0].ID
 		tellExecutorStory(t, m.Addr(), func() { check(t, m.StopAgent(agent)) }, func() { check(t, m.StartAgent(agent)) })
 	})

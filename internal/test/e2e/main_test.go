@@ -71,9 +71,9 @@ func binary(t *testing.T) string {
 	return path
 }
 
-// patience limits each wait for a condition; starting a JVM on a busy machine
+// waitTimeout limits each wait for a condition; starting a JVM on a busy machine
 // may take a minute.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // eventually waits for a condition. problem returns why it is not satisfied
 // yet, or "" if it is.
@@ -85,7 +85,7 @@ func eventually(t *testing.T, what string, problem func() string) {
 		switch {
 		case p == "":
 			return
-		case time.Since(began) > patience:
+		case time.Since(began) > waitTimeout:
 			t.Fatalf("waiting for %s: %s", what, p)
 		case time.Since(said) > 5*time.Second:
 			t.Logf("still waiting for %s: %s", what, p)

@@ -143,7 +143,7 @@ func touch(t *testing.T, file string) {
 // the output.
 func migrate(t *testing.T, args []string) (code int, r zkmigrate.Report, said string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary(t), append(args, "--json")...)
 	cmd.Dir = t.TempDir()

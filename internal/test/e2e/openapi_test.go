@@ -34,7 +34,7 @@ func TestRealSchemathesisFindsNoViolationOfTheAPISpec(t *testing.T) {
 
 	run := func(tool string, args ...string) string {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 		defer cancel()
 		cmd := fixture.Command(ctx, filepath.Join(filepath.Dir(python), tool), args...)
 		cmd.Dir = t.TempDir()

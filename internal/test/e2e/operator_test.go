@@ -76,7 +76,7 @@ func (c *cluster) operator(t *testing.T, i int) string {
 // shell runs an operator's commands; good is whether they should succeed.
 func (c *cluster) shell(t *testing.T, commands string, good bool) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	out, err := c.operate(ctx, binary(t), commands)
 	if (err == nil) != good {

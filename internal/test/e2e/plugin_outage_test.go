@@ -90,7 +90,7 @@ func TestRealPySpark4KeepsItsShuffleFilesWithoutItsNodes(t *testing.T) {
 	eventually(t, "the service to forget the application", func() string { return service.has("registered_apps", "0") })
 }
 
-func outliveNodes(t *testing.T, spark *sparkfixture.Spark, patience time.Duration, conf ...string) *shuffleService {
+func outliveNodes(t *testing.T, spark *sparkfixture.Spark, waitTimeout time.Duration, conf ...string) *shuffleService {
 	t.Helper()
 	const nodes = 3
 	hosts := netns.Require(t, 2*nodes)
@@ -129,7 +129,7 @@ func outliveNodes(t *testing.T, spark *sparkfixture.Spark, patience time.Duratio
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(patience + 10*time.Second)
+	time.Sleep(waitTimeout + 10*time.Second)
 	if problem := service.has("expired_apps_total", "0"); problem != "" {
 		t.Error("the service has deleted the files of a running application:", problem)
 	}

@@ -59,7 +59,7 @@ func TestRealJavaAndSparkConnectExamplesRunAsPrinted(t *testing.T) {
 	}
 	prints := func(want, script string, env ...string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if out, err := shell(ctx, script, env...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s\n%v; want %q in\n%s", script, err, want, out)

@@ -42,7 +42,7 @@ func TestRealReadmeCommandsRunAsPrinted(t *testing.T) {
 			continue
 		}
 		ran++
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		cmd := fixture.Command(ctx, "bash", "-euc", here.Replace(block))
 		cmd.Dir = t.TempDir()

@@ -39,7 +39,7 @@ type user struct {
 func newUser(t *testing.T) *user {
 	tr := &http.Transport{MaxIdleConnsPerHost: 4}
 	t.Cleanup(tr.CloseIdleConnections)
-	return &user{http: &http.Client{Transport: tr, Timeout: patience}}
+	return &user{http: &http.Client{Transport: tr, Timeout: waitTimeout}}
 }
 
 // user returns a user who has the CA and a token of the installation, if it needs them.
@@ -146,7 +146,7 @@ func (u *user) change(ctx context.Context, url string, body []byte, key string) 
 
 // kill asks one node after another to kill a driver, until one confirms it.
 func (u *user) kill(ctx context.Context, c *cluster, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	var err error
 	for try := 0; ctx.Err() == nil; try++ {

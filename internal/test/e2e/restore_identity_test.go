@@ -35,7 +35,7 @@ func adoptedDriverRegisters(t *testing.T, opts devcluster.Options) {
 	c := start(t, opts)
 	c.ready(t)
 	as := func(token string) *client.Client {
-		cl, err := client.New(client.Config{Servers: []string{c.rest(0)}, Token: token, RetryFor: patience})
+		cl, err := client.New(client.Config{Servers: []string{c.rest(0)}, Token: token, RetryFor: waitTimeout})
 		check(cl, err)
 		t.Cleanup(cl.Close)
 		return cl

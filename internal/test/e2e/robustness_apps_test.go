@@ -69,7 +69,7 @@ func (c *campaign) startSession(t *testing.T) *session {
 // client returns the project's client, as in users' programs.
 func (c *cluster) client(t *testing.T) *client.Client {
 	t.Helper()
-	cfg := client.Config{RetryFor: patience}
+	cfg := client.Config{RetryFor: waitTimeout}
 	for i := range c.nodes() {
 		cfg.Servers = append(cfg.Servers, c.rest(i))
 	}

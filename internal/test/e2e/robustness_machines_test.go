@@ -243,7 +243,7 @@ func (c *campaign) persistently(ctx context.Context, command string, tried func(
 			c.note("%s", command)
 			return nil
 		}
-		if time.Since(first) > patience || ctx.Err() != nil {
+		if time.Since(first) > waitTimeout || ctx.Err() != nil {
 			return fmt.Errorf("%s: %w: %s", command, err, out)
 		}
 	}

@@ -391,7 +391,7 @@ func (s *scene) check(t *testing.T, route string) {
 
 // ask returns a response, or the beginning of an event stream.
 func (s *scene) ask(ctx context.Context, method, url, token string) (status int, body string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	content := "{}"
 	switch {

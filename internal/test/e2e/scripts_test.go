@@ -69,7 +69,7 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 			FailoverTimeoutMs: time.Hour.Milliseconds(),
 		})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	check(t, run(ctx, env))
 }

@@ -46,7 +46,7 @@ func newSparkClient(t *testing.T, spark *sparkfixture.Spark) *sparkClient {
 // run runs spark-submit, which must exit with 0, and returns its output.
 func (s *sparkClient) run(t *testing.T, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
 	cmd := s.spark.Command(ctx, args...)
 	cmd.Env = append(cmd.Env, "SPARK_CONF_DIR="+s.conf)

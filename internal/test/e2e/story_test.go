@@ -97,7 +97,7 @@ func (s *story) client(ctx context.Context, t *testing.T, me int, nodes []int) e
 // insist repeats a submission with the same key until it is acknowledged.
 func (s *story) insist(t *testing.T, u *user, sub *submission, nodes []int, n int) {
 	key := "key-" + sub.name
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; n++ {
 		sub.id, sub.outcome, sub.err = u.submit(ctx, s.cluster.rest(nodes[n%len(nodes)]), sub.command, key)

@@ -25,7 +25,7 @@ func TestAThousandApplicationsOutliveTheirLeader(t *testing.T) {
 	for i := range c.nodes() {
 		servers = append(servers, c.rest(i))
 	}
-	cl, err := client.New(client.Config{Servers: servers, RetryFor: patience})
+	cl, err := client.New(client.Config{Servers: servers, RetryFor: waitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -94,7 +94,7 @@ func (m *Mesos) Next(names ...string) (c Call, found bool) {
 	return Call{}, false
 }
 
-func (m *Mesos) did(c Call) error {
+func (m *Mesos) record(c Call) error {
 	m.mu.Lock()
 	react := m.react
 	m.mu.Unlock()
@@ -127,27 +127,27 @@ func (m *Mesos) Accept(_ context.Context, offers []string, tasks []mesos.TaskInf
 	for i := range tasks {
 		c.IDs, c.Agent = append(c.IDs, tasks[i].TaskID.Value), tasks[i].AgentID.Value
 	}
-	return m.did(c)
+	return m.record(c)
 }
 
 func (m *Mesos) Decline(_ context.Context, offers []string, refuse time.Duration) error {
-	return m.did(Call{Name: "DECLINE", IDs: offers, Refuse: refuse})
+	return m.record(Call{Name: "DECLINE", IDs: offers, Refuse: refuse})
 }
 
 func (m *Mesos) AcceptInverse(_ context.Context, offers []string, refuse time.Duration) error {
-	return m.did(Call{Name: "ACCEPT_INVERSE", IDs: offers, Refuse: refuse})
+	return m.record(Call{Name: "ACCEPT_INVERSE", IDs: offers, Refuse: refuse})
 }
 
 func (m *Mesos) DeclineInverse(_ context.Context, offers []string, refuse time.Duration) error {
-	return m.did(Call{Name: "DECLINE_INVERSE", IDs: offers, Refuse: refuse})
+	return m.record(Call{Name: "DECLINE_INVERSE", IDs: offers, Refuse: refuse})
 }
 
 func (m *Mesos) Kill(_ context.Context, task, agent string, _ *time.Duration) error {
-	return m.did(Call{Name: "KILL", IDs: []string{task}, Agent: agent})
+	return m.record(Call{Name: "KILL", IDs: []string{task}, Agent: agent})
 }
 
 func (m *Mesos) Acknowledge(_ context.Context, agent, task string, _ []byte) error {
-	return m.did(Call{Name: "ACKNOWLEDGE", IDs: []string{task}, Agent: agent})
+	return m.record(Call{Name: "ACKNOWLEDGE", IDs: []string{task}, Agent: agent})
 }
 
 func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {
@@ -155,19 +155,19 @@ func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {
 	for _, t := range tasks {
 		c.IDs = append(c.IDs, t.TaskID)
 	}
-	return m.did(c)
+	return m.record(c)
 }
 
-func (m *Mesos) Revive(context.Context, ...string) error   { return m.did(Call{Name: "REVIVE"}) }
-func (m *Mesos) Suppress(context.Context, ...string) error { return m.did(Call{Name: "SUPPRESS"}) }
+func (m *Mesos) Revive(context.Context, ...string) error   { return m.record(Call{Name: "REVIVE"}) }
+func (m *Mesos) Suppress(context.Context, ...string) error { return m.record(Call{Name: "SUPPRESS"}) }
 
 func (m *Mesos) Shutdown(_ context.Context, executor, agent string) error {
-	return m.did(Call{Name: "SHUTDOWN", IDs: []string{executor}, Agent: agent})
+	return m.record(Call{Name: "SHUTDOWN", IDs: []string{executor}, Agent: agent})
 }
 
 // Teardown ends the subscription, as Mesos does.
 func (m *Mesos) Teardown(context.Context) error {
-	err := m.did(Call{Name: "TEARDOWN"})
+	err := m.record(Call{Name: "TEARDOWN"})
 	if err == nil {
 		select {
 		case m.End <- nil:

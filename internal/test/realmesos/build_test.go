@@ -23,11 +23,11 @@ func TestBuildFailureNamesWhatIsMissing(t *testing.T) {
 		unavailable bool
 		says        string
 	}{
-		"no root":              {t.Context(), exit("exit 10"), true, "needs root"},
-		"no PyPI":              {t.Context(), exit("exit 11"), true, "access to PyPI"},
-		"compiler fails":       {t.Context(), exit("exit 1"), false, "build failed"},
-		"no shell":             {t.Context(), errors.New("not found"), false, "not found"},
-		"caller lost patience": {canceled, exit("exit 10"), false, "interrupted"},
+		"no root":             {t.Context(), exit("exit 10"), true, "needs root"},
+		"no PyPI":             {t.Context(), exit("exit 11"), true, "access to PyPI"},
+		"compiler fails":      {t.Context(), exit("exit 1"), false, "build failed"},
+		"no shell":            {t.Context(), errors.New("not found"), false, "not found"},
+		"the caller canceled": {canceled, exit("exit 10"), false, "interrupted"},
 	} {
 		t.Run(rule, func(t *testing.T) {
 			err := buildFailure(tc.ctx, tc.err, "noise\nneeds root to install packages: g++\n")

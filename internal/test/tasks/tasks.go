@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-const patience = 3 * time.Minute // reached only if something is wrong
+const waitTimeout = 3 * time.Minute // reached only if something is wrong
 
 // T is the part of testing.TB that this package needs.
 type T interface {
@@ -61,7 +61,7 @@ func Subscribe(t T, master string) *Framework {
 // Next waits for an event of type E. Offers and executor failures are kept for later.
 func Next[E scheduler.Event](f *Framework) E {
 	f.t.Helper()
-	for late := time.After(patience); ; {
+	for late := time.After(waitTimeout); ; {
 		select {
 		case ev, open := <-f.Events():
 			if !open {

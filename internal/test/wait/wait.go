@@ -11,9 +11,9 @@ import (
 // request, so that the client can read the reply.
 var Closing = goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait")
 
-// patience is reached only if something is wrong. A JVM takes a minute to start on a
+// timeout is reached only if something is wrong. A JVM takes a minute to start on a
 // busy machine.
-const patience = 4 * time.Minute
+const timeout = 4 * time.Minute
 
 // T is the part of testing.TB that this package needs.
 type T interface {
@@ -24,7 +24,7 @@ type T interface {
 // Until polls ok until it returns true, and fails the test after four minutes. what completes "waited in vain for".
 func Until(t T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("waited in vain for %s", what)
 		}

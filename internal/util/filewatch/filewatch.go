@@ -16,22 +16,22 @@ import (
 type Files struct {
 	Paths []string
 
-	looked time.Time
-	seen   [sha256.Size]byte
+	lastCheck time.Time
+	seen      [sha256.Size]byte
 
 	err     error    // see Err
 	refused [][]byte // the contents that caused err
 }
 
-const pause = time.Second / 2
+const checkInterval = time.Second / 2
 
 // Changed returns the normalized contents of all the files if they, or the error, have changed since the last call.
 func (f *Files) Changed() (contents [][]byte, err error) {
 	now := time.Now()
-	if now.Sub(f.looked) < pause {
+	if now.Sub(f.lastCheck) < checkInterval {
 		return nil, nil
 	}
-	f.looked = now
+	f.lastCheck = now
 	hash := sha256.New()
 	for _, path := range f.Paths {
 		raw, failed := textfile.Read(path)

@@ -33,7 +33,7 @@ type watch struct {
 	callers int // guarded by Detector.mu, like the fields below
 	leader  string
 	err     error         // why the session ended
-	news    chan struct{} // closed when leader or err changes
+	updated chan struct{} // closed when leader or err changes
 
 	cancel context.CancelFunc
 	ended  chan struct{}
@@ -76,7 +76,7 @@ func (d *Detector) Detect(ctx context.Context, previous []string) ([]string, err
 	defer d.leave(w)
 	for {
 		d.mu.Lock()
-		leader, err, news := w.leader, w.err, w.news
+		leader, err, updated := w.leader, w.err, w.updated
 		d.mu.Unlock()
 		switch {
 		case err != nil:
@@ -85,7 +85,7 @@ func (d *Detector) Detect(ctx context.Context, previous []string) ([]string, err
 			return []string{leader}, nil
 		}
 		select {
-		case <-news:
+		case <-updated:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -98,11 +98,11 @@ func (d *Detector) join() *watch {
 	defer d.mu.Unlock()
 	if d.current == nil || d.current.err != nil {
 		ctx, cancel := context.WithCancel(context.Background())
-		w := &watch{news: make(chan struct{}), cancel: cancel, ended: make(chan struct{})}
+		w := &watch{updated: make(chan struct{}), cancel: cancel, ended: make(chan struct{})}
 		d.current = w
 		go func() {
 			defer close(w.ended)
-			d.tell(w, "", d.follow(ctx, w))
+			d.publish(w, "", d.follow(ctx, w))
 		}()
 	}
 	d.current.callers++
@@ -124,7 +124,7 @@ func (d *Detector) leave(w *watch) {
 	}
 }
 
-func (d *Detector) tell(w *watch, leader string, err error) {
+func (d *Detector) publish(w *watch, leader string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if leader == w.leader && err == nil {
@@ -134,8 +134,8 @@ func (d *Detector) tell(w *watch, leader string, err error) {
 		d.log.Info("leading Mesos master found in ZooKeeper", "master", leader, "path", d.path)
 	}
 	w.leader, w.err = leader, err
-	close(w.news)
-	w.news = make(chan struct{})
+	close(w.updated)
+	w.updated = make(chan struct{})
 }
 
 // follow reports each new leader until the session fails or ctx ends.
@@ -146,11 +146,11 @@ func (d *Detector) follow(ctx context.Context, w *watch) error {
 	}
 	defer conn.Close()
 	for {
-		leader, changed, err := d.look(conn)
+		leader, changed, err := d.readLeader(conn)
 		if err != nil {
 			return d.failed(ctx, err)
 		}
-		d.tell(w, leader, nil)
+		d.publish(w, leader, nil)
 		select {
 		case e := <-changed:
 			if e.Err != nil {
@@ -170,8 +170,8 @@ func (d *Detector) failed(ctx context.Context, err error) error {
 	return fmt.Errorf("find the leading Mesos master in ZooKeeper: %w", err)
 }
 
-// look returns the current leader, or "", and a channel that signals a change in the election.
-func (d *Detector) look(conn *zkconn.Conn) (leader string, changed <-chan zkconn.Event, err error) {
+// readLeader returns the current leader, or "", and a channel that signals a change in the election.
+func (d *Detector) readLeader(conn *zkconn.Conn) (leader string, changed <-chan zkconn.Event, err error) {
 	for {
 		names, changed, err := conn.ChildrenW(d.path)
 		if errors.Is(err, zkconn.ErrNoNode) {

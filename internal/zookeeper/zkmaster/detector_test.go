@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // master is the node of one Mesos master.
 type master struct {
@@ -89,7 +89,7 @@ func expect(t *testing.T, out <-chan outcome, want string) []string {
 			t.Fatalf("got %v, %v, want %s", o.masters, o.err, want)
 		}
 		return o.masters
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("no answer; want %s", want)
 		return nil
 	}
@@ -222,7 +222,7 @@ func TestDetectionFailsWhileARealServerIsDownAndThenRecovers(t *testing.T) {
 			if o.err == nil {
 				t.Errorf("got %v from a frozen server", o.masters)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Error("a frozen server was not noticed")
 		}
 		server.Thaw()

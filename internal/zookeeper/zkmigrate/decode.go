@@ -81,7 +81,7 @@ func (o object) texts(name string) []string {
 	return out
 }
 
-func (o object) texted(names ...string) map[string]string {
+func (o object) textMap(names ...string) map[string]string {
 	out, err := javaser.StringMap(o.get(names...))
 	o.fail(names[0], err)
 	return out
@@ -140,7 +140,7 @@ func describe(v javaser.Value, err *error) description {
 			AppResource:          field[string](o, "jarUrl"),
 			MainClass:            field[string](command, "mainClass"),
 			AppArgs:              command.texts("arguments"),
-			EnvironmentVariables: command.texted("environment"),
+			EnvironmentVariables: command.textMap("environment"),
 			SparkProperties:      properties(o, err),
 		},
 		Cores:     field[float64](o, "cores"),
@@ -157,7 +157,7 @@ func describe(v javaser.Value, err *error) description {
 // mangles the name of a private field.
 func properties(o object, err *error) map[string]string {
 	conf := objectOf(o.get("conf"), "org.apache.spark.SparkConf", err)
-	return conf.texted("settings", "org$apache$spark$SparkConf$$settings")
+	return conf.textMap("settings", "org$apache$spark$SparkConf$$settings")
 }
 
 func retryOf(v javaser.Value, err *error) *retry {

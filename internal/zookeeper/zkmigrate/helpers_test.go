@@ -37,8 +37,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	patience = time.Minute
-	oldUUID  = "11111111-2222-3333-4444-555555555555" // of the Mesos in the samples
+	waitTimeout = time.Minute
+	oldUUID     = "11111111-2222-3333-4444-555555555555" // of the Mesos in the samples
 )
 
 // sample returns a tree written by the dispatcher of that Spark version, by
@@ -175,7 +175,7 @@ func launchAsOld(t *testing.T, m *localmesos.Mesos, commands map[string]string) 
 	must(t, err)
 	d, err := scheduler.New(scheduler.Config{Master: m.Addr(), Framework: info, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- d.Run(ctx) }()

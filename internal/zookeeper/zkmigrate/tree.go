@@ -149,7 +149,7 @@ func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	for i := range nodes {
 		g.Go(func() (err error) {
 			nodes[i], _, err = readNode(r.conn, nodes[i].Path)
-			r.tell()
+			r.reportProgress()
 			return err
 		})
 	}
@@ -159,7 +159,7 @@ func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	return slices.DeleteFunc(nodes, func(n Node) bool { return n.ID == "" }), nil
 }
 
-func (r *reader) tell() {
+func (r *reader) reportProgress() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.done++

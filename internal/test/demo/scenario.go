@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 )
 
-// jobs are the drivers of the demo: real Spark jobs or plain commands.
+// jobs are the drivers of the scenario: real Spark jobs or plain commands.
 type jobs interface {
 	// submit submits all drivers and returns their ids, with the supervised one
 	// last.
@@ -24,8 +24,8 @@ type jobs interface {
 	output(stdout string) string
 }
 
-// story reports and checks what happens.
-type story struct {
+// scenario reports and checks what happens.
+type scenario struct {
 	dir     string
 	began   time.Time
 	cluster *devcluster.Cluster
@@ -33,18 +33,18 @@ type story struct {
 	work    jobs
 }
 
-func newStory(dir string) *story { return &story{dir: dir, began: time.Now()} }
+func newScenario(dir string) *scenario { return &scenario{dir: dir, began: time.Now()} }
 
-func (s *story) step(format string, args ...any) {
+func (s *scenario) step(format string, args ...any) {
 	fmt.Printf("[%5.1fs] %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (s *story) say(format string, args ...any) {
+func (s *scenario) say(format string, args ...any) {
 	fmt.Printf("         %s\n", fmt.Sprintf(format, args...))
 }
 
 // progress periodically reports that something is still in progress.
-func (s *story) progress(what string) (done func()) {
+func (s *scenario) progress(what string) (done func()) {
 	stop := make(chan struct{})
 	go func() {
 		t := time.NewTicker(3 * time.Second)
@@ -61,7 +61,7 @@ func (s *story) progress(what string) (done func()) {
 	return func() { close(stop) }
 }
 
-func (s *story) tell(ctx context.Context) error {
+func (s *scenario) run(ctx context.Context) error {
 	s.step("submitting the drivers, one of them supervised and failing on its first attempt")
 	done := s.progress("submitting")
 	ids, err := s.work.submit(ctx)
@@ -87,7 +87,7 @@ func (s *story) tell(ctx context.Context) error {
 
 // waitAllRun waits until every driver has a process, in case of the supervised
 // one after its failure, and returns the processes.
-func (s *story) waitAllRun(ctx context.Context, ids []string) (map[string]int, error) {
+func (s *scenario) waitAllRun(ctx context.Context, ids []string) (map[string]int, error) {
 	s.step("waiting until all of them run, the supervised one for the second time")
 	pids := make(map[string]int)
 	err := s.until(ctx, "drivers to run", func() (string, bool, error) {
@@ -113,7 +113,7 @@ func (s *story) waitAllRun(ctx context.Context, ids []string) (map[string]int, e
 	return pids, err
 }
 
-func (s *story) killLeader(ctx context.Context) error {
+func (s *scenario) killLeader(ctx context.Context) error {
 	old, err := s.cluster.WaitReady(ctx)
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (s *story) killLeader(ctx context.Context) error {
 	return nil
 }
 
-func (s *story) waitAllFinish(ctx context.Context, ids []string) error {
+func (s *scenario) waitAllFinish(ctx context.Context, ids []string) error {
 	s.step("waiting for the drivers to finish")
 	return s.until(ctx, "drivers to finish", func() (string, bool, error) {
 		for _, id := range ids {
@@ -159,7 +159,7 @@ func (s *story) waitAllFinish(ctx context.Context, ids []string) error {
 }
 
 // check compares the drivers' own journals with the dispatcher's data.
-func (s *story) check(ctx context.Context, ids []string, before map[string]int) error {
+func (s *scenario) check(ctx context.Context, ids []string, before map[string]int) error {
 	s.step("all FINISHED; checking that each attempt was started once, and which process ended")
 	var errs []error
 	for _, id := range ids {
@@ -188,7 +188,7 @@ func (s *story) check(ctx context.Context, ids []string, before map[string]int) 
 }
 
 // until polls a condition, and periodically reports what it is waiting for.
-func (s *story) until(ctx context.Context, what string, ready func() (string, bool, error)) error {
+func (s *scenario) until(ctx context.Context, what string, ready func() (string, bool, error)) error {
 	said := time.Now()
 	for {
 		state, ok, err := ready()
@@ -209,13 +209,13 @@ func (s *story) until(ctx context.Context, what string, ready func() (string, bo
 
 // journalFile returns the file in which a driver records its processes. It is
 // named after the job, because the id is not known in advance.
-func (s *story) journalFile(job string) string { return filepath.Join(s.dir, "journal-"+job) }
+func (s *scenario) journalFile(job string) string { return filepath.Join(s.dir, "journal-"+job) }
 
 // releaseFile is the file for which the drivers wait before they end.
-func (s *story) releaseFile() string { return filepath.Join(s.dir, "released") }
+func (s *scenario) releaseFile() string { return filepath.Join(s.dir, "released") }
 
 // journal returns the processes in the lines of one kind in a driver's journal.
-func (s *story) journal(id, kind string) []int {
+func (s *scenario) journal(id, kind string) []int {
 	raw, err := os.ReadFile(filepath.Join(s.dir, "journal-of-"+id))
 	if err != nil {
 		return nil
@@ -233,6 +233,6 @@ func (s *story) journal(id, kind string) []int {
 }
 
 // linkJournal makes the journal of a job available under the id of its driver.
-func (s *story) linkJournal(job, id string) error {
+func (s *scenario) linkJournal(job, id string) error {
 	return os.Symlink(s.journalFile(job), filepath.Join(s.dir, "journal-of-"+id))
 }
