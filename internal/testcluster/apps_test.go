@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -292,25 +293,32 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 	}
 }
 
-// TestAClusterOutageDoesNotCountTowardTheFailoverTimeout stops all nodes for longer than
-// the failover timeout.
+// All nodes are down for longer than the failover timeout. Their clocks jump, so that the timeout can be longer
+// than any delay on a busy machine.
 func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
-	h := newHosting(t, testcluster.Options{})
+	var outage atomic.Int64
+	h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
+		d.Clock = func() time.Time { return time.Now().Add(time.Duration(outage.Load())) }
+	}})
 	h.Ready()
 	a := application("app")
-	a.FailoverTimeoutMs = 5000
+	a.FailoverTimeoutMs = time.Hour.Milliseconds()
 	h.register(a)
 	h.scale("app", 1)
 	before := h.running("app", 1)
 	for _, n := range h.Nodes() {
 		n.Crash()
 	}
-	time.Sleep(5500 * time.Millisecond) // longer than the timeout
+	outage.Store(int64(2 * time.Hour))
 	for _, n := range h.Nodes()[:2] {
 		n.Start()
 	}
+	// Once another application has timed out, the new leader has also checked the first one.
+	silent := application("silent")
+	silent.FailoverTimeoutMs = host.MinFailoverTimeout.Milliseconds()
+	h.register(silent) // although the third node has not started yet
+	h.await("silent", "its timeout", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 	h.ok("POST", "/v1/apps/app/heartbeat", nil, nil)
-	h.register(application("another")) // although the third node has not started yet
 	h.Nodes()[2].Start()
 	if after := h.running("app", 1); !maps.Equal(after, before) {
 		t.Errorf("PIDs of the executors after the outage = %v, want them unchanged: %v", after, before)

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -48,8 +49,14 @@ func commands(t *testing.T, section string) (blocks []string) {
 	return blocks
 }
 
-// onHost adapts commands from the documentation to the files of node i.
+// onHost runs commands from the documentation on the host of node i.
 func (c *cluster) onHost(t *testing.T, i int, commands string) string {
+	t.Helper()
+	return c.shell(t, c.forHost(t, i, commands), true)
+}
+
+// forHost adapts commands from the documentation to the files of node i.
+func (c *cluster) forHost(t *testing.T, i int, commands string) string {
 	t.Helper()
 	id := c.Info().Nodes[i].ID
 	here := append([]string{
@@ -60,7 +67,7 @@ func (c *cluster) onHost(t *testing.T, i int, commands string) string {
 	for k, n := range c.Info().Nodes {
 		here = append(here, fmt.Sprintf("host%d:7177", k+1), n.Raft)
 	}
-	return c.shell(t, "cd "+c.operator(t, i)+"\n"+strings.NewReplacer(here...).Replace(commands), true)
+	return "cd " + c.operator(t, i) + "\n" + strings.NewReplacer(here...).Replace(commands)
 }
 
 // operator returns the working directory of an operator on the host of node i.
@@ -81,6 +88,28 @@ func (c *cluster) shell(t *testing.T, commands string, good bool) string {
 	out, err := c.operate(ctx, binary(t), commands)
 	if (err == nil) != good {
 		t.Fatalf("commands ended with error %v, want success = %t:\n%s\noutput:\n%s", err, good, commands, out[max(0, len(out)-5000):])
+	}
+	return out
+}
+
+// shellWithRetries is like shell, but repeats the commands while their exit code says that there was no leader
+// (3) or that the outcome is unknown (4). On a busy machine, an election can interrupt any command.
+func (c *cluster) shellWithRetries(t *testing.T, commands string, good bool) (out string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	var err error
+	eventually(t, "a definite result of "+commands, func() string {
+		out, err = c.operate(ctx, binary(t), commands)
+		var exit *exec.ExitError
+		if errors.As(err, &exit) && (exit.ExitCode() == 3 || exit.ExitCode() == 4) {
+			t.Logf("retrying after %v: %s", err, out)
+			return err.Error()
+		}
+		return ""
+	})
+	if (err == nil) != good {
+		t.Fatalf("commands ended with error %v, want success = %t:\n%s\noutput:\n%s", err, good, commands, out)
 	}
 	return out
 }

@@ -30,35 +30,48 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 		t.Helper()
 		for i := range c.nodes() {
 			if !good { // a node accepts the token until it has heard of the revocation
-				c.shell(t, "ha-dispatcher list --server "+c.rest(i), true)
+				c.shellWithRetries(t, "ha-dispatcher list --server "+c.rest(i), true)
 			}
-			out := c.shell(t, "ha-dispatcher submit --server "+c.rest(i)+" --token-file "+c.operator(t, 0)+"/ci.token --command date", good)
+			out := c.shellWithRetries(t, "ha-dispatcher submit --server "+c.rest(i)+" --token-file "+c.operator(t, 0)+"/ci.token --command date", good)
 			if !good && !strings.Contains(out, "revoked") {
 				t.Errorf("%s: want node %d to say that the token was revoked, got:\n%s", when, i, out)
 			}
 		}
 	}
-	c.runbook(t, "Create a token", 0, func() {
-		submits("created", true)
-		for i := range c.nodes() {
-			if err := c.Kill(i); err != nil {
-				t.Fatal(err)
+	// These commands try only once, and fail if the leader changes meanwhile.
+	snapshot := func(args string) {
+		t.Helper()
+		eventually(t, "snapshot "+args+" to succeed", func() string {
+			if out, err := c.operate(t.Context(), binary(t), "ha-dispatcher cluster snapshot "+args+" --token-file "+file); err != nil {
+				return fmt.Sprint(out, err)
 			}
+			return ""
+		})
+	}
+	steps := commands(t, "Create a token")
+	if len(steps) != 2 {
+		t.Fatalf("the runbook has %d blocks of commands, want one to create and one to revoke", len(steps))
+	}
+	// An interrupted attempt leaves an empty file, and may have created a token whose secret nobody has seen.
+	cleanUp := "if test -e ci.token && ! test -s ci.token; then ha-dispatcher token revoke ci --token-file " + file + " || test $? = 1 || exit 3; fi\n"
+	c.shellWithRetries(t, c.forHost(t, 0, cleanUp+steps[0]), true)
+	submits("created", true)
+	for i := range c.nodes() {
+		if err := c.Kill(i); err != nil {
+			t.Fatal(err)
 		}
-		for i := range c.nodes() {
-			c.restart(t, i)
-		}
-		submits("all nodes restarted", true)
-		c.ready(t)
-		c.shell(t, "ha-dispatcher cluster snapshot save --token-file "+c.operator(t, 0)+"/ci.token backup.snap", false)
-		c.shell(t, "ha-dispatcher cluster snapshot save --token-file "+file+" backup.snap", true)
-	})
+	}
+	for i := range c.nodes() {
+		c.restart(t, i)
+	}
+	submits("all nodes restarted", true)
+	out := c.shellWithRetries(t, "ha-dispatcher cluster snapshot save backup.snap --token-file "+c.operator(t, 0)+"/ci.token", false)
+	if !strings.Contains(out, "needs the role 'operate'") {
+		t.Errorf("want a backup with the new token to be refused for its role, got:\n%s", out)
+	}
+	snapshot("save backup.snap")
+	c.shellWithRetries(t, c.forHost(t, 0, steps[1]), true)
 	submits("revoked", false)
-	eventually(t, "a restore that no election interrupts", func() string {
-		if out, err := c.operate(t.Context(), binary(t), "ha-dispatcher cluster snapshot restore --token-file "+file+" backup.snap --yes"); err != nil {
-			return fmt.Sprint(out, err)
-		}
-		return ""
-	})
+	snapshot("restore backup.snap --yes")
 	submits("restored", true)
 }
