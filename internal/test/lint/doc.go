@@ -10,6 +10,7 @@
 //   - the length of files, where tests may be skipped, and which versions and
 //     build tags must not change (repository_test.go);
 //   - that the links in the manual have targets (links_test.go);
+//   - that the message of a failing test has more than format verbs (messages_test.go);
 //   - that each rule in docs/contributing/spark-rules.md names the test that shows it
 //     (compatibility_test.go).
 //
