@@ -112,12 +112,10 @@ func TestNoLaunchExceedsATotal(t *testing.T) {
 	n.host("two")
 	n.hostFor("fine", "fw-fine", true)
 	wantCode(t, n.tryExecutor("one", 2, 1024).Code, CodeOK)
-	if r := n.tryExecutor("two", 4, 1024); r.Message != "held back by the --total-cores limit of user ann" {
-		t.Errorf("%v", r)
-	}
-	if r := n.tryExecutor("two", 1, 4000); r.Message != "held back by the --total-memory limit of user ann" {
-		t.Errorf("%v", r)
-	}
+	r := n.tryExecutor("two", 4, 1024)
+	wantEqual(t, "Message", r.Message, "held back by the --total-cores limit of user ann")
+	r = n.tryExecutor("two", 1, 4000)
+	wantEqual(t, "Message", r.Message, "held back by the --total-memory limit of user ann")
 	n.task("fine", "a", 0)
 	wantCode(t, uint32(n.tryTask("fine", "b", 1)), CodeConflict) // it would start another executor
 	n.task("fine", "a", 2)
@@ -134,9 +132,8 @@ func TestEarlierEntriesIgnoreLimits(t *testing.T) {
 	n := subscribed(t)
 	n.set = commandset.SharingSince - 1
 	n.quota(&Quota{Queue: "etl", Paused: true, TotalCores: 1})
-	if q := n.s.View().QuotaOf(etl); q.TotalCores != 0 {
-		t.Errorf("%v", q)
-	}
+	q := n.s.View().QuotaOf(etl)
+	wantEqual(t, "TotalCores", q.TotalCores, 0)
 	wantCode(t, uint32(n.tryLaunch(n.submit(of("etl", "")))), CodeOK)
 	n.set = commandset.SharingSince
 	wantCode(t, uint32(n.tryLaunch(n.submit(of("etl", "")))), CodeConflict)
@@ -162,16 +159,17 @@ func TestTheDefaultAppliesToUsersWithoutALimit(t *testing.T) {
 		n.launch(n.submit(of("", c.user)))
 		wantCode(t, uint32(n.tryLaunch(n.submit(of("", c.user)))), c.second)
 	}
-	if q := n.s.View().QuotaOf(Account{User: "eve"}); !q.Paused || q.Running != 1 {
-		t.Errorf("%v", q)
-	}
+	q := n.s.View().QuotaOf(Account{User: "eve"})
+	wantEqual(t, "Paused", q.Paused, true)
+	wantEqual(t, "Running", q.Running, 1)
 }
 
 func TestChangesOfAQuotaKeepTheOtherFields(t *testing.T) {
 	n := subscribed(t)
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Paused: true, Note: "why"}, Keep: &fsmpb.QuotaFields{Running: true}})
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 5}, Keep: &fsmpb.QuotaFields{Paused: true}})
-	if q := n.s.View().QuotaOf(etl); !q.Paused || q.Note != "why" || q.Running != 5 {
-		t.Errorf("%v", q)
-	}
+	q := n.s.View().QuotaOf(etl)
+	wantEqual(t, "Paused", q.Paused, true)
+	wantEqual(t, "Note", q.Note, "why")
+	wantEqual(t, "Running", q.Running, 5)
 }

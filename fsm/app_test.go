@@ -35,9 +35,11 @@ func TestRegisterApp(t *testing.T) {
 		}
 	}
 	a, _ := n.s.App("app")
-	if a.Total(0) != 3 || a.Total(1) != 2 || a.Total(2) != 0 || len(a.Spec) != 1 || a.Totals[0].Profile != 0 {
-		t.Errorf("%+v", a)
-	}
+	wantEqual(t, "Total(0)", a.Total(0), 3)
+	wantEqual(t, "Total(1)", a.Total(1), 2)
+	wantEqual(t, "Total(2)", a.Total(2), 0)
+	wantEqual(t, "len(Spec)", len(a.Spec), 1)
+	wantEqual(t, "Totals[0].Profile", a.Totals[0].Profile, 0)
 	n.appEvent("app", FrameworkSubscribe, "fw")
 	wantCode(t, register(&fsmpb.RegisterApp{AppId: "app", FrameworkId: "other"}).Code, CodeFrameworkID)
 	wantCode(t, register(&fsmpb.RegisterApp{AppId: "app", FrameworkId: "fw"}).Code, CodeOK)
@@ -63,15 +65,18 @@ func TestSetTotals(t *testing.T) {
 		set(&fsmpb.SetTotals{AppId: "app", Totals: []*ProfileTotal{{Hosts: []*HostTasks{{Host: "a", Tasks: 1}, {Host: "a", Tasks: 2}}}}}),
 	}
 	if want := fmt.Sprint(append([]Code{CodeOK, CodeNotFound}, slices.Repeat([]Code{CodeMalformed}, 6)...)); fmt.Sprint(got) != want {
-		t.Errorf("%v, want %s", got, want)
+		t.Errorf("got %v, want %s", got, want)
 	}
-	if a, _ := n.s.App("app"); a.Total(0) != 4 || fmt.Sprint(a.Hosts) != "[a b]" || a.TotalsMs != n.now || a.TotalsClockMs != 0 {
-		t.Errorf("%+v", a)
-	}
+	a, _ := n.s.App("app")
+	wantEqual(t, "Total(0)", a.Total(0), 4)
+	wantEqual(t, "Hosts", fmt.Sprint(a.Hosts), "[a b]")
+	wantEqual(t, "TotalsMs", a.TotalsMs, n.now)
+	wantEqual(t, "TotalsClockMs", a.TotalsClockMs, 0)
 	got = []Code{set(&fsmpb.SetTotals{AppId: "app", Totals: []*ProfileTotal{{Hosts: []*HostTasks{{Host: "b", Tasks: 1}, {Host: "a", Tasks: 2}}}}})}
-	if a, _ := n.s.App("app"); got[0] != CodeOK || a.Totals[0].Hosts[0].Host != "a" || a.TotalsClockMs != n.logMs() {
-		t.Errorf("%v, %+v", got, a)
-	}
+	a, _ = n.s.App("app")
+	wantEqual(t, "outcome", got[0], CodeOK)
+	wantEqual(t, "Totals[0].Hosts[0].Host", a.Totals[0].Hosts[0].Host, "a")
+	wantEqual(t, "TotalsClockMs", a.TotalsClockMs, n.logMs())
 }
 
 func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
@@ -84,15 +89,14 @@ func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
 		waits = append(waits, a.NotBeforeMs("a1")-n.logMs())
 		n.now += 20_000
 		if a.Excluded("a1", "", n.logMs()) != nil || a.NotBeforeMs("a2") != 0 {
-			t.Fatalf("%v", a.Exclusions)
+			t.Fatalf("exclusions %v, want a1 not excluded and no delay for a2", a.Exclusions)
 		}
 	}
-	if got := fmt.Sprint(waits); got != "[50 100 200 400 800 1600 3200 6400 10000 10000]" {
-		t.Error(got)
-	}
+	got := fmt.Sprint(waits)
+	wantEqual(t, "delays", got, "[50 100 200 400 800 1600 3200 6400 10000 10000]")
 	n.execStatus("app", n.executor("app", "a1"), TaskRunning)
 	if a, _ := n.s.App("app"); len(a.Exclusions) != 0 {
-		t.Errorf("%v", a.Exclusions)
+		t.Errorf("exclusions after an executor has started: %v, want none", a.Exclusions)
 	}
 	checkInvariants(t, n.s)
 }
@@ -108,10 +112,10 @@ func TestEndedExecutorsAreForgottenAndTheirNumbersAreNot(t *testing.T) {
 	kept := 0
 	n.s.View().Executors("app", func(*Executor) bool { kept++; return true })
 	if _, found := n.s.Executor("app", "19"); found || kept != retainedExecutors {
-		t.Errorf("%d executors are kept", kept)
+		t.Errorf("%d executors are kept (number 19: %t), want %d without number 19", kept, found, retainedExecutors)
 	}
 	if r := n.execStatus("app", "3", TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
-		t.Errorf("a forgotten executor that runs: %v", r)
+		t.Errorf("a forgotten executor that runs: %v, want CodeStale with Kill", r)
 	}
 	wantCode(t, n.killExec("app", "3").Code, CodeUnchanged)
 	n.wantExecutor("app2", other, ExecutorLaunching)
@@ -128,6 +132,6 @@ func TestAnApplicationThatIsOverMakesRoom(t *testing.T) {
 	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app-5"})
 	wantCode(t, n.do(NumberRegisterApp, another).Code, CodeOK)
 	if _, found := n.s.App("app-5"); found {
-		t.Error("the one that is over is still there")
+		t.Error("the stopped application app-5 is still known, want it evicted")
 	}
 }

@@ -38,7 +38,7 @@ func (n *node) launchable() (runs []*Driver) {
 func (n *node) runAll(failing ...int64) (times []int64) {
 	for runs := n.launchable(); len(runs) > 0; runs = n.launchable() {
 		if len(runs) > 1 {
-			n.t.Fatalf("%s and %s are both queued", runs[0].ID, runs[1].ID)
+			n.t.Fatalf("%s and %s are both queued, want one run at a time", runs[0].ID, runs[1].ID)
 		}
 		end := TaskFinished
 		if times = append(times, runs[0].Run.TimeMs); slices.Contains(failing, runs[0].Run.TimeMs) {
@@ -87,13 +87,13 @@ func TestABackfillQueuesOneRunAtATime(t *testing.T) {
 	for range 3 {
 		runs := n.launchable()
 		if len(runs) != 1 {
-			t.Fatalf("%d runs are queued", len(runs))
+			t.Fatalf("%d runs are queued, want 1", len(runs))
 		}
 		n.launch(runs[0].ID)
 	}
-	if c := n.s.Counts(); c.Active != 3 || c.Waiting != 0 {
-		t.Errorf("%+v", c)
-	}
+	c := n.s.Counts()
+	wantEqual(t, "Active", c.Active, 3)
+	wantEqual(t, "Waiting", c.Waiting, 0)
 }
 
 func TestAPauseHoldsABackfillButNoRunOnRequest(t *testing.T) {
@@ -104,11 +104,11 @@ func TestAPauseHoldsABackfillButNoRunOnRequest(t *testing.T) {
 	wantCode(t, uint32(n.tryLaunch(first)), CodeConflict)
 	n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{9}})
 	if got := n.runAll(); !slices.Equal(got, []int64{9}) {
-		t.Errorf("while it is paused: %v", got)
+		t.Errorf("while it is paused: %v, want [9]", got)
 	}
 	n.pause("s", false)
 	if got := n.runAll(); !slices.Equal(got, []int64{1, 2}) {
-		t.Errorf("afterwards: %v", got)
+		t.Errorf("afterwards: %v, want [1 2]", got)
 	}
 }
 
@@ -118,16 +118,19 @@ func TestABackfillKeepsItsProgressAndItsFailedTimes(t *testing.T) {
 	n.backfill("s", 1, 2, 3)
 	n.backfill("s", 1, 3, 4) // two of them are requested already
 	n.runAll(2, 4)
-	if s := n.schedule("s"); s.Backfill.Total != 4 || s.Backfill.Succeeded != 2 || !slices.Equal(s.Backfill.FailedMs, []int64{2, 4}) || s.Backfill.InProgress() || s.Failures != 2 {
-		t.Errorf("%+v", s.Backfill)
-	}
+	s := n.schedule("s")
+	wantEqual(t, "Backfill.Total", s.Backfill.Total, 4)
+	wantEqual(t, "Backfill.Succeeded", s.Backfill.Succeeded, 2)
+	wantSlice(t, "Backfill.FailedMs", s.Backfill.FailedMs, []int64{2, 4})
+	wantEqual(t, "Backfill.InProgress()", s.Backfill.InProgress(), false)
+	wantEqual(t, "Failures", s.Failures, 2)
 	n.backfill("s", 2)
 	n.runAll()
-	if b := n.schedule("s").Backfill; b.Total != 1 || !slices.Equal(b.FailedMs, []int64{4}) {
-		t.Errorf("%+v", b)
-	}
+	b := n.schedule("s").Backfill
+	wantEqual(t, "Total", b.Total, 1)
+	wantSlice(t, "FailedMs", b.FailedMs, []int64{4})
 	if n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"}); len(n.schedule("s").Backfill.FailedMs) > 0 {
-		t.Error("the failed times are not dismissed")
+		t.Errorf("failed times after the cancellation: %v, want none", n.schedule("s").Backfill.FailedMs)
 	}
 	wantCode(t, n.backfill("s", make([]int64, 1)...).Code, CodeMalformed)
 	wantCode(t, n.backfill("s", slices.Repeat([]int64{1}, MaxRuns+1)...).Code, CodeConflict)
@@ -139,9 +142,11 @@ func TestCancellingABackfillSparesWhatIsLaunched(t *testing.T) {
 	task := n.launch(n.backfill("s", 1, 2, 3, 4).DriverId)
 	n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"})
 	n.status(task, TaskFinished)
-	if b := n.schedule("s").Backfill; len(n.launchable()) > 0 || b.Succeeded != 1 || b.Cancelled != 3 || len(b.FailedMs) > 0 {
-		t.Errorf("%+v", b)
-	}
+	b := n.schedule("s").Backfill
+	wantEqual(t, "launchable runs", len(n.launchable()), 0)
+	wantEqual(t, "Succeeded", b.Succeeded, 1)
+	wantEqual(t, "Cancelled", b.Cancelled, 3)
+	wantEqual(t, "len(FailedMs)", len(b.FailedMs), 0)
 	wantCode(t, n.do(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"}).Code, CodeUnchanged)
 	wantCode(t, n.do(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "other"}).Code, CodeNotFound)
 }
@@ -153,13 +158,14 @@ func TestAResubmittedRunWaitsItsTurnAndMakesUpForTheFailure(t *testing.T) {
 	n.runAll(failed.Run.TimeMs)
 	task := n.launch(n.backfill("s", 1).DriverId)
 	again := n.driver(n.resubmit(failed.ID))
-	if s := n.schedule("s"); again.Run.TimeMs != failed.Run.TimeMs || len(n.launchable()) > 0 || s.FailedRun != failed.ID {
-		t.Fatalf("%+v, %+v", again.Run, s)
-	}
+	s := n.schedule("s")
+	wantEqual(t, "again.Run.TimeMs", again.Run.TimeMs, failed.Run.TimeMs)
+	wantEqual(t, "launchable runs", len(n.launchable()), 0)
+	wantEqual(t, "FailedRun", s.FailedRun, failed.ID)
 	n.status(task, TaskFinished)
-	if got := n.runAll(); !slices.Equal(got, []int64{failed.Run.TimeMs}) || n.schedule("s").FailedRun != "" {
-		t.Errorf("%v, %+v", got, n.schedule("s"))
-	}
+	got := n.runAll()
+	wantSlice(t, "times that ran", got, []int64{failed.Run.TimeMs})
+	wantEqual(t, "FailedRun", n.schedule("s").FailedRun, "")
 }
 
 func TestSuccessesDoNotPushOutFailures(t *testing.T) {
@@ -174,15 +180,16 @@ func TestSuccessesDoNotPushOutFailures(t *testing.T) {
 	late := run()
 	n.now++
 	n.expire(late)
-	if s := n.schedule("s"); s.FailedRun != late || s.Failures != 1 {
-		t.Errorf("%+v", s)
-	}
+	got := n.schedule("s")
+	wantEqual(t, "FailedRun", got.FailedRun, late)
+	wantEqual(t, "Failures", got.Failures, 1)
 	for range 10 {
 		n.status(n.launch(run()), TaskFinished)
 	}
-	if s := n.schedule("s"); len(s.Runs) != 1+3 || s.Runs[0] != late || s.FailedRun != "" {
-		t.Errorf("%+v", s)
-	}
+	got = n.schedule("s")
+	wantEqual(t, "len(Runs)", len(got.Runs), 1+3)
+	wantEqual(t, "Runs[0]", got.Runs[0], late)
+	wantEqual(t, "FailedRun", got.FailedRun, "")
 }
 
 func TestDeletingAScheduleEvictsNoOtherDriver(t *testing.T) {
@@ -196,14 +203,14 @@ func TestDeletingAScheduleEvictsNoOtherDriver(t *testing.T) {
 	held := n.resubmit(n.schedule("s").Runs[0])
 	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
 	if d := n.driver(live); d.Run.TimeMs == 0 || d.Run.Cron == "" {
-		t.Errorf("the run has lost its time: %+v", d.Run)
+		t.Errorf("run %+v, want it to keep TimeMs and Cron", d.Run)
 	}
 	wantState(t, n.driver(held), DriverKilled)
 	n.scheduled("s", OverlapForbid)
 	n.runAll()
-	if n.driver(other); n.s.View().Len() != 6 || n.schedule("s").SuccessMs != 0 {
-		t.Errorf("%d drivers, %+v", n.s.View().Len(), n.schedule("s"))
-	}
+	n.driver(other)
+	wantEqual(t, "drivers", n.s.View().Len(), 6)
+	wantEqual(t, "SuccessMs", n.schedule("s").SuccessMs, 0)
 }
 
 func TestRunsFollowThePriorityOfTheirQueue(t *testing.T) {
@@ -215,7 +222,7 @@ func TestRunsFollowThePriorityOfTheirQueue(t *testing.T) {
 		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s})
 		n.do(NumberSetPolicy, &Policy{MaxDrivers: 9, DedupWindow: 9, QueuePriorities: []*fsmpb.QueuePriority{{Queue: "etl", Priority: 5}}})
 		if d := n.driver(n.backfill("s", 1).DriverId); d.Priority != want {
-			t.Errorf("command set %d: priority %g", set, d.Priority)
+			t.Errorf("command set %d: priority %g, want %v", set, d.Priority, want)
 		}
 	}
 }
@@ -230,7 +237,7 @@ func TestANameMayEndWithRetry(t *testing.T) {
 		id := n.advance(name)
 		n.status(n.launch(id), TaskFinished)
 		if wantState(t, n.driver(id), DriverFinished); strings.Contains(id, retrySuffix) {
-			t.Error(id)
+			t.Errorf("run id %q, want one without %q", id, retrySuffix)
 		}
 	}
 }
@@ -264,13 +271,13 @@ func TestRevokingTheLastTokenFlagsSchedules(t *testing.T) {
 	}
 	for i, name := range []string{"ann", "laptop"} {
 		if n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: name}); n.schedule("s").OwnerRevoked != (i == 1) {
-			t.Errorf("after the token %s: %+v", name, n.schedule("s"))
+			t.Errorf("after revoking the token %s: OwnerRevoked = %t, want %t", name, n.schedule("s").OwnerRevoked, i == 1)
 		}
 	}
 	n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"})
-	if d := n.driver(n.advance("s")); d.User != "bob" || n.schedule("s").OwnerRevoked {
-		t.Errorf("%s, %+v", d.User, n.schedule("s"))
-	}
+	d := n.driver(n.advance("s"))
+	wantEqual(t, "User", d.User, "bob")
+	wantEqual(t, "OwnerRevoked", n.schedule("s").OwnerRevoked, false)
 }
 
 func TestAPauseKeepsTheRegularRunsThatABackfillHasDelayed(t *testing.T) {
@@ -282,11 +289,11 @@ func TestAPauseKeepsTheRegularRunsThatABackfillHasDelayed(t *testing.T) {
 	n.pause("s", true)
 	n.status(task, TaskFinished)
 	if got := n.runAll(); len(got) > 0 {
-		t.Errorf("while it is paused: %v", got)
+		t.Errorf("ran %v during the pause, want no runs", got)
 	}
 	n.pause("s", false)
 	if got := n.runAll(); !slices.Equal(got, []int64{first, first + minuteMs, 2}) {
-		t.Errorf("afterwards: %v", got)
+		t.Errorf("afterwards: %v, want %v", got, []int64{first, first + minuteMs, 2})
 	}
 }
 
@@ -297,9 +304,9 @@ func TestABackfillLeavesOutATimeThatIsBeingRepeated(t *testing.T) {
 	n.runAll(1, 2)
 	n.resubmit(failed)
 	n.backfill("s", 1, 2)
-	if got := n.runAll(); !slices.Equal(got, []int64{1, 2}) || len(n.schedule("s").Backfill.FailedMs) > 0 {
-		t.Errorf("%v, %+v", got, n.schedule("s").Backfill)
-	}
+	got := n.runAll()
+	wantSlice(t, "times that ran", got, []int64{1, 2})
+	wantEqual(t, "len(Backfill.FailedMs)", len(n.schedule("s").Backfill.FailedMs), 0)
 }
 
 func TestEndingAPauseKeepsUncertainTimes(t *testing.T) {
@@ -330,7 +337,7 @@ func TestABackfillRunThatIsNotLaunchedGivesWay(t *testing.T) {
 	regular := n.schedule("s").NextMs
 	n.advance("s")
 	if got := n.runAll(); !slices.Equal(got, []int64{regular, 1, 2}) {
-		t.Errorf("%v", got)
+		t.Errorf("got %v, want %v", got, []int64{regular, 1, 2})
 	}
 }
 
@@ -343,7 +350,7 @@ func TestCancellingABackfillDropsNoRegularTime(t *testing.T) {
 	}
 	wantCode(t, n.do(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"}).Code, CodeUnchanged)
 	if got := n.runAll(); len(got) != 3 {
-		t.Errorf("%v", got)
+		t.Errorf("ran %v, want 3 runs", got)
 	}
 }
 
@@ -352,7 +359,7 @@ func TestAScheduleWithTheLongestNoteIsRestored(t *testing.T) {
 	n.scheduled("s", OverlapAllow)
 	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: strings.Repeat("x", maxText)})
 	if n.s = restored(t, snapshot(t, n.s)); len(n.schedule("s").Note) != maxText {
-		t.Error("the note is lost")
+		t.Errorf("the restored note has %d bytes, want %d", len(n.schedule("s").Note), maxText)
 	}
 }
 
@@ -370,7 +377,7 @@ func TestABackfillCanIgnoreAPauseUntilItEnds(t *testing.T) {
 		}
 		n.backfill("s", 4)
 		if got := n.runAll(); len(got) > 0 {
-			t.Errorf("command set %d: the next backfill ran %v during the pause", set, got)
+			t.Errorf("command set %d: the next backfill ran %v during the pause, want no runs", set, got)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func checkGroups(t fataler, v *View) {
 		return true
 	})
 	if grouped != waiting || b.Shared != waiting {
-		t.Fatalf("%d drivers are queued, %d in groups, %d in allowances", waiting, grouped, b.Shared)
+		t.Fatalf("%d drivers are queued, %d in groups, %d in allowances; want equal numbers", waiting, grouped, b.Shared)
 	}
 }
 
@@ -69,12 +69,12 @@ func TestHeldDriversHaveTheirOwnAllowance(t *testing.T) {
 		{"", "bob", 5 - 1, queueFull}, // one of ann's only waits for an agent
 	} {
 		if accepted, refusal := n.fill(c.queue, c.user); accepted != c.accepted || !strings.HasPrefix(refusal, queueFull) || !strings.Contains(refusal, c.refusal) {
-			t.Errorf("%s in %q: %d accepted, then %q", c.user, c.queue, accepted, refusal)
+			t.Errorf("%s in %q: %d accepted, then %q; want %d, then %q with %q", c.user, c.queue, accepted, refusal, c.accepted, queueFull, c.refusal)
 		}
 	}
 	b := restored(t, snapshot(t, n.s)).View().Backlog()
 	if b.Shared != 5 || !maps.Equal(b.Held, map[Account]int{ann: 5, etl: 5, {Queue: "night"}: 5}) {
-		t.Errorf("%+v", b)
+		t.Errorf("backlog %+v, want 5 shared, and 5 held each for ann, etl and night", b)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestEarlierEntriesHaveOneAllowance(t *testing.T) {
 	n.quota(&Quota{Queue: "night", Paused: true})
 	n.fill("night", "ann")
 	if accepted, refusal := n.fill("", "bob"); accepted != 0 || refusal != queueFull {
-		t.Errorf("%d accepted, then %q", accepted, refusal)
+		t.Errorf("%d accepted, then %q; want 0, then %q", accepted, refusal, queueFull)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestABlockedScheduleHoldsUpNoOther(t *testing.T) {
 	n.launch(n.schedule("bob").Runs[0])
 	for user, want := range map[string]int{"ann": 1, "bob": 1, "eve": 1} {
 		if s := n.schedule(user); len(s.Runs) != want || !s.Blocked {
-			t.Errorf("%s has the runs %v, blocked %t", user, s.Runs, s.Blocked)
+			t.Errorf("%s has the runs %v, blocked %t; want %d runs and blocked", user, s.Runs, s.Blocked, want)
 		}
 	}
 }
@@ -114,9 +114,9 @@ func TestADriverWithoutRoomForItsExecutorIsHeld(t *testing.T) {
 	for range 6 {
 		n.submit(func(c *fsmpb.SubmitDriver) { c.Queue, c.ExecutorCores = "etl", 8 })
 	}
-	if b := n.s.View().Backlog(); b.Shared != 1 || b.Held[etl] != 5 {
-		t.Errorf("%+v", b)
-	}
+	b := n.s.View().Backlog()
+	wantEqual(t, "Shared", b.Shared, 1)
+	wantEqual(t, "Held[etl]", b.Held[etl], 5)
 }
 
 // countedBacklog is the definition of the backlog. It also returns what each account would hold.
@@ -212,7 +212,7 @@ func TestAFullQueueIsNotCountedAgainForEachSubmission(t *testing.T) {
 		return testing.AllocsPerRun(20, func() { n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.User = "newcomer" })) })
 	}
 	if few, many := allocations(10), allocations(300); many > few+50 {
-		t.Errorf("a submission and a kill make %v allocations with 10 limited users, and %v with 300", few, many)
+		t.Errorf("a submission and a kill make %v allocations with 10 limited users, and %v with 300; want at most 50 more", few, many)
 	}
 }
 
@@ -224,6 +224,6 @@ func TestTheBacklogForgetsUsersWhileTheQueueHasRoom(t *testing.T) {
 		n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.User = fmt.Sprint("user", i) }))
 	}
 	if b := n.s.records.backlog; b != nil && len(b.accounts) > 4 {
-		t.Errorf("it keeps %d accounts without drivers", len(b.accounts))
+		t.Errorf("the backlog keeps %d accounts without drivers, want at most 4", len(b.accounts))
 	}
 }

@@ -122,7 +122,7 @@ func BenchmarkResetFramework(b *testing.B) {
 				n.s.Apply(n.index+1, entry)
 			}
 			if c := n.s.Counts(); c.Active != 0 {
-				b.Fatalf("%d are active", c.Active)
+				b.Fatalf("%d are active, want 0", c.Active)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(active), "ns/driver")
 		})

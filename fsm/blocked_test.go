@@ -67,7 +67,7 @@ func TestBlockedSchedulesAreNotCheckedAgainForEachEntry(t *testing.T) {
 			})
 		}
 		if few, many := allocations(30), allocations(300); many > few+100 {
-			t.Errorf("%s: three entries make %v allocations with 30 blocked schedules, and %v with 300", name, few, many)
+			t.Errorf("%s: three entries make %v allocations with 30 blocked schedules, and %v with 300; want at most 100 more", name, few, many)
 		}
 	}
 }
@@ -153,11 +153,11 @@ func TestTheFirstUnblockedScheduleFollowsEveryChange(t *testing.T) {
 			}
 		}
 		if s := naiveFirstUnblocked(&txn{State: n.s, set: n.set}); s != nil {
-			t.Fatalf("after entry %d, there is room for a run of %+v", n.index, s)
+			t.Fatalf("after entry %d, there is room for a run of %+v; want it started", n.index, s)
 		}
 	}
 	if chosen < 200 {
-		t.Errorf("only %d choices were compared", chosen)
+		t.Errorf("only %d choices were compared, want at least 200", chosen)
 	}
 }
 
@@ -168,6 +168,7 @@ func TestAScheduleIsUnblockedWhenExecutorsUseUpItsLimit(t *testing.T) {
 		return ok()
 	}, UsageOf(4, 1024))
 	if s := n.schedule("user1"); s.Blocked || len(s.Runs) != 1 || !n.schedule("user0").Blocked {
-		t.Errorf("only user1 has room, in an allowance of their own: %+v", s)
+		t.Errorf("user1: %d runs, blocked %t; user0: blocked %t; want 1 run and only user0 blocked",
+			len(s.Runs), s.Blocked, n.schedule("user0").Blocked)
 	}
 }

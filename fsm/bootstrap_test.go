@@ -24,9 +24,9 @@ func TestARunningDriverIsDroppedOnlyByTheLeadersVerdict(t *testing.T) {
 			n.s = restored(t, snapshot(t, n.s))
 			d := n.driver(id)
 			wantState(t, d, tc.want)
-			if dropped := tc.want == DriverQueued; d.Current().Dropped != dropped || d.Retries != 0 {
-				t.Errorf("%+v, attempt %+v", d, d.Current())
-			}
+			dropped := tc.want == DriverQueued
+			wantEqual(t, "Current().Dropped", d.Current().Dropped, dropped)
+			wantEqual(t, "Retries", d.Retries, 0)
 		})
 	}
 }
@@ -38,7 +38,7 @@ func TestThePluginsHashIsStoredOnceAllMembersKnowIt(t *testing.T) {
 		n.set = set
 		n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", PluginSha256: []byte("hash")}})
 		if got, _ := n.s.Node("n1"); string(got.PluginSha256) != want {
-			t.Errorf("command set %d: %q", set, got.PluginSha256)
+			t.Errorf("command set %d: %q, want %q", set, got.PluginSha256, want)
 		}
 	}
 }

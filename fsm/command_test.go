@@ -80,7 +80,7 @@ func TestAnEntryThatIsNoCommandIsRefused(t *testing.T) {
 	})
 	t.Run("invalid text is not encoded", func(t *testing.T) {
 		if _, err := Encode(NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: "\xff"}); err == nil {
-			t.Error("Encode took invalid UTF-8")
+			t.Error("Encode accepted invalid UTF-8, want an error")
 		}
 	})
 }
@@ -92,7 +92,7 @@ func TestFieldsOfTheFutureAreDropped(t *testing.T) {
 	data, _ := proto.Marshal(&fsmpb.Command{Number: uint32(NumberUpsertNode), RequestId: append([]byte{1}, make([]byte, 15)...), TimeMs: 1, Body: body})
 	wantCode(t, n.raw(data).Code, CodeOK)
 	if got, _ := n.s.Node("n1"); got == nil || len(got.ProtoReflect().GetUnknown()) != 0 {
-		t.Errorf("node is %v", got)
+		t.Errorf("node is %v, want n1 without unknown fields", got)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestSubmit(t *testing.T) {
 		}
 		n.s.scalars.nextSeq = 123456
 		if id := n.submit(nil); id != "driver-123456" {
-			t.Errorf("id %s", id)
+			t.Errorf("id %s, want driver-123456", id)
 		}
 	})
 	t.Run("keeps what was asked for", func(t *testing.T) {
@@ -115,10 +115,16 @@ func TestSubmit(t *testing.T) {
 			c.MainClass, c.Queue, c.Priority, c.Supervise, c.MaxRetries = "Main", "q", 2.5, true, 7
 			c.Spec, c.User, c.SubmittedMs = []byte{1, 2}, "u", 42
 		}))
-		if d.MainClass != "Main" || d.Queue != "q" || d.Priority != 2.5 || !d.Supervise || d.MaxRetries != 7 ||
-			string(d.Spec) != "\x01\x02" || d.User != "u" || d.SubmittedMs != 42 || d.ChangedMs != n.now || d.Name != "job" {
-			t.Errorf("%+v", d)
-		}
+		wantEqual(t, "MainClass", d.MainClass, "Main")
+		wantEqual(t, "Queue", d.Queue, "q")
+		wantEqual(t, "Priority", d.Priority, 2.5)
+		wantEqual(t, "Supervise", d.Supervise, true)
+		wantEqual(t, "MaxRetries", d.MaxRetries, 7)
+		wantEqual(t, "Spec", string(d.Spec), "\x01\x02")
+		wantEqual(t, "User", d.User, "u")
+		wantEqual(t, "SubmittedMs", d.SubmittedMs, 42)
+		wantEqual(t, "ChangedMs", d.ChangedMs, n.now)
+		wantEqual(t, "Name", d.Name, "job")
 		wantState(t, d, DriverQueued)
 	})
 	t.Run("an id that is taken is passed over for good", func(t *testing.T) {
@@ -126,12 +132,12 @@ func TestSubmit(t *testing.T) {
 		n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
 		n.submit(func(c *fsmpb.SubmitDriver) { c.DriverId = "driver-0002" }) // takes number 1
 		if id := n.submit(nil); id != "driver-0003" {
-			t.Fatalf("id %s", id)
+			t.Fatalf("id %s, want driver-0003", id)
 		}
 		n.kill("driver-0003")
 		n.kill("driver-0002") // forgets driver-0003
 		if id := n.submit(nil); id != "driver-0004" {
-			t.Errorf("id %s is given again", id)
+			t.Errorf("id %s, want driver-0004, which was never used", id)
 		}
 	})
 	for _, c := range []struct {
@@ -164,7 +170,7 @@ func TestSubmit(t *testing.T) {
 			r := n.do(NumberSubmitDriver, body)
 			wantCode(t, r.Code, c.want)
 			if r.Message == "" || r.DriverId != "" || n.s.View().Len() != 1 {
-				t.Errorf("%v, %d drivers", r, n.s.View().Len())
+				t.Errorf("result {%v} and %d drivers, want a message, no driver id and 1 driver", r, n.s.View().Len())
 			}
 			checkInvariants(t, n.s)
 		})
@@ -180,9 +186,7 @@ func TestTheQueueHasALimit(t *testing.T) {
 		n.submit(nil)
 		r := n.do(NumberSubmitDriver, submit)
 		wantCode(t, r.Code, CodeQueueFull)
-		if r.Message != "Already reached maximum submission size" {
-			t.Errorf("message %q", r.Message)
-		}
+		wantEqual(t, "Message", r.Message, "Already reached maximum submission size")
 		n.launch(id)
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeOK)
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
@@ -223,12 +227,11 @@ func TestKill(t *testing.T) {
 			id := n.in(c.before, c.before == DriverRetrying)
 			r := n.kill(id)
 			wantCode(t, r.Code, c.code)
-			if r.Message != c.message || r.DriverId != id {
-				t.Errorf("%v", r)
-			}
+			wantEqual(t, "Message", r.Message, c.message)
+			wantEqual(t, "DriverId", r.DriverId, id)
 			wantState(t, n.driver(id), c.after)
 			if c.code != CodeTerminated && n.driver(id).Reason != "asked" {
-				t.Errorf("reason %q", n.driver(id).Reason)
+				t.Errorf("reason %q, want \"asked\"", n.driver(id).Reason)
 			}
 			checkInvariants(t, n.s)
 		})
@@ -237,9 +240,8 @@ func TestKill(t *testing.T) {
 		n := subscribed(t)
 		r := n.kill("nobody")
 		wantCode(t, r.Code, CodeNotFound)
-		if r.Message != "Cannot find driver" || r.DriverId != "nobody" {
-			t.Errorf("%v", r)
-		}
+		wantEqual(t, "Message", r.Message, "Cannot find driver")
+		wantEqual(t, "DriverId", r.DriverId, "nobody")
 	})
 	t.Run("the first kill gives the reason", func(t *testing.T) {
 		n := subscribed(t)
@@ -249,9 +251,9 @@ func TestKill(t *testing.T) {
 		changed := n.driver(id).ChangedMs
 		n.now += 1000
 		n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
-		if d := n.driver(id); d.Reason != "asked" || d.ChangedMs != changed {
-			t.Errorf("reason %q, changed %d", d.Reason, d.ChangedMs)
-		}
+		d := n.driver(id)
+		wantEqual(t, "Reason", d.Reason, "asked")
+		wantEqual(t, "ChangedMs", d.ChangedMs, changed)
 	})
 }
 
@@ -273,9 +275,11 @@ func TestLaunch(t *testing.T) {
 	n.status(id, TaskFailed)
 	wantCode(t, try(0, id).Code, CodeConflict)
 	wantCode(t, try(1, id+"-retry-1").Code, CodeOK)
-	if a := n.driver(id).Current(); a.Number != 1 || a.TaskID != id+"-retry-1" || a.LaunchedMs != n.now || a.AgentID != "a" {
-		t.Errorf("%+v", a)
-	}
+	a := n.driver(id).Current()
+	wantEqual(t, "Number", a.Number, 1)
+	wantEqual(t, "TaskID", a.TaskID, id+"-retry-1")
+	wantEqual(t, "LaunchedMs", a.LaunchedMs, n.now)
+	wantEqual(t, "AgentID", a.AgentID, "a")
 	t.Run("a batch has one answer each", func(t *testing.T) {
 		a, b := n.submit(nil), n.submit(nil)
 		r := n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
@@ -286,7 +290,7 @@ func TestLaunch(t *testing.T) {
 			wantCode(t, l.Code, want[i])
 		}
 		if len(n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{}).Launches) != 0 {
-			t.Error("an empty batch has answers")
+			t.Error("an empty batch has results, want none")
 		}
 	})
 	t.Run("only under a framework that lives", func(t *testing.T) {
@@ -309,19 +313,20 @@ func TestReject(t *testing.T) {
 	reject := func(id string) Code {
 		return Code(n.do(NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no home"}).Code)
 	}
-	if c := reject(id); c != CodeOK || n.driver(id).State != DriverError || n.driver(id).Reason != "no home" {
-		t.Errorf("%s: %+v", c, n.driver(id))
-	}
+	c := reject(id)
+	wantEqual(t, "outcome", c, CodeOK)
+	wantEqual(t, "State", n.driver(id).State, DriverError)
+	wantEqual(t, "Reason", n.driver(id).Reason, "no home")
 	if c := reject(id); c != CodeIllegal {
-		t.Errorf("second time: %s", c)
+		t.Errorf("second time: %s, want %v", c, CodeIllegal)
 	}
 	if c := reject("nobody"); c != CodeNotFound {
-		t.Errorf("unknown driver: %s", c)
+		t.Errorf("unknown driver: %s, want %v", c, CodeNotFound)
 	}
 	running := n.submit(nil)
 	n.launch(running)
 	if c := reject(running); c != CodeIllegal || n.driver(running).State != DriverLaunching {
-		t.Errorf("launched driver: %s", c)
+		t.Errorf("launched driver: outcome %s in state %s, want %s in %s", c, n.driver(running).State, CodeIllegal, DriverLaunching)
 	}
 }
 
@@ -340,7 +345,7 @@ func TestSetPolicy(t *testing.T) {
 		change(p)
 		n.untouched(func() {
 			if r := n.do(NumberSetPolicy, p); Code(r.Code) != CodeMalformed {
-				t.Errorf("%s: %s", name, Code(r.Code))
+				t.Errorf("%s: %s, want %v", name, Code(r.Code), CodeMalformed)
 			}
 		})
 	}
@@ -348,7 +353,7 @@ func TestSetPolicy(t *testing.T) {
 	p.MaxDrivers, p.RetryOn = 3, retryStates
 	wantCode(t, n.do(NumberSetPolicy, p).Code, CodeOK)
 	if !proto.Equal(n.s.Policy(), p) || !proto.Equal(n.s.View().Policy(), p) {
-		t.Errorf("policy is %v", n.s.Policy())
+		t.Errorf("the policy is {%v}, and {%v} in a view, want {%v}", n.s.Policy(), n.s.View().Policy(), p)
 	}
 }
 
@@ -362,16 +367,16 @@ func TestNodes(t *testing.T) {
 		Code(n.do(NumberRemoveNode, &fsmpb.RemoveNode{Id: "c"}).Code)}
 	want := []Code{CodeOK, CodeUnchanged, CodeOK, CodeOK, CodeMalformed, CodeMalformed, CodeUnchanged}
 	if fmt.Sprint(codes) != fmt.Sprint(want) {
-		t.Errorf("%v, want %v", codes, want)
+		t.Errorf("got %v, want %v", codes, want)
 	}
 	var ids []string
 	n.s.View().Nodes(func(n *Node) bool { ids = append(ids, n.Id+n.RaftAddr); return true })
 	if fmt.Sprint(ids) != "[a1 b2]" {
-		t.Errorf("nodes %v", ids)
+		t.Errorf("nodes %v, want [a1 b2]", ids)
 	}
 	n.ok(NumberRemoveNode, &fsmpb.RemoveNode{Id: "b"})
 	if _, found := n.s.Node("b"); found {
-		t.Error("node b is still there")
+		t.Error("node b is still there, want it removed")
 	}
 }
 
@@ -380,17 +385,17 @@ func TestOutcomesHaveNamesAndErrors(t *testing.T) {
 		err := ResultError(refuse(c, "why"))
 		var refused *RefusedError
 		if c.String() != name || c.Refused() != (c >= 100) || c.Refused() != errors.As(err, &refused) {
-			t.Errorf("%d: %s, %v", c, c, err)
+			t.Errorf("code %d has the name %s and the error %v, want %s, and a RefusedError exactly from code 100", c, c, err, name)
 		}
 		if refused != nil && (refused.Error() != "why" || refused.Code != c) {
-			t.Errorf("%v", refused)
+			t.Errorf("error %q with code %s, want \"why\" with %s", refused, refused.Code, c)
 		}
 	}
 	if Code(99).String() != "code_99" || (&RefusedError{Code: CodeConflict}).Error() != "conflict" {
-		t.Error("code without a name")
+		t.Errorf("got the texts %q and %q, want code_99 and conflict", Code(99), &RefusedError{Code: CodeConflict})
 	}
 	if _, err := DecodeResult([]byte{0xff}); err == nil {
-		t.Error("garbage is decoded as a result")
+		t.Error("garbage is decoded as a result, want an error")
 	}
 }
 
@@ -401,7 +406,7 @@ func TestTaskIDs(t *testing.T) {
 		task    string
 	}{{"d", 0, "d"}, {"d", 1, "d-retry-1"}, {"d-retry", 2, "d-retry-retry-2"}, {"d", math.MaxUint32, "d-retry-4294967295"}} {
 		if got := TaskID(c.driver, c.attempt); got != c.task || DriverOfTask(got) != c.driver {
-			t.Errorf("attempt %d of %s is %s, of %s", c.attempt, c.driver, got, DriverOfTask(got))
+			t.Errorf("attempt %d of %s is %s, of %s; want %s, of %s", c.attempt, c.driver, got, DriverOfTask(got), c.task, c.driver)
 		}
 	}
 }
@@ -420,11 +425,11 @@ func TestCommandsOfALaterReleaseAreTold(t *testing.T) {
 		}
 	}
 	if CheckCommand(command(200)) == nil {
-		t.Error("command 200 is known")
+		t.Error("CheckCommand accepted command 200, want an error")
 	}
 	for _, garbage := range [][]byte{nil, {0xff}, []byte("hello"), {8}} {
 		if err := CheckCommand(garbage); err != nil {
-			t.Errorf("%q: %v", garbage, err)
+			t.Errorf("CheckCommand(%q) = %v, want nil", garbage, err)
 		}
 	}
 }

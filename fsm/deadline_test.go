@@ -40,7 +40,7 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 	var next []string
 	n.s.View().Expiring(func(d *Driver) bool { next = append(next, d.ID); return true })
 	if !slices.Equal(next, []string{waits, runs}) {
-		t.Errorf("%v", next)
+		t.Errorf("the drivers expire in the order %v, want [%s %s]", next, waits, runs)
 	}
 	n.now += 999
 	n.expire(waits, runs, "unknown")
@@ -57,7 +57,7 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 		d := n.driver(id)
 		wantState(t, d, DriverKilled) // though it is supervised
 		if !strings.Contains(d.Reason, says) {
-			t.Errorf("%s: %s", id, d.Reason)
+			t.Errorf("%s has the reason %q, want it to contain %q", id, d.Reason, says)
 		}
 	}
 	checkInvariants(t, n.s)
@@ -95,14 +95,15 @@ func TestDriversAreKeptForATimeOfTheirOwn(t *testing.T) {
 	wantState(t, n.driver(kept), DriverKilled)
 	var last *Driver
 	n.s.View().Finished(func(d *Driver) bool { last = d; return true })
-	if c := n.s.Counts(); last.ID != kept || c.Finished != 3 || n.s.View().Retained() != 2 {
-		t.Errorf("%s is the last of %+v", last.ID, c)
-	}
+	c := n.s.Counts()
+	wantEqual(t, "last.ID", last.ID, kept)
+	wantEqual(t, "Finished", c.Finished, 3)
+	wantEqual(t, "Retained()", n.s.View().Retained(), 2)
 	n.s = restored(t, snapshot(t, n.s))
 	n.now++
 	n.expire(kept)
 	if _, found := n.s.Driver(kept); found {
-		t.Error("it is still there")
+		t.Errorf("%s is still known after its retention time, want it deleted", kept)
 	}
 	checkInvariants(t, n.s)
 }
@@ -123,7 +124,7 @@ func TestTimeLimitsEndALaunchThatHangs(t *testing.T) {
 		n.now += 2000
 		n.expire(id)
 		if d := n.driver(id); d.State != c.want || c.want == DriverKilling && !strings.Contains(d.Reason, "not started within its maximum time of 2s") {
-			t.Errorf("%+v: %s, %q", c, d.State, d.Reason)
+			t.Errorf("%+v: state %s with the reason %q, want %s, and a kill to name the limit of 2s", c, d.State, d.Reason, c.want)
 		}
 	}
 }

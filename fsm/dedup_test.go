@@ -40,7 +40,7 @@ func TestARepeatedRequestGetsTheFirstOutcome(t *testing.T) {
 					again := n.stamped(c.number, s, c.body)
 					if !again.RepeatedRequest || first.RepeatedRequest || again.Code != first.Code ||
 						again.DriverId != first.DriverId || again.Message != first.Message {
-						t.Errorf("first %v, again %v", first, again)
+						t.Errorf("first result {%v}, second {%v}; want the same, with RepeatedRequest only in the second", first, again)
 					}
 				})
 			}
@@ -61,7 +61,7 @@ func TestARequestIDServesOneRequest(t *testing.T) {
 		wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeRequestMismatch)
 		s.Fingerprint = 0 // unchecked
 		if r := n.stamped(NumberSubmitDriver, s, submit); !r.RepeatedRequest || r.DriverId != "d-0001" {
-			t.Errorf("%v", r)
+			t.Errorf("got %v, want a repeated request for d-0001", r)
 		}
 	})
 }
@@ -76,10 +76,10 @@ func TestWhatIsRefusedForTheMomentMayBeAskedForAgain(t *testing.T) {
 	wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeQueueFull)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 	if r := n.stamped(NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
-		t.Fatalf("%v", r)
+		t.Fatalf("got %v, want CodeOK for a new request", r)
 	}
 	if r := n.stamped(NumberSubmitDriver, s, submit); Code(r.Code) != CodeOK || !r.RepeatedRequest { // although the queue is full
-		t.Errorf("%v", r)
+		t.Errorf("got %v, want CodeOK for a repeated request", r)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestOnlyRequestsFromOutsideTakeAPlaceInTheWindow(t *testing.T) {
 	n.kill(strings.Repeat("x", maxText+1)) // would take much space
 	n.kill("nobody")
 	if got := len(n.s.requests); got != 1 {
-		t.Errorf("%d requests are remembered", got)
+		t.Errorf("%d requests are remembered, want 1", got)
 	}
 }
 
@@ -114,11 +114,11 @@ func TestTheWindowForgetsTheOldestRequests(t *testing.T) {
 		return list
 	}
 	if got := fmt.Sprint(known()); got != "[false false false true true true true true]" {
-		t.Errorf("window of 5: %s", got)
+		t.Errorf("window of 5: %s, want [false false false true true true true true]", got)
 	}
 	n.policy(func(p *Policy) { p.DedupWindow = 2 }) // takes effect at once, not with the next request
 	if got := fmt.Sprint(known()); got != "[false false false false false false true true]" {
-		t.Errorf("window of 2: %s", got)
+		t.Errorf("window of 2: %s, want [false false false false false false true true]", got)
 	}
 	checkInvariants(t, n.s)
 }
@@ -165,7 +165,7 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 			n.status(n.launch(first.DriverId), TaskFinished)
 			n.finish(10)
 			if _, found := n.s.Driver(first.DriverId); found {
-				t.Fatal("the driver is still known")
+				t.Fatal("the driver is still known, want it evicted")
 			}
 			n.busy()
 			if !n.again(NumberSubmitDriver, s, submit, first) {
@@ -188,7 +188,7 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 				withKeys(2 * 6)
 			}
 			if n.again(NumberSubmitDriver, s, submit, first) {
-				t.Error("nothing is ever forgotten")
+				t.Error("the request is still remembered, want it evicted from the window")
 			}
 		})
 	}
@@ -203,7 +203,7 @@ func TestAKillWithAKeyIsRememberedApartFromOtherRequests(t *testing.T) {
 	first := n.stamped(NumberKillDriver, s, kill)
 	n.busy()
 	if !n.again(NumberKillDriver, s, kill, first) {
-		t.Error("the repeated kill has another outcome")
+		t.Errorf("the repeated kill has another outcome, want {%v}", first)
 	}
 }
 
@@ -226,13 +226,13 @@ func TestARequestIsFoundUnderItsFormerID(t *testing.T) {
 		}
 		own.Fingerprint = 8
 		if r := n.stamped(NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
-			t.Errorf("another request with the same key: %v", r)
+			t.Errorf("another request with the same key: %v, want CodeOK for a new request", r)
 		}
 		anonymous := Stamp{RequestID: RequestID{3}, TimeMs: startMs, Fingerprint: 7}
 		n.stamped(NumberSubmitDriver, anonymous, submit)
 		own = Stamp{RequestID: RequestID{4}, FormerID: RequestID{3}, TimeMs: startMs, Fingerprint: 7}
 		if r := n.stamped(NumberSubmitDriver, own, submit); Code(r.Code) != CodeOK || r.RepeatedRequest {
-			t.Errorf("the key of somebody without a name today: %v", r)
+			t.Errorf("the key of an anonymous request in the current command set: %v, want CodeOK for a new request", r)
 		}
 	}
 }
@@ -245,12 +245,12 @@ func checkRequests(t fataler, s *State, v *View) {
 	for _, window := range v.records.windows() {
 		known += window.Len()
 		if window.Len() > limit {
-			t.Fatalf("%d requests, window %d", window.Len(), limit)
+			t.Fatalf("a window has %d requests, want at most %d", window.Len(), limit)
 		}
 		limit *= onSameDay // of the second one, those with a key
 	}
 	if known != len(s.requests) {
-		t.Fatalf("%d requests in the windows, %d by id", known, len(s.requests))
+		t.Fatalf("%d requests in the windows, %d by id; want equal numbers", known, len(s.requests))
 	}
 	origins := 0
 	count := func(o Origin, seq uint64) {
@@ -259,12 +259,13 @@ func checkRequests(t fataler, s *State, v *View) {
 		}
 		origins++
 		if at, found := s.origins[o.RequestID]; !found || at != seq || s.requests[o.RequestID] != nil {
-			t.Fatalf("origin %x is not known by its id alone", o.RequestID)
+			t.Fatalf("origin %x is indexed as %d (found: %t) with the request %v, want %d and no request",
+				o.RequestID, at, found, s.requests[o.RequestID], seq)
 		}
 	}
 	v.After(0, func(d *Driver) bool { count(d.Origin, d.Seq); return true })
 	v.Apps(func(a *App) bool { count(a.Origin, originOfApp); return true })
 	if origins != len(s.origins) {
-		t.Fatalf("%d records with an origin, %d by id", origins, len(s.origins))
+		t.Fatalf("%d records with an origin, %d by id; want equal numbers", origins, len(s.origins))
 	}
 }

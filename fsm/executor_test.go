@@ -51,7 +51,7 @@ func (n *node) executor(app, agent string) string {
 		Number: a.NextNumber, AgentId: agent, Host: "host-" + agent, Cores: 2, MemMib: 1408, Gpus: 1,
 	}}})
 	if c := Code(r.Launches[0].Code); c != CodeOK {
-		n.t.Fatalf("launch: %s %s", c, r.Launches[0].Message)
+		n.t.Fatalf("launch: %s %s, want %v", c, r.Launches[0].Message, CodeOK)
 	}
 	return fmt.Sprint(a.NextNumber)
 }
@@ -108,11 +108,12 @@ func smallApps(n *node) {
 func checkExecutors(t fataler, v *View) {
 	t.Helper()
 	if v.records.live.Len()+v.records.ended.Len() != v.records.executors.Len() {
-		t.Fatalf("%d executors, %d live and %d ended", v.records.executors.Len(), v.records.live.Len(), v.records.ended.Len())
+		t.Fatalf("%d executors, %d live and %d ended; want each to be either live or ended",
+			v.records.executors.Len(), v.records.live.Len(), v.records.ended.Len())
 	}
 	v.Apps(func(a *App) bool {
 		if a.Hosted() != (a.Heard > 0) || a.Hosted() != (a.HeardMs > 0) {
-			t.Fatalf("heartbeats of %+v", a)
+			t.Fatalf("application %+v, want Heard and HeardMs set exactly if it is hosted", a)
 		}
 		ended := 0
 		v.Executors(a.ID, func(e *Executor) bool {
@@ -121,21 +122,21 @@ func checkExecutors(t fataler, v *View) {
 				t.Fatalf("task %+v of %+v has no executor", e, a)
 			}
 			if e.Number >= a.NextNumber || live == e.State.Terminal() || e.State.Terminal() != (e.EndedMs != 0) || e.State.Terminal() != (e.EndSeq != 0) {
-				t.Fatalf("executor %+v of %+v; live: %v", e, a, live)
+				t.Fatalf("executor %+v of %+v; live: %v, want a number below NextNumber, and either live or terminal with EndedMs and EndSeq", e, a, live)
 			}
 			if e.State.Terminal() {
 				ended++
 			}
 			if !e.State.Terminal() && a.Over() {
-				t.Fatalf("application %s is over, executor %d is %s", a.ID, e.Number, e.State)
+				t.Fatalf("application %s is over, executor %d is %s; want a terminal state", a.ID, e.Number, e.State)
 			}
 			return true
 		})
 		if why := invalidAgentExecutors(a); why != "" {
-			t.Fatalf("application %s: %s", a.ID, why)
+			t.Fatalf("application %s is invalid: %s", a.ID, why)
 		}
 		if uint64(ended) > a.retained() {
-			t.Fatalf("%d ended executors are kept", ended)
+			t.Fatalf("%d ended executors are kept, want at most %d", ended, a.retained())
 		}
 		return true
 	})
@@ -214,16 +215,16 @@ func TestAStatusOfAnExecutorThatIsOverCountsForNothing(t *testing.T) {
 	wantCode(t, n.execStatus(app, task, TaskFailed, uuid).Code, CodeDuplicate)
 	wantCode(t, n.execStatus(app, task, TaskFailed).Code, CodeStale)
 	if r := n.execStatus(app, task, TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
-		t.Errorf("a task that came back is not killed: %v", r)
+		t.Errorf("a task that came back: %v, want CodeStale with Kill", r)
 	}
 	if a, _ := n.s.App(app); a.Exclusions[0].Failures != 1 || a.Exclusions[0].Excluded {
-		t.Errorf("%v", a.Exclusions)
+		t.Errorf("exclusions %v, want 1 failure that excludes nothing", a.Exclusions)
 	}
 	if r := n.execStatus(app, "77", TaskRunning); Code(r.Code) != CodeUnknownTask || !r.Kill {
-		t.Errorf("%v", r)
+		t.Errorf("got %v, want CodeUnknownTask with Kill", r)
 	}
 	if r := n.execStatus(app, "00", TaskRunning); Code(r.Code) != CodeUnknownTask {
-		t.Errorf("another spelling of a number is taken for it: %v", r)
+		t.Errorf("another spelling of a number is taken for it: %v, want %v", r, CodeUnknownTask)
 	}
 	wantCode(t, n.execStatus(app, task, TaskState(99)).Code, CodeMalformed)
 	wantCode(t, n.do(NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "x"}).Code, CodeNotFound)
@@ -242,15 +243,15 @@ func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 	fail("a1")
 	fail("a2")
 	if excluded("a1") || excluded("a2") {
-		t.Fatal("excluded after one failure")
+		t.Fatalf("after one failure each: a1 excluded %t, a2 %t, want neither", excluded("a1"), excluded("a2"))
 	}
 	fail("a1")
 	if !excluded("a1") || excluded("a2") {
-		t.Fatal("not excluded after two failures")
+		t.Fatalf("after a1's second failure: a1 excluded %t, a2 %t, want only a1", excluded("a1"), excluded("a2"))
 	}
 	n.now += 60_000
 	if excluded("a1") {
-		t.Fatal("the exclusion does not expire")
+		t.Fatal("a1 is still excluded after a minute, want the exclusion to expire")
 	}
 	fail("a1")
 	if excluded("a1") {
@@ -263,11 +264,11 @@ func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 		n.execStatus(app, n.executor(app, "a1"), TaskLost)
 		n.now += 1 << 40
 		if a, _ := n.s.App(app); a.Excluded("a1", "", n.logMs()) == nil {
-			t.Error("it expired")
+			t.Error("the exclusion of a1 has expired, want it to last until it is lifted")
 		}
 		n.ok(NumberExcludeHost, &fsmpb.ExcludeHost{AppId: app, AgentId: "a1", Lift: true})
 		if a, _ := n.s.App(app); a.Excluded("a1", "", n.logMs()) != nil {
-			t.Error("it was not lifted")
+			t.Errorf("exclusions %v, want that of a1 lifted", a.Exclusions)
 		}
 	})
 }
@@ -296,7 +297,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 			app := n.app("app", 10)
 			story(n, app)
 			if a, _ := n.s.App(app); a.Excluded("a", "", n.logMs()) != nil {
-				t.Errorf("%v", a.Exclusions)
+				t.Errorf("exclusions %v, want agent a not excluded", a.Exclusions)
 			}
 		})
 	}
@@ -327,7 +328,7 @@ func TestExcludeHost(t *testing.T) {
 	}
 	a, _ := n.s.App(app)
 	if a.Excluded("x", "h", n.logMs()) == nil || a.Excluded("a", "x", n.logMs()) == nil || a.Excluded("a", "x", n.now+5) != nil || a.Excluded("x", "x", n.logMs()) != nil {
-		t.Errorf("%v", a.Exclusions)
+		t.Errorf("exclusions %v, want only host h and, until it expires, agent a", a.Exclusions)
 	}
 	checkInvariants(t, n.s)
 }
@@ -361,11 +362,11 @@ func TestNoExecutorIsLaunchedThatIsNotWanted(t *testing.T) {
 	}
 	n.killExec(app, "0")
 	if got := try(&fsmpb.ExecutorLaunch{Number: 1}); got != CodeConflict {
-		t.Errorf("a draining executor does not count: %s", got)
+		t.Errorf("a draining executor does not count: %s, want %v", got, CodeConflict)
 	}
 	n.execStatus(app, "0", TaskKilled)
 	if got := try(&fsmpb.ExecutorLaunch{Number: 1}); got != CodeOK {
-		t.Errorf("its replacement: %s", got)
+		t.Errorf("its replacement: %s, want %v", got, CodeOK)
 	}
 	t.Run("nor without a framework", func(t *testing.T) {
 		n := newNode(t)
@@ -391,7 +392,7 @@ func TestKillExecutorsIsAllOrNothing(t *testing.T) {
 	}
 	wantCode(t, n.killExec(app, a, a, b).Code, CodeOK)
 	if e := n.wantExecutor(app, a, ExecutorDraining); e.Reason != "asked" {
-		t.Errorf("reason %q", e.Reason)
+		t.Errorf("reason %q, want %q", e.Reason, "asked")
 	}
 	n.wantExecutor(app, b, ExecutorDraining)
 	n.execStatus(app, a, TaskKilled)
@@ -414,13 +415,13 @@ func TestStopDrainsAndTearDownEnds(t *testing.T) {
 	}
 	n.execStatus(app, a, TaskKilled)
 	if s, _ := n.s.App(app); s.Over() {
-		t.Error("over before its framework is")
+		t.Error("the application is over, want it to last until its framework is torn down")
 	}
 	wantCode(t, n.appEvent(app, FrameworkTearDown, "").Code, CodeOK)
 	n.wantExecutor(app, b, ExecutorKilled)
-	if s, _ := n.s.App(app); !s.Over() || s.StopReason != "done" {
-		t.Errorf("%+v", s)
-	}
+	s, _ := n.s.App(app)
+	wantEqual(t, "Over()", s.Over(), true)
+	wantEqual(t, "StopReason", s.StopReason, "done")
 	checkInvariants(t, n.s)
 }
 
@@ -437,14 +438,15 @@ func TestTheFrameworkOfAnApplication(t *testing.T) {
 	wantCode(t, n.appEvent(app, FrameworkReset, "").Code, CodeIllegal)
 	wantCode(t, n.appEvent(app, FrameworkRemove, "").Code, CodeOK)
 	if e := n.wantExecutor(app, task, ExecutorLost); !strings.Contains(e.Reason, "removed") {
-		t.Errorf("reason %q", e.Reason)
+		t.Errorf("reason %q, want it to say that the framework was removed", e.Reason)
 	}
 	if a, _ := n.s.App(app); len(a.Exclusions) != 0 {
-		t.Error("its end is held against the agent")
+		t.Errorf("exclusions after the framework's removal: %v, want none", a.Exclusions)
 	}
 	wantCode(t, n.appEvent(app, FrameworkReset, "").Code, CodeOK)
-	if a, _ := n.s.App(app); a.Framework.ID != "" || a.Framework.State != FrameworkNew || a.NextNumber != 1 {
-		t.Errorf("%+v", a)
-	}
+	a, _ := n.s.App(app)
+	wantEqual(t, "Framework.ID", a.Framework.ID, "")
+	wantEqual(t, "Framework.State", a.Framework.State, FrameworkNew)
+	wantEqual(t, "NextNumber", a.NextNumber, 1)
 	checkInvariants(t, n.s)
 }

@@ -23,18 +23,19 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 		n.failure(task, strings.Repeat("x", maxFailure+1))
 		changes, _, _ := n.s.Feed().Since(next, 0)
 		if len(changes) != 1 || changes[0].Event != EventExplained || changes[0].Driver.Current().Failure == nil {
-			t.Errorf("changes of attempt %d: %+v", attempt, changes)
+			t.Errorf("changes of attempt %d: %+v, want one %q event with the failure", attempt, changes, EventExplained)
 		}
 	}
 	d := n.driver(id)
 	for i, a := range d.Attempts {
 		if (a.Failure != nil) != (i >= 2) {
-			t.Errorf("attempt %d keeps %v", i, a.Failure)
+			t.Errorf("attempt %d keeps %v, want failures only from attempt 2 on", i, a.Failure)
 		}
 	}
-	if f := d.Current().Failure; len(f.Reason) != maxFailure || len(f.Stderr) != maxFailure || d.State != DriverRetrying {
-		t.Errorf("%s with %d and %d bytes", d.State, len(f.Reason), len(f.Stderr))
-	}
+	f := d.Current().Failure
+	wantEqual(t, "len(Reason)", len(f.Reason), maxFailure)
+	wantEqual(t, "len(Stderr)", len(f.Stderr), maxFailure)
+	wantEqual(t, "State", d.State, DriverRetrying)
 }
 
 func TestOnlyAnAttemptThatHasEndedTakesAFailure(t *testing.T) {
@@ -51,11 +52,11 @@ func TestOnlyAnAttemptThatHasEndedTakesAFailure(t *testing.T) {
 		"running":         {task, &Failure{}, CodeIllegal},
 	} {
 		if r := n.do(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: c.task, Failure: c.f}); Code(r.Code) != c.want {
-			t.Errorf("%s: %v", name, r)
+			t.Errorf("%s: %v, want %v", name, r, c.want)
 		}
 	}
 	n.status(task, TaskFailed)
 	if r := n.do(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task}); Code(r.Code) != CodeIllegal {
-		t.Errorf("nothing: %v", r)
+		t.Errorf("nothing: %v, want %v", r, CodeIllegal)
 	}
 }

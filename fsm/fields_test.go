@@ -47,7 +47,7 @@ func TestAViewHasEveryTree(t *testing.T) {
 	v := reflect.ValueOf(New().View().records)
 	for i := range v.NumField() {
 		if name := v.Type().Field(i).Name; v.Field(i).IsNil() && name != "backlog" { // only Apply has one
-			t.Errorf("%s is missing", name)
+			t.Errorf("the view has no tree %s, want trees.copy to copy it", name)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestInvalidUTF8IsRefused(t *testing.T) {
 		n, c := subscribed(t), &fsmpb.SubmitDriver{IdPrefix: "driver-"}
 		c.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, f.Number(), protowire.BytesType), "\xff"))
 		if r := n.do(NumberSubmitDriver, c); Code(r.Code) != CodeMalformed || r.Message != "submit driver cannot be decoded" {
-			t.Errorf("%s: %v", f.Name(), r)
+			t.Errorf("%s: %v, want CodeMalformed because it cannot be decoded", f.Name(), r)
 		}
 	}
 }

@@ -133,17 +133,17 @@ func replayFixture(t *testing.T, set int) {
 	for i, entry := range unframe(t, fixture(t, set, "log.bin")) {
 		got := s.Apply(uint64(i+1), entry)
 		if !bytes.Equal(got, results[i]) {
-			t.Errorf("entry %d: result %x, was %x", i+1, got, results[i])
+			t.Errorf("entry %d: result %x, want %x", i+1, got, results[i])
 		}
 		numbers[numberOf(t, entry)] = true
 	}
 	for n := range commands {
 		if numbers[n] != (int(n.Since()) <= set) {
-			t.Errorf("%s is of command set %d; in the log of set %d: %t", n.Name(), n.Since(), set, numbers[n])
+			t.Errorf("%s is of command set %d; in the log of set %d: %t, want %t", n.Name(), n.Since(), set, numbers[n], !numbers[n])
 		}
 	}
 	if diff := cmp.Diff(string(fixture(t, set, "state.json")), describe(s)); diff != "" {
-		t.Error(diff)
+		t.Errorf("state after the log (-want +got):\n%s", diff)
 	}
 	if SnapshotVersion == 1 && !bytes.Equal(snapshot(t, s), fixture(t, set, "snapshot.bin")) {
 		t.Error("the log gives another snapshot than it did, under the same version of the format")
@@ -154,7 +154,7 @@ func TestTheSnapshotOfEveryReleaseIsRestored(t *testing.T) {
 	for _, set := range fixtures {
 		s := restored(t, fixture(t, set, "snapshot.bin"))
 		if diff := cmp.Diff(string(fixture(t, set, "state.json")), describe(s)); diff != "" {
-			t.Error(diff)
+			t.Errorf("restored state of command set %d (-want +got):\n%s", set, diff)
 		}
 		checkInvariants(t, s)
 	}

@@ -20,7 +20,7 @@ func TestTheFrameworkIDIsNeverReplacedSilently(t *testing.T) {
 		r := n.framework(event, "fw-2")
 		wantCode(t, r.Code, CodeFrameworkID)
 		if !strings.Contains(r.Message, "fw-1") || n.s.Framework().State != FrameworkSubscribed {
-			t.Errorf("%v", r)
+			t.Errorf("message %q in state %s, want one that names fw-1 in %s", r.Message, n.s.Framework().State, FrameworkSubscribed)
 		}
 	}
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-1").Code, CodeUnchanged)
@@ -28,13 +28,15 @@ func TestTheFrameworkIDIsNeverReplacedSilently(t *testing.T) {
 	wantCode(t, n.framework(FrameworkRemove, "").Code, CodeOK)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-2").Code, CodeFrameworkID)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-1").Code, CodeIllegal)
-	if fw := n.s.Framework(); fw.ID != "fw-1" || fw.State != FrameworkRemoved || fw.Message != "why" {
-		t.Errorf("%+v", fw)
-	}
+	fw := n.s.Framework()
+	wantEqual(t, "ID", fw.ID, "fw-1")
+	wantEqual(t, "State", fw.State, FrameworkRemoved)
+	wantEqual(t, "Message", fw.Message, "why")
 	wantCode(t, n.framework(FrameworkReset, "").Code, CodeOK)
-	if fw := n.s.View().Framework(); fw.ID != "" || fw.State != FrameworkNew || fw.SinceMs != n.now {
-		t.Errorf("%+v", fw)
-	}
+	fw = n.s.View().Framework()
+	wantEqual(t, "ID", fw.ID, "")
+	wantEqual(t, "State", fw.State, FrameworkNew)
+	wantEqual(t, "SinceMs", fw.SinceMs, n.now)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-2").Code, CodeOK)
 	wantCode(t, n.framework("no such event", "").Code, CodeIllegal)
 }
@@ -52,9 +54,8 @@ func TestAFrameworkThatEndedRefusesSubmissionsAndNamesTheVerb(t *testing.T) {
 				}
 			}
 			n.framework(FrameworkReset, "")
-			if r := n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"}); r.Message != "Scheduler is not ready to take requests" {
-				t.Errorf("message %q", r.Message)
-			}
+			r = n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
+			wantEqual(t, "Message", r.Message, "Scheduler is not ready to take requests")
 			n.framework(FrameworkSubscribe, "fw-2")
 			n.submit(nil)
 		})
@@ -84,7 +85,7 @@ func TestAResetAbandonsWhatWasActive(t *testing.T) {
 	n.framework(FrameworkRemove, "")
 	for _, id := range []string{launching, running, again} {
 		if !n.driver(id).State.Active() {
-			t.Errorf("driver %s was given up before an operator said so", id)
+			t.Errorf("driver %s is %s, want it active until the reset", id, n.driver(id).State)
 		}
 	}
 	n.now += 1000
@@ -96,15 +97,15 @@ func TestAResetAbandonsWhatWasActive(t *testing.T) {
 		wantState(t, n.driver(id), want)
 	}
 	if d := n.driver(running); !strings.Contains(d.Reason, "framework fw was removed") || d.Current().EndedMs != n.now || d.FinishedMs != n.now {
-		t.Errorf("%+v", d)
+		t.Errorf("reason %q, ended at %d, finished at %d, want the removal of fw, both at %d", d.Reason, d.Current().EndedMs, d.FinishedMs, n.now)
 	}
-	if d := n.driver(again); d.Retries != 1 || d.NotBeforeMs != n.now+1000 {
-		t.Errorf("%d retries, not before %d", d.Retries, d.NotBeforeMs)
-	}
+	d := n.driver(again)
+	wantEqual(t, "Retries", d.Retries, 1)
+	wantEqual(t, "NotBeforeMs", d.NotBeforeMs, n.now+1000)
 	checkInvariants(t, n.s)
 	n.framework(FrameworkSubscribe, "fw-2")
 	if task := n.launch(again); task != again+"-retry-1" {
-		t.Errorf("task %s", task)
+		t.Errorf("task %s, want %v", task, again+"-retry-1")
 	}
 }
 
@@ -114,11 +115,11 @@ func TestTheMasterInUseIsKept(t *testing.T) {
 	n.now++
 	r := n.do(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "other:5050"})
 	wantCode(t, r.Code, CodeOK)
-	if fw := n.s.Framework(); fw.Master != "other:5050" || fw.SinceMs != n.now {
-		t.Errorf("%+v", fw)
-	}
+	fw := n.s.Framework()
+	wantEqual(t, "Master", fw.Master, "other:5050")
+	wantEqual(t, "SinceMs", fw.SinceMs, n.now)
 	changes, _, _ := n.s.Feed().Since(next, 0)
-	if len(changes) != 1 || changes[0].Kind != ChangeFramework || changes[0].ID != "fw" {
-		t.Errorf("%v", changes)
-	}
+	wantEqual(t, "len(changes)", len(changes), 1)
+	wantEqual(t, "changes[0].Kind", changes[0].Kind, ChangeFramework)
+	wantEqual(t, "changes[0].ID", changes[0].ID, "fw")
 }

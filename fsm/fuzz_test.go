@@ -31,7 +31,7 @@ func FuzzApply(f *testing.F) {
 		first := s.Apply(s.Index()+1, entry)
 		r, err := DecodeResult(first)
 		if err != nil || r.Index != s.Index() {
-			t.Fatalf("result %x: %v", first, err)
+			t.Fatalf("result %x: %v, want a valid one with index %d", first, err, s.Index())
 		}
 		checkInvariants(t, s)
 		again := restored(t, base)
@@ -56,13 +56,13 @@ func FuzzRestore(f *testing.F) {
 		s := New()
 		if err := s.Restore(&b); err != nil {
 			if !errors.Is(err, ErrSnapshot) || s.View().Len() != 0 {
-				t.Fatalf("%v, %d drivers", err, s.View().Len())
+				t.Fatalf("error %v and %d drivers, want ErrSnapshot and none", err, s.View().Len())
 			}
 			return
 		}
 		v := s.View()
 		if c := v.Counts(); c.Waiting+c.Active+c.Retrying+c.Finished != v.Len() {
-			t.Fatalf("%d drivers, %+v", v.Len(), c)
+			t.Fatalf("the counts are %+v, want a sum of %d", c, v.Len())
 		}
 		for _, event := range []string{FrameworkRemove, FrameworkReset} { // covers all active drivers
 			entry, _ := Encode(NumberFrameworkEvent, Stamp{RequestID: RequestID{1}, TimeMs: 1}, &fsmpb.FrameworkEvent{Event: event})

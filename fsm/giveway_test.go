@@ -35,7 +35,7 @@ func TestABackfillGivesWayToARunThatThenFindsNoRoom(t *testing.T) {
 		n.status(n.launch(d.ID), TaskFinished)
 	}
 	if d, _ := n.s.Driver(backfill); d.State != DriverFinished {
-		t.Errorf("the backfill's run: %+v", d)
+		t.Errorf("the backfill's run is %s, want %s", d.State, DriverFinished)
 	}
 	if times := n.runAll(); len(times) != 1 || times[0] != due {
 		t.Errorf("runs for %v, want one for %d", times, due)
@@ -108,7 +108,7 @@ var extraRuns = map[RunKind]func(*node) string{
 func (n *node) wantGivenWay(ahead string) {
 	n.t.Helper()
 	if runs := n.launchable(); len(runs) != 1 || runs[0].Run.Kind != RunRegular || !n.driver(ahead).Run.Held {
-		n.t.Errorf("%s has not given way: %+v", ahead, n.schedule("nightly"))
+		n.t.Errorf("%s has not given way: %+v, want it held, and only a regular run launchable", ahead, n.schedule("nightly"))
 	}
 }
 

@@ -93,9 +93,14 @@ func TestHostApp(t *testing.T) {
 		}
 		check()
 	}
-	if a := n.hostedAs("app"); !a.Hosted() || a.User != "u" || a.FailoverTimeoutMs != 60_000 || a.Heard != 4 || a.HeardMs != n.now || string(a.SecretHash) != "hash" || a.RegisteredBy != "ann" {
-		t.Errorf("%+v", a)
-	}
+	a := n.hostedAs("app")
+	wantEqual(t, "Hosted()", a.Hosted(), true)
+	wantEqual(t, "User", a.User, "u")
+	wantEqual(t, "FailoverTimeoutMs", a.FailoverTimeoutMs, 60_000)
+	wantEqual(t, "Heard", a.Heard, 4)
+	wantEqual(t, "HeardMs", a.HeardMs, n.now)
+	wantEqual(t, "SecretHash", string(a.SecretHash), "hash")
+	wantEqual(t, "RegisteredBy", a.RegisteredBy, "ann")
 	checkInvariants(t, n.s)
 }
 
@@ -105,11 +110,12 @@ func TestTheClusterChoosesAnIdThatNobodyHas(t *testing.T) {
 	s := n.stamp()
 	first := n.stamped(NumberHostApp, s, hostedApp(""))
 	again := n.stamped(NumberHostApp, s, hostedApp(""))
-	if first.AppId != "app-0003" || again.AppId != first.AppId || !again.RepeatedRequest || again.DriverId != "" {
-		t.Errorf("%v, then %v", first, again)
-	}
+	wantEqual(t, "first.AppId", first.AppId, "app-0003")
+	wantEqual(t, "again.AppId", again.AppId, first.AppId)
+	wantEqual(t, "again.RepeatedRequest", again.RepeatedRequest, true)
+	wantEqual(t, "again.DriverId", again.DriverId, "")
 	if r := n.ok(NumberHostApp, hostedApp("")); r.AppId != "app-0004" && r.AppId != "app-0003" || r.AppId == first.AppId {
-		t.Errorf("%v", r)
+		t.Errorf("got %v, want app-0003 or app-0004, but not %s again", r, first.AppId)
 	}
 }
 
@@ -121,16 +127,17 @@ func TestASignOfLifeWinsOverATearDownDecidedBefore(t *testing.T) {
 	n.now -= 5000 // a node whose clock is slow
 	feed := n.s.Feed().Next()
 	n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"})
-	if b := n.hostedAs("app"); b.Heard != a.Heard+1 || b.HeardMs != a.HeardMs || n.s.Feed().Next() != feed {
-		t.Errorf("%+v, was %+v", b, a)
-	}
+	b := n.hostedAs("app")
+	wantEqual(t, "Heard", b.Heard, a.Heard+1)
+	wantEqual(t, "HeardMs", b.HeardMs, a.HeardMs)
+	wantEqual(t, "Feed().Next()", n.s.Feed().Next(), feed)
 	n.untouched(func() { wantCode(t, n.do(NumberExpireApp, expire).Code, CodeConflict) })
 	n.wantExecutor("app", task, ExecutorLaunching)
 	expire.Heard++
 	n.ok(NumberExpireApp, expire)
-	if b := n.hostedAs("app"); !b.Stopped || b.StopReason != "away" {
-		t.Errorf("%+v", b)
-	}
+	b = n.hostedAs("app")
+	wantEqual(t, "Stopped", b.Stopped, true)
+	wantEqual(t, "StopReason", b.StopReason, "away")
 	n.wantExecutor("app", task, ExecutorDraining)
 	n.untouched(func() {
 		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"}).Code, CodeTerminated)
@@ -161,7 +168,7 @@ func TestHostedApplicationsThatAreOverAreForgottenInTime(t *testing.T) {
 			over(n, i, 1)
 		}
 		if _, found := n.s.App("app-0006"); found || count(n) != retainedApps+1 {
-			t.Errorf("%d applications are kept", count(n))
+			t.Errorf("%d applications are kept (app-0006: %t), want %d without app-0006", count(n), found, retainedApps+1)
 		}
 		n.hostedAs("alive")
 	})
@@ -171,7 +178,7 @@ func TestHostedApplicationsThatAreOverAreForgottenInTime(t *testing.T) {
 			over(n, i, maxSpec)
 		}
 		if got := count(n); got > retainedAppBytes/maxSpec+2 {
-			t.Errorf("%d applications are kept", got)
+			t.Errorf("%d applications are kept, want at most %d", got, retainedAppBytes/maxSpec+2)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestTheDriverReplacesItsExcludedHosts(t *testing.T) {
 			}
 		}
 		if !slices.Equal(excluded, c.are) || a.Total(0) != c.total {
-			t.Errorf("%v: excluded are %q, wanted are %d", c.request, excluded, a.Total(0))
+			t.Errorf("%v: excluded hosts %q and total %d, want %q and %d", c.request, excluded, a.Total(0), c.are, c.total)
 		}
 	}
 }
@@ -52,20 +52,21 @@ func TestMaintenanceIsAnnouncedToEachExecutorOfTheAgentOnce(t *testing.T) {
 	}
 	for _, startMs := range []int64{n.now + 5, n.now + 7} {
 		code, changes := announce(startMs)
-		if code != CodeOK || len(changes) != 1 || changes[0].Event != EventMaintenance || changes[0].Executor.MaintenanceMs != startMs {
-			t.Errorf("%v, %+v", code, changes)
-		}
+		wantEqual(t, "outcome", code, CodeOK)
+		wantEqual(t, "len(changes)", len(changes), 1)
+		wantEqual(t, "changes[0].Event", changes[0].Event, EventMaintenance)
+		wantEqual(t, "changes[0].Executor.MaintenanceMs", changes[0].Executor.MaintenanceMs, startMs)
 		if code, changes = announce(startMs); code != CodeUnchanged || len(changes) != 0 {
-			t.Errorf("again: %v, %+v", code, changes)
+			t.Errorf("again: %v, %+v; want CodeUnchanged and no changes", code, changes)
 		}
 	}
 	n.wantExecutor("app", there, ExecutorRunning)
 	if e := n.wantExecutor("app", elsewhere, ExecutorLaunching); e.MaintenanceMs != 0 {
-		t.Errorf("%+v is on another agent", e)
+		t.Errorf("an executor on another agent has MaintenanceMs %d, want 0", e.MaintenanceMs)
 	}
 	n.untouched(func() {
 		if code, _ := announce(-1); code != CodeMalformed {
-			t.Errorf("%v", code)
+			t.Errorf("got %v, want %v", code, CodeMalformed)
 		}
 	})
 }

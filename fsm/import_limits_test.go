@@ -44,7 +44,8 @@ func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
 	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
 	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
 	queued, running := n.driver("queued"), n.driver("running")
-	if queued.TimeLimits != nil || queued.WaitingMs != 0 || running.TimeLimits != nil || running.Current().StartedClockMs != 0 {
-		t.Errorf("%+v\n%+v", queued, running)
-	}
+	wantEqual(t, "queued.TimeLimits", queued.TimeLimits, nil)
+	wantEqual(t, "queued.WaitingMs", queued.WaitingMs, 0)
+	wantEqual(t, "running.TimeLimits", running.TimeLimits, nil)
+	wantEqual(t, "running.Current().StartedClockMs", running.Current().StartedClockMs, 0)
 }

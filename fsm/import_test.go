@@ -32,9 +32,9 @@ func TestAnImportedDriverGoesOnWhereItStood(t *testing.T) {
 	retry.Retries, retry.WaitS, retry.NotBeforeMs = 2, 2, startMs+5000
 	retry.Last = &Status{State: int32(TaskFailed), Message: "exit 1"}
 	n.ok(NumberImportDriver, retry)
-	if fw := n.s.Framework(); fw.State != FrameworkNew || fw.ID != "fw" {
-		t.Fatalf("%+v", fw)
-	}
+	fw := n.s.Framework()
+	wantEqual(t, "State", fw.State, FrameworkNew)
+	wantEqual(t, "ID", fw.ID, "fw")
 	wantCode(t, n.framework(FrameworkSubscribe, "other").Code, CodeFrameworkID)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw").Code, CodeOK)
 	checkInvariants(t, n.s)
@@ -42,22 +42,25 @@ func TestAnImportedDriverGoesOnWhereItStood(t *testing.T) {
 	var queue []string
 	n.s.View().Waiting(func(d *Driver) bool { queue = append(queue, d.ID); return true })
 	if strings.Join(queue, " ") != "q-1 q-2 q-3" || n.driver("q-1").SubmittedMs != startMs-9000 {
-		t.Errorf("queue is %v", queue)
+		t.Errorf("queue %v with q-1 submitted at %d, want [q-1 q-2 q-3] and %d", queue, n.driver("q-1").SubmittedMs, int64(startMs-9000))
 	}
 	if task := n.launch("q-1"); task != "q-1" {
-		t.Errorf("task %s", task)
+		t.Errorf("task %s, want q-1", task)
 	}
-	if d := n.driver("retry"); d.State != DriverRetrying || d.Retries != 2 || d.WaitSeconds != 2 || d.NotBeforeMs != startMs+5000 || d.LastStatus().Message != "exit 1" {
-		t.Errorf("%+v", d)
-	}
+	d := n.driver("retry")
+	wantEqual(t, "State", d.State, DriverRetrying)
+	wantEqual(t, "Retries", d.Retries, 2)
+	wantEqual(t, "WaitSeconds", d.WaitSeconds, 2)
+	wantEqual(t, "NotBeforeMs", d.NotBeforeMs, startMs+5000)
+	wantEqual(t, "LastStatus().Message", d.LastStatus().Message, "exit 1")
 	if task := n.launch("retry"); task != "retry-retry-2" {
-		t.Errorf("next task of a driver with two failures is %s", task)
+		t.Errorf("next task of a driver with two failures is %s, want retry-retry-2", task)
 	}
 	n.status("rerun-retry-5", TaskRunning)
 	n.status("rerun-retry-5", TaskFinished)
-	if d := n.driver("rerun"); d.State != DriverFinished || d.AttemptsForgotten != 4 {
-		t.Errorf("%+v", d)
-	}
+	d = n.driver("rerun")
+	wantEqual(t, "State", d.State, DriverFinished)
+	wantEqual(t, "AttemptsForgotten", d.AttemptsForgotten, 4)
 	checkInvariants(t, n.s)
 }
 
@@ -82,7 +85,7 @@ func TestAnImportMayBeRepeatedAndEndsWithTheFirstSubscription(t *testing.T) {
 	want := describe(n.s)
 	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
 	if got := n.driver("a"); got.State != DriverQueued {
-		t.Errorf("a repeat made it %s; before:\n%s", got.State, want)
+		t.Errorf("after a repeated import, the driver is %s, want QUEUED; the state before:\n%s", got.State, want)
 	}
 	foreign := importOf("b", DriverQueued, 0)
 	foreign.FrameworkId = "other"
@@ -93,7 +96,7 @@ func TestAnImportMayBeRepeatedAndEndsWithTheFirstSubscription(t *testing.T) {
 	r := n.do(NumberImportDriver, importOf("b", DriverQueued, 0))
 	wantCode(t, r.Code, CodeConflict)
 	if !strings.Contains(r.Message, "first subscription") {
-		t.Error(r.Message)
+		t.Errorf("message %q, want it to mention the first subscription", r.Message)
 	}
 	n.framework(FrameworkDisconnect, "fw")
 	wantCode(t, n.do(NumberImportDriver, importOf("b", DriverQueued, 0)).Code, CodeConflict)
@@ -105,9 +108,8 @@ func TestAClusterThatHadDriversImportsNone(t *testing.T) {
 	n.framework(FrameworkRemove, "fw")
 	n.framework(FrameworkReset, "")
 	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeConflict)
-	if fw := n.s.Framework(); fw.ID != "" {
-		t.Errorf("%+v", fw)
-	}
+	fw := n.s.Framework()
+	wantEqual(t, "ID", fw.ID, "")
 }
 
 func TestAnImportThatMakesNoSenseIsRefused(t *testing.T) {
@@ -131,11 +133,11 @@ func TestAnImportThatMakesNoSenseIsRefused(t *testing.T) {
 		c := proto.Clone(importOf("d", DriverRunning, 1)).(*fsmpb.ImportDriver)
 		damage(c)
 		if r := n.do(NumberImportDriver, c); Code(r.Code) != CodeMalformed {
-			t.Errorf("%s: %s %s", what, Code(r.Code), r.Message)
+			t.Errorf("%s: %s %s, want %v", what, Code(r.Code), r.Message, CodeMalformed)
 		}
 	}
 	if n.s.View().Len() != 0 || n.s.Framework().ID != "" {
-		t.Error("a refused import changed the state")
+		t.Errorf("after refused imports: %d drivers and the framework %q, want neither", n.s.View().Len(), n.s.Framework().ID)
 	}
 }
 
@@ -148,7 +150,7 @@ func TestDriversOfOneImportAreTakenOverInOrderWhateverBecomesOfOne(t *testing.T)
 	for round, want := range [][]Code{{CodeOK, CodeMalformed, CodeOK, CodeUnchanged}, {CodeUnchanged, CodeMalformed, CodeUnchanged, CodeUnchanged}} {
 		r := n.ok(NumberImportDrivers, batch)
 		if len(r.Imports) != len(want) {
-			t.Fatalf("%d results", len(r.Imports))
+			t.Fatalf("%d results, want %v", len(r.Imports), len(want))
 		}
 		for i, w := range want {
 			if Code(r.Imports[i].Code) != w {
@@ -159,10 +161,10 @@ func TestDriversOfOneImportAreTakenOverInOrderWhateverBecomesOfOne(t *testing.T)
 	var queue []string
 	n.s.View().Waiting(func(d *Driver) bool { queue = append(queue, d.ID); return true })
 	if strings.Join(queue, " ") != "b a" {
-		t.Errorf("queue is %v", queue)
+		t.Errorf("queue is %v, want b a", queue)
 	}
 	if n.ok(NumberImportDrivers, &fsmpb.ImportDrivers{}).Imports != nil || n.s.Framework().ID != "fw" {
-		t.Error("an import of nothing did something")
+		t.Errorf("an empty import has results or has changed the framework (%q), want no results and fw", n.s.Framework().ID)
 	}
 	checkInvariants(t, n.s)
 }

@@ -55,7 +55,7 @@ func TestTheJournalTellsWhatCommandsDo(t *testing.T) {
 			c.want = before
 		}
 		if got := n.journal(); got != c.want {
-			t.Errorf("%s, want %s", got, c.want)
+			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}
 }
@@ -72,25 +72,23 @@ func TestEventsThatAreAlikeShareAnEntry(t *testing.T) {
 		n.tell(JournalNodeHealthy, "n3")
 	}
 	const all = "node healthy again n3 300; node unhealthy n3 300; driver killed driver-0300 ann 300; Mesos connected 1"
-	if got := n.journal(); got != all {
-		t.Error(got)
-	}
+	got := n.journal()
+	wantEqual(t, "journal", got, all)
 	n.s.View().Journal(func(e *ClusterEvent) bool {
-		if e.FirstMs != first+1000 || e.LastMs != n.now {
-			t.Errorf("%v", e)
-		}
+		wantEqual(t, "FirstMs", e.FirstMs, first+1000)
+		wantEqual(t, "LastMs", e.LastMs, n.now)
 		return false
 	})
 	n.now += alikeWithinMs
 	n.tell(JournalNodeHealthy, "n3")
 	if got := n.journal(); got != "node healthy again n3 1; "+all {
-		t.Errorf("much later: %s", got)
+		t.Errorf("much later: %s, want %v", got, "node healthy again n3 1; "+all)
 	}
 	for i := range maxJournal {
 		n.tell(JournalNodeStarted, fmt.Sprint("m", i))
 	}
 	if got := n.journal(); strings.Count(got, ";") != maxJournal-1 || strings.Contains(got, "n3") {
-		t.Errorf("the latest %d: %s", maxJournal, got)
+		t.Errorf("journal %q, want the latest %d events, without n3", got, maxJournal)
 	}
 }
 
@@ -104,7 +102,6 @@ func TestEarlierCommandSetsHaveNoJournal(t *testing.T) {
 	}
 	before := n.journal()
 	wantCode(t, n.raw(StampClock(entry, n.logMs(), commandset.SetSince-1)).Code, CodeKilledQueued)
-	if got := n.journal(); got != before {
-		t.Error(got)
-	}
+	got := n.journal()
+	wantEqual(t, "journal", got, before)
 }

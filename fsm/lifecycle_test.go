@@ -88,7 +88,7 @@ func checkPair(t *testing.T, l *Lifecycle, state, event, want string) {
 	case want == "" && (!errors.As(err, &illegal) || got != state):
 		t.Errorf("%s in %s leads to %s (%v), want a refusal", event, state, got, err)
 	case want == "" && (illegal.State != state || illegal.Event != event || illegal.Lifecycle != l.Name()):
-		t.Errorf("refusal says %v", illegal)
+		t.Errorf("refusal says %v, want it to name %s, %s and %s", illegal, l.Name(), state, event)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"flag"
+	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -74,7 +75,7 @@ func (n *node) raw(entry []byte) *fsmpb.Result {
 		n.t.Fatal(err)
 	}
 	if r.Index != n.index {
-		n.t.Fatalf("result of entry %d says index %d", n.index, r.Index)
+		n.t.Fatalf("the result has index %d, want %d", r.Index, n.index)
 	}
 	return r
 }
@@ -145,7 +146,7 @@ func (n *node) launch(id string) string {
 		DriverId: id, Attempt: attempt, TaskId: task, AgentId: "agent-1", AgentHost: "host-1", FrameworkId: "fw-" + task, SecretHash: []byte("hash"),
 	}}})
 	if c := Code(r.Launches[0].Code); c != CodeOK {
-		n.t.Fatalf("launch of %s: %s %s", task, c, r.Launches[0].Message)
+		n.t.Fatalf("launch of %s: %s %s, want %v", task, c, r.Launches[0].Message, CodeOK)
 	}
 	return task
 }
@@ -179,7 +180,7 @@ func snapshot(t testing.TB, s *State) []byte {
 	var b bytes.Buffer
 	n, err := s.View().WriteTo(&b)
 	if err != nil || n != int64(b.Len()) {
-		t.Fatalf("snapshot: %d bytes said, %d written, %v", n, b.Len(), err)
+		t.Fatalf("WriteTo reported %d bytes and wrote %d (error: %v), want equal numbers and no error", n, b.Len(), err)
 	}
 	return b.Bytes()
 }
@@ -204,5 +205,19 @@ func wantState(t testing.TB, d *Driver, want DriverState) {
 	t.Helper()
 	if d.State != want {
 		t.Fatalf("driver %s is %s, want %s", d.ID, d.State, want)
+	}
+}
+
+func wantEqual[T comparable](t testing.TB, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func wantSlice[T comparable](t testing.TB, what string, got, want []T) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }

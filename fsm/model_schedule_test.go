@@ -129,7 +129,7 @@ func (m *trial) run(applying *atomic.Pointer[trial]) {
 		}
 		r, err := DecodeResult(out)
 		if err != nil {
-			m.Fatalf("%v", err)
+			m.Fatalf("decode the result: %v", err)
 		}
 		m.check(before, first.View(), r, h.follow(first))
 		checkInvariants(m, first)
@@ -151,7 +151,7 @@ func (m *trial) restart(first, late *State) *State {
 	}
 	fresh := New()
 	if err := fresh.Restore(bytes.NewReader(data)); err != nil {
-		m.Fatalf("%v", err)
+		m.Fatalf("restore a snapshot: %v", err)
 	}
 	if kept, rebuilt := indexesOf(first.View()), indexesOf(fresh.View()); !maps.EqualFunc(kept, rebuilt, slices.Equal) {
 		m.Fatalf("the indexes are %v, but a snapshot leads to %v", kept, rebuilt)
@@ -162,11 +162,11 @@ func (m *trial) restart(first, late *State) *State {
 func (m *trial) restoreArchive(states ...*State) {
 	v, err := PrepareRestore(bytes.NewReader(snapshotBytes(states[0])))
 	if err != nil {
-		m.Fatalf("%v", err)
+		m.Fatalf("prepare an archive: %v", err)
 	}
 	for _, s := range states {
 		if err := s.Restore(bytes.NewReader(snapshotOf(v))); err != nil {
-			m.Fatalf("%v", err)
+			m.Fatalf("restore an archive: %v", err)
 		}
 	}
 	m.reach("an archive", true)
@@ -231,7 +231,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 			m.Fatalf("of %d runs, %d were submitted and %d skipped: %+v became %+v", want, submitted[s.Name], skipped, old, s)
 		}
 		if was, is := len(unheldRuns(before, old)), len(unheldRuns(after, s)); s.Overlap != OverlapAllow && is > max(was, 1) {
-			m.Fatalf("%d runs overlap: %+v", is, s)
+			m.Fatalf("%d runs overlap: %+v, want at most %d", is, s, max(was, 1))
 		}
 		m.checkProgress(after, s)
 		m.checkBackfill(after, s)
@@ -377,7 +377,7 @@ func (m *trial) checkGivingWay(v *View, s *Schedule) {
 	stays := slices.ContainsFunc(ahead, func(d *Driver) bool { return d.Run.Kind == RunRegular || d.State != DriverQueued })
 	// With quotas, the room that a run has may vanish when the others give way; see startRuns.
 	if stays && s.Blocked || !stays && !s.Blocked && !m.hadQuotas {
-		m.Fatalf("a regular run waits behind %+v: %+v", ahead[0], s)
+		m.Fatalf("a regular run waits behind %+v: %+v, want it blocked only if the runs ahead can give way", ahead[0], s)
 	}
 }
 
@@ -395,6 +395,6 @@ func (m *trial) checkBackfill(v *View, s *Schedule) {
 		m.reach("a held run", d.Run.Held)
 	}
 	if len(latestOf(open)) != len(open) || int(b.Succeeded+b.Failed+b.Cancelled)+len(open) != int(b.Total) {
-		m.Fatalf("the backfill %+v has the open times %v", b, open)
+		m.Fatalf("the backfill %+v has the open times %v, want distinct times that add up to Total with those that have ended", b, open)
 	}
 }

@@ -19,7 +19,7 @@ func checkInvariants(t fataler, s *State) {
 	v := s.View()
 	c := v.Counts()
 	if n := c.Waiting + c.Active + c.Retrying + c.Finished; n != v.Len() || v.records.bySeq.Len() != n {
-		t.Fatalf("%d drivers, %d in order, %d in the indexes %+v", v.Len(), v.records.bySeq.Len(), n, c)
+		t.Fatalf("%d drivers, %d in order, %d in the indexes %+v; want equal numbers", v.Len(), v.records.bySeq.Len(), n, c)
 	}
 	checkUsage(t, v)
 	checkGroups(t, v)
@@ -40,12 +40,13 @@ func checkInvariants(t fataler, s *State) {
 	v.Finished(in(DriverState.Terminal))
 	v.After(0, in(func(DriverState) bool { return true }))
 	if placed != 2*v.Len() {
-		t.Fatalf("%d places for %d drivers", placed, v.Len())
+		t.Fatalf("the indexes have %d entries, want two for each of %d drivers", placed, v.Len())
 	}
 	var before *Driver
 	v.Waiting(func(d *Driver) bool {
 		if before != nil && !(before.Priority > d.Priority || before.Priority == d.Priority && before.Seq < d.Seq) {
-			t.Fatalf("queue: %s (%v, %d) ahead of %s (%v, %d)", before.ID, before.Priority, before.Seq, d.ID, d.Priority, d.Seq)
+			t.Fatalf("queue: %s (%v, %d) ahead of %s (%v, %d); want higher priority first, then lower Seq",
+				before.ID, before.Priority, before.Seq, d.ID, d.Priority, d.Seq)
 		}
 		before = d
 		return true
@@ -65,17 +66,18 @@ func checkInvariants(t fataler, s *State) {
 		return true
 	})
 	if v.records.deadlines.Len() != deadlines {
-		t.Fatalf("%d deadlines, %d in the index", deadlines, v.records.deadlines.Len())
+		t.Fatalf("the index has %d deadlines, want %d", v.records.deadlines.Len(), deadlines)
 	}
 	if v.Retained() > max(int(v.Policy().RetainedDrivers), 1) {
-		t.Fatalf("%d finished drivers kept of %d", c.Finished, v.Policy().RetainedDrivers)
+		t.Fatalf("%d finished drivers are kept, want at most %d", v.Retained(), max(v.Policy().RetainedDrivers, 1))
 	}
 }
 
 func checkAttempts(t fataler, d *Driver) {
 	t.Helper()
 	if int(d.NextAttempt) != len(d.Attempts)+int(d.AttemptsForgotten) || len(d.Attempts) > maxAttempts {
-		t.Fatalf("driver %s: %d attempts, %d forgotten, next is %d", d.ID, len(d.Attempts), d.AttemptsForgotten, d.NextAttempt)
+		t.Fatalf("driver %s: %d attempts, %d forgotten, next is %d; want the next to be their sum, and at most %d kept",
+			d.ID, len(d.Attempts), d.AttemptsForgotten, d.NextAttempt, maxAttempts)
 	}
 	for i, a := range d.Attempts {
 		want := uint32(i)
@@ -83,7 +85,7 @@ func checkAttempts(t fataler, d *Driver) {
 			want += d.AttemptsForgotten
 		}
 		if a.Number != want || a.TaskID != TaskID(d.ID, want) || DriverOfTask(a.TaskID) != d.ID {
-			t.Fatalf("driver %s: attempt %d has number %d, task %s", d.ID, want, a.Number, a.TaskID)
+			t.Fatalf("driver %s: attempt %d has number %d, task %s; want %d and %s", d.ID, want, a.Number, a.TaskID, want, TaskID(d.ID, want))
 		}
 		if i < len(d.Attempts)-1 && a.EndedMs == 0 {
 			t.Fatalf("driver %s: attempt %d was followed by another before it ended", d.ID, a.Number)
@@ -93,7 +95,8 @@ func checkAttempts(t fataler, d *Driver) {
 		t.Fatalf("driver %s is %s without a current attempt", d.ID, d.State)
 	}
 	if d.State.Terminal() != (d.FinishedMs != 0) || d.State.Terminal() != (d.FinishSeq != 0) {
-		t.Fatalf("driver %s is %s, finished at %d as %d", d.ID, d.State, d.FinishedMs, d.FinishSeq)
+		t.Fatalf("driver %s is %s, finished at %d as %d; want FinishedMs and FinishSeq exactly in terminal states",
+			d.ID, d.State, d.FinishedMs, d.FinishSeq)
 	}
 }
 
@@ -128,7 +131,8 @@ func (h *history) follow(s *State) []Change {
 		}
 	}
 	if s.View().NextChange() != h.number || s.Feed().Next() != h.number {
-		h.t.Fatalf("next change is %d in the view, %d in the feed, %d by count", s.View().NextChange(), s.Feed().Next(), h.number)
+		h.t.Fatalf("next change is %d in the view, %d in the feed, %d by count; want equal numbers",
+			s.View().NextChange(), s.Feed().Next(), h.number)
 	}
 	return changes
 }
@@ -136,7 +140,7 @@ func (h *history) follow(s *State) []Change {
 func (h *history) driver(c Change) {
 	d := c.Driver
 	if was := h.stands[d.Seq]; string(was) != c.From || d.ID != c.ID || string(d.State) != c.To {
-		h.t.Fatalf("driver %s was %s; change says %s → %s", d.ID, was, c.From, c.To)
+		h.t.Fatalf("the change says %s: %s → %s, want %s: %s → %s", c.ID, c.From, c.To, d.ID, was, d.State)
 	}
 	h.stands[d.Seq] = d.State
 	if c.Event == "submit" || c.Event == EventImport {
@@ -150,7 +154,7 @@ func (h *history) driver(c Change) {
 		return
 	}
 	if h.next[[2]string{c.From, c.Event}] != c.To {
-		h.t.Fatalf("driver %s: %s in %s led to %s", d.ID, c.Event, c.From, c.To)
+		h.t.Fatalf("driver %s: %s in %s led to %s, want %q", d.ID, c.Event, c.From, c.To, h.next[[2]string{c.From, c.Event}])
 	}
 	if c.Event == EventLaunch {
 		if _, again := h.tasks[c.TaskID]; again {
@@ -194,7 +198,7 @@ func (e *entries) stamp(pick func(string, int) int) Stamp {
 func (e *entries) encode(t fataler, number Number, st Stamp, body proto.Message) []byte {
 	data, err := Encode(number, st, body)
 	if err != nil {
-		t.Fatalf("%v", err)
+		t.Fatalf("encode a command: %v", err)
 	}
 	return StampClock(data, e.now, e.set())
 }
@@ -322,14 +326,14 @@ func TestEveryNodeComesToTheSameStateWhateverTheLogHolds(t *testing.T) {
 			index := uint64(i + 1)
 			out := first.Apply(index, data)
 			if !bytes.Equal(out, read.Apply(index, data)) || late != nil && !bytes.Equal(out, late.Apply(index, data)) {
-				t.Fatalf("entry %d has different results", index)
+				t.Fatalf("entry %d has another result in a state that is read or restored, want %x everywhere", index, out)
 			}
 			h.follow(first)
 			checkInvariants(t, first)
 			if i == turn {
 				late = New()
 				if err := late.Restore(bytes.NewReader(snapshotBytes(first))); err != nil {
-					t.Fatalf("%v", err)
+					t.Fatalf("restore a snapshot: %v", err)
 				}
 			}
 		}

@@ -36,12 +36,16 @@ func TestQuotasAreSetAndDeleted(t *testing.T) {
 	}
 	n.s = restored(t, snapshot(t, n.s))
 	v := n.s.View()
-	if q := v.Quota("etl", ""); q.GetRunning() != 10 || q.Cores != 40 || q.ChangedBy != "root" || q.ChangedMs != n.now || v.Quota("", "etl").GetRunning() != 1 || v.Quota("other", "") != nil {
-		t.Errorf("%v, %v", q, v.Quota("", "etl"))
-	}
-	if code := n.quota(&Quota{Queue: "etl"}); code != CodeOK || n.s.View().Quota("etl", "") != nil {
-		t.Errorf("%s", code)
-	}
+	q := v.Quota("etl", "")
+	wantEqual(t, "GetRunning()", q.GetRunning(), 10)
+	wantEqual(t, "Cores", q.Cores, 40)
+	wantEqual(t, "ChangedBy", q.ChangedBy, "root")
+	wantEqual(t, "ChangedMs", q.ChangedMs, n.now)
+	wantEqual(t, `Quota("", "etl").GetRunning()`, v.Quota("", "etl").GetRunning(), 1)
+	wantEqual(t, `Quota("other", "")`, v.Quota("other", ""), nil)
+	code := n.quota(&Quota{Queue: "etl"})
+	wantEqual(t, "outcome", code, CodeOK)
+	wantEqual(t, `Quota("etl", "")`, n.s.View().Quota("etl", ""), nil)
 }
 
 func TestTheLongestQuotaIsRestored(t *testing.T) {

@@ -59,25 +59,25 @@ func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
 	n.framework(FrameworkSubscribe, "before")
 	n.tell(JournalSnapshotSaved, "")
 	n.restore(archive)
-	if fw := n.s.Framework(); fw.ID != "fw" || fw.Former != "before" {
-		t.Errorf("%+v", fw)
-	}
+	fw := n.s.Framework()
+	wantEqual(t, "ID", fw.ID, "fw")
+	wantEqual(t, "Former", fw.Former, "before")
 	if got := n.journal(); got != JournalSnapshotSaved+" 1" {
-		t.Errorf("the cluster's journal is %s", got)
+		t.Errorf("the cluster's journal is %s, want %v", got, JournalSnapshotSaved+" 1")
 	}
 	n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
 	if fw := n.s.Framework(); fw.Former != "" || !fw.Restored {
-		t.Errorf("after the next subscription: %+v", fw)
+		t.Errorf("after the next subscription: %+v, want Restored and no Former", fw)
 	}
 	wantCode(t, n.status(running, TaskRunning).Code, CodeOK)
 	wantState(t, n.driver(running), DriverRunning)
 	if r := n.status(queued, TaskRunning); Code(r.Code) != CodeOK || r.Kill {
-		t.Errorf("a driver that was launched after the archive was made: %v", r)
+		t.Errorf("a driver that was launched after the archive was made: %v, want CodeOK without Kill", r)
 	}
 	wantState(t, n.driver(queued), DriverRunning)
 	later := TaskID(failing, 3)
 	if r := n.status(later, TaskRunning); Code(r.Code) != CodeOK || r.Kill {
-		t.Errorf("a later attempt: %v", r)
+		t.Errorf("a later attempt: %v, want CodeOK without Kill", r)
 	}
 	if r := n.status(first, TaskRunning); !r.Kill {
 		t.Errorf("an attempt before the one that runs: %v, want it killed", r)
@@ -86,7 +86,7 @@ func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
 		t.Errorf("an attempt before the one that runs: %v, want it killed", r)
 	}
 	if d := n.driver(failing); d.Current().TaskID != later || d.State != DriverRunning {
-		t.Errorf("%s runs as %s", d.State, d.Current().TaskID)
+		t.Errorf("the driver is %s as task %s, want RUNNING as %s", d.State, d.Current().TaskID, later)
 	}
 	if r := n.status(TaskID(killing, 1), TaskRunning); !r.Kill {
 		t.Errorf("a later attempt of a driver that is being killed: %v, want it killed", r)
@@ -95,7 +95,7 @@ func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
 		t.Errorf("a driver that the archive does not know: %v, want it killed", r)
 	}
 	if r := n.status("submitted-later", TaskFinished); r.Kill {
-		t.Errorf("the end of such a driver: %v", r)
+		t.Errorf("the end of such a driver: %v, want no Kill", r)
 	}
 	checkInvariants(t, n.s)
 	n.status(later, TaskFailed)
@@ -117,7 +117,7 @@ func TestAnAdoptedAttemptGetsItsIdentityOnce(t *testing.T) {
 		n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: l[0], FrameworkId: l[1], SecretHash: []byte(l[1])}}})
 	}
 	if d := n.driver(adopted); d.Unconfirmed || d.Current().FrameworkID != "right" || string(d.Current().SecretHash) != "right" {
-		t.Errorf("%+v, want the first confirmation of its task", d.Current())
+		t.Errorf("got %+v, want the first confirmation of its task", d.Current())
 	}
 	if a := n.driver(relaunched).Current(); a.FrameworkID == "x" {
 		t.Errorf("a launch after the restore was overwritten: %+v", a)
@@ -133,7 +133,7 @@ func TestAnAdoptedRunIsNoLongerHeld(t *testing.T) {
 	n.restore(snapshot(t, n.s))
 	n.status(run, TaskRunning)
 	if d := n.driver(run); d.State != DriverRunning || d.Run.Held {
-		t.Errorf("it is %s, held: %t", d.State, d.Run.Held)
+		t.Errorf("the run is %s, held: %t; want RUNNING and not held", d.State, d.Run.Held)
 	}
 	checkInvariants(t, n.s)
 }

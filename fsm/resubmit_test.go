@@ -27,10 +27,10 @@ func TestADriverRemembersItsResubmission(t *testing.T) {
 	n.wantResubmissions(first, "", second)
 	n.wantResubmissions(second, first, "")
 	if r := n.resubmitOnce(first); Code(r.Code) != CodeUnchanged || r.DriverId != second || n.s.View().Len() != 2 {
-		t.Errorf("a second selection: %v", r)
+		t.Errorf("a second selection: {%v} and %d drivers, want CodeUnchanged for %s and 2", r, n.s.View().Len(), second)
 	}
 	if r := n.resubmitOnce("driver-gone"); Code(r.Code) != CodeNotFound {
-		t.Errorf("a forgotten driver: %v", r)
+		t.Errorf("a forgotten driver: %v, want %v", r, CodeNotFound)
 	}
 
 	// Naming the first driver again leaves one driver to select, whatever the state of the others.
@@ -54,7 +54,7 @@ func TestABackfillCountsAsAResubmission(t *testing.T) {
 	n.wantResubmissions(first, "", again)
 	n.wantResubmissions(again, first, "")
 	if r := n.resubmitOnce(second); Code(r.Code) != CodeConflict {
-		t.Errorf("a run that the backfill has yet to repeat: %v", r)
+		t.Errorf("a run that the backfill has yet to repeat: %v, want %v", r, CodeConflict)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestResubmissionsDoNotPushTheirSelectionOutOfTheHistory(t *testing.T) {
 	for _, id := range failed {
 		r := n.resubmitOnce(id)
 		if Code(r.Code) != CodeOK {
-			t.Fatalf("%s: %v", id, r)
+			t.Fatalf("%s: %v, want %v", id, r, CodeOK)
 		}
 		n.status(n.launch(r.DriverId), TaskFinished)
 	}

@@ -30,7 +30,7 @@ func TestFinishedDriversAreKeptUpToTheLimit(t *testing.T) {
 		}
 		for i, id := range ids { // the latest ones are kept
 			if _, found := n.s.Driver(id); found != (i >= c.finish-c.keep) {
-				t.Errorf("%d of %d retained: driver %d found: %v", c.finish, c.retain, i, found)
+				t.Errorf("%d of %d retained: driver %d found: %v, want %v", c.finish, c.retain, i, found, i >= c.finish-c.keep)
 			}
 		}
 		checkInvariants(t, n.s)
@@ -44,7 +44,7 @@ func TestALowerLimitDropsDownToItAtOnce(t *testing.T) {
 	for _, retain := range []int32{50, 49, 20, 0} {
 		n.policy(func(p *Policy) { p.RetainedDrivers = retain })
 		if got := n.s.Counts().Finished; got != int(retain) {
-			t.Errorf("%d kept of %d", got, retain)
+			t.Errorf("%d finished drivers are kept, want %d", got, retain)
 		}
 		checkInvariants(t, n.s)
 	}
@@ -63,13 +63,13 @@ func TestAMuchLowerLimitIsReachedInSteps(t *testing.T) {
 		left := n.s.Counts().Finished
 		n.submit(nil)
 		if dropped := left - n.s.Counts().Finished; dropped > forgetAtOnce || dropped == 0 || steps > 10 {
-			t.Fatalf("%d of %d dropped at once", dropped, left)
+			t.Fatalf("step %d dropped %d of %d drivers, want 1 to %d, and no step after 10", steps, dropped, left, forgetAtOnce)
 		}
 	}
 	checkInvariants(t, n.s)
 	for i, id := range ids {
 		if _, found := n.s.Driver(id); found != (i >= many-5) {
-			t.Errorf("driver %d found: %v", i, found)
+			t.Errorf("driver %d found: %v, want %v", i, found, i >= many-5)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestALargeLimitIsKeptByFewAtATime(t *testing.T) {
 	n.policy(func(p *Policy) { p.RetainedDrivers = limit })
 	n.finish(limit + 1)
 	if got := n.s.Counts().Finished; got != limit+1-forgetAtOnce {
-		t.Errorf("%d kept", got)
+		t.Errorf("%d kept, want %v", got, limit+1-forgetAtOnce)
 	}
 }
 
@@ -106,12 +106,13 @@ func TestAttemptsAreKeptUpToTheLimit(t *testing.T) {
 		n.status(n.launch(id), TaskFailed)
 	}
 	d := n.driver(id)
-	if len(d.Attempts) != maxAttempts || d.AttemptsForgotten != more || d.Attempts[0].Number != 0 ||
-		d.Attempts[1].Number != more+1 || d.Current().Number != maxAttempts+more-1 {
-		t.Errorf("%d attempts, %d forgotten", len(d.Attempts), d.AttemptsForgotten)
-	}
+	wantEqual(t, "len(Attempts)", len(d.Attempts), maxAttempts)
+	wantEqual(t, "AttemptsForgotten", d.AttemptsForgotten, more)
+	wantEqual(t, "Attempts[0].Number", d.Attempts[0].Number, 0)
+	wantEqual(t, "Attempts[1].Number", d.Attempts[1].Number, more+1)
+	wantEqual(t, "Current().Number", d.Current().Number, maxAttempts+more-1)
 	if r := n.status(TaskID(id, 5), TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
-		t.Errorf("a forgotten attempt that runs: %v", r)
+		t.Errorf("a forgotten attempt that runs: %v, want CodeStale with Kill", r)
 	}
 	checkInvariants(t, n.s)
 	checkInvariants(t, restored(t, snapshot(t, n.s)))

@@ -88,7 +88,8 @@ func checkSchedules(t fataler, v *View) {
 			blocked++
 		}
 		if ended > int(s.Keep)+min(int(s.Keep), failuresKept)+1 || s.Blocked && !waits || waits && !busy && !s.Blocked {
-			t.Fatalf("schedule %s keeps %d runs, or does not start the next one: %+v", s.Name, ended, s)
+			t.Fatalf("schedule %s keeps %d ended runs: %+v, want no more than Keep allows, and Blocked exactly while a run waits for room",
+				s.Name, ended, s)
 		}
 		runs += ended
 	}
@@ -104,7 +105,8 @@ func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 	id := n.ok(NumberAdvanceSchedule, due).DriverId
 	d := n.driver(id)
 	if !strings.HasPrefix(id, "nightly-20231114T221420Z-") || d.State != DriverQueued || d.Run != (Run{Schedule: "nightly", TimeMs: due.RunMs, Cron: "* * * * *", Timezone: "UTC"}) || d.Name != "job" {
-		t.Errorf("%s: %+v", id, d)
+		t.Errorf("%s is %s with the name %q and the run %+v, want nightly-20231114T221420Z-…, QUEUED, job and the regular run for %d",
+			id, d.State, d.Name, d.Run, due.RunMs)
 	}
 	// The next leader has not seen the outcome, or an old one is late.
 	wantCode(t, n.do(NumberAdvanceSchedule, due).Code, CodeConflict)
@@ -116,15 +118,14 @@ func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 		c := n.due("nightly")
 		change(c)
 		if code := Code(n.do(NumberAdvanceSchedule, c).Code); code != CodeConflict {
-			t.Errorf("%s: %s", what, code)
+			t.Errorf("%s: %s, want %v", what, code, CodeConflict)
 		}
 	}
 	back := n.due("nightly")
 	back.NextMs = back.DueMs
 	wantCode(t, n.do(NumberAdvanceSchedule, back).Code, CodeMalformed)
-	if c := n.s.Counts(); c.Waiting != 1 {
-		t.Errorf("%+v", c)
-	}
+	c := n.s.Counts()
+	wantEqual(t, "Waiting", c.Waiting, 1)
 }
 
 func TestWhatHappensAtATimeWhileARunIsNotOver(t *testing.T) {
@@ -153,14 +154,15 @@ func TestWhatHappensAtATimeWhileARunIsNotOver(t *testing.T) {
 			n.status(first, TaskRunning)
 			n.advance("s")
 			n.advance("s")
-			if s := n.schedule("s"); !slices.Equal(states(), want.runs) || s.Skipped != want.skipped || (s.QueuedMs != 0) != want.queued {
-				t.Errorf("%v, %+v", states(), s)
-			}
+			s := n.schedule("s")
+			wantSlice(t, "states of the runs", states(), want.runs)
+			wantEqual(t, "Skipped", s.Skipped, want.skipped)
+			wantEqual(t, "QueuedMs != 0", s.QueuedMs != 0, want.queued)
 			checkInvariants(t, n.s)
 			n.status(first, TaskFinished)
-			if s := n.schedule("s"); !slices.Equal(states(), want.afterEndOfFirst) || s.SuccessMs != n.now {
-				t.Errorf("after the end of the first: %v, %+v", states(), s)
-			}
+			s = n.schedule("s")
+			wantSlice(t, "states of the runs", states(), want.afterEndOfFirst)
+			wantEqual(t, "SuccessMs", s.SuccessMs, n.now)
 			checkInvariants(t, n.s)
 		})
 	}
@@ -176,9 +178,9 @@ func TestARetryingRunIsNotOver(t *testing.T) {
 	run := n.advance("s")
 	n.status(n.launch(run), TaskFailed)
 	wantState(t, n.driver(run), DriverRetrying)
-	if second := n.advance("s"); second != "" || n.schedule("s").Skipped != 1 {
-		t.Errorf("%s, %+v", second, n.schedule("s"))
-	}
+	second := n.advance("s")
+	wantEqual(t, "second run", second, "")
+	wantEqual(t, "Skipped", n.schedule("s").Skipped, 1)
 }
 
 func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
@@ -191,9 +193,8 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 	for i := range schedules {
 		n.advance(fmt.Sprintf("s%02d", i))
 	}
-	if c := n.s.Counts(); c.Waiting != 20 {
-		t.Fatalf("%+v", c)
-	}
+	c := n.s.Counts()
+	wantEqual(t, "Waiting", c.Waiting, 20)
 	checkInvariants(t, n.s)
 	n.s = restored(t, snapshot(t, n.s))
 	runs := make(map[string]int)
@@ -208,7 +209,7 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 	}
 	for i := range schedules {
 		if name := fmt.Sprintf("s%02d", i); runs[name] != 1 || n.schedule(name).Skipped != 0 {
-			t.Errorf("%s ran %d times", name, runs[name])
+			t.Errorf("%s ran %d times and was skipped %d times, want 1 and 0", name, runs[name], n.schedule(name).Skipped)
 		}
 	}
 }
@@ -225,29 +226,28 @@ func TestAChangeOfAScheduleStartsNothing(t *testing.T) {
 	}
 	other := func(c *fsmpb.Schedule) { c.Driver.Spec = []byte{2} }
 	if code := change(0, func(*fsmpb.Schedule) {}); code != CodeUnchanged {
-		t.Errorf("the same again: %s", code)
+		t.Errorf("the same again: %s, want %v", code, CodeUnchanged)
 	}
 	if code := change(0, other); code != CodeConflict {
-		t.Errorf("without a revision: %s", code)
+		t.Errorf("without a revision: %s, want %v", code, CodeConflict)
 	}
 	late := n.due("s")
 	if code := change(read.Revision, other); code != CodeOK {
-		t.Errorf("with the current revision: %s", code)
+		t.Errorf("with the current revision: %s, want %v", code, CodeOK)
 	}
 	s := n.schedule("s")
 	if s.NextMs != read.NextMs || s.Revision == read.Revision || !slices.Equal(s.Runs, []string{run}) || s.Driver.Spec[0] != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want the new spec and a new revision, still with NextMs %d and the run %s", s, read.NextMs, run)
 	}
 	if code := change(read.Revision, func(*fsmpb.Schedule) {}); code != CodeConflict {
-		t.Errorf("with an outdated revision: %s", code)
+		t.Errorf("with an outdated revision: %s, want %v", code, CodeConflict)
 	}
 	wantCode(t, n.do(NumberAdvanceSchedule, late).Code, CodeConflict)
 	if code := change(s.Revision, func(c *fsmpb.Schedule) { c.Cron = "0 1 * * *" }); code != CodeOK || n.schedule("s").NextMs != 0 {
-		t.Errorf("another expression: %s, next %d", code, n.schedule("s").NextMs)
+		t.Errorf("another expression: %s, next %d; want CodeOK and 0", code, n.schedule("s").NextMs)
 	}
-	if c := n.s.Counts(); c.Waiting != 1 {
-		t.Errorf("%+v", c)
-	}
+	c := n.s.Counts()
+	wantEqual(t, "Waiting", c.Waiting, 1)
 }
 
 func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
@@ -260,14 +260,20 @@ func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
 	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays"}).Code, CodeUnchanged)
 	wantCode(t, n.do(NumberAdvanceSchedule, late).Code, CodeConflict)
 	s := n.schedule("s")
-	if !s.Paused || s.Note != "holidays" || s.User != "bob" || s.NextMs != 0 || s.QueuedMs != 0 || s.Skipped != 1 {
-		t.Errorf("%+v", s)
-	}
+	wantEqual(t, "Paused", s.Paused, true)
+	wantEqual(t, "Note", s.Note, "holidays")
+	wantEqual(t, "User", s.User, "bob")
+	wantEqual(t, "NextMs", s.NextMs, 0)
+	wantEqual(t, "QueuedMs", s.QueuedMs, 0)
+	wantEqual(t, "Skipped", s.Skipped, 1)
 	n.now += 30 * dayMs
 	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
-	if s := n.schedule("s"); s.Paused || s.Note != "" || s.NextMs != 0 || s.ChangedMs != n.now || len(s.Runs) != 1 {
-		t.Errorf("%+v", s)
-	}
+	s = n.schedule("s")
+	wantEqual(t, "Paused", s.Paused, false)
+	wantEqual(t, "Note", s.Note, "")
+	wantEqual(t, "NextMs", s.NextMs, 0)
+	wantEqual(t, "ChangedMs", s.ChangedMs, n.now)
+	wantEqual(t, "len(Runs)", len(s.Runs), 1)
 	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "other"}).Code, CodeNotFound)
 }
 
@@ -284,20 +290,20 @@ func TestASchedulesKeepsItsOwnRuns(t *testing.T) {
 		n.status(n.launch(run), TaskFinished)
 	}
 	if s := n.schedule("s"); !slices.Equal(s.Runs, runs[7:]) {
-		t.Errorf("%v of %v", s.Runs, runs)
+		t.Errorf("the runs %v are kept, want %v", s.Runs, runs[7:])
 	}
 	wantState(t, n.driver(other), DriverFinished)
 	var finished []string
 	n.s.View().Finished(func(d *Driver) bool { finished = append(finished, d.ID); return true })
 	if want := []string{runs[9], runs[8], runs[7], other}; !slices.Equal(finished, want) {
-		t.Errorf("%v, want %v", finished, want)
+		t.Errorf("got %v, want %v", finished, want)
 	}
 	checkInvariants(t, n.s)
 	wantCode(t, n.do(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: 1}).Code, CodeConflict)
 	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s", Revision: n.schedule("s").Revision})
 	n.submit(nil)
 	if c := n.s.Counts(); c.Finished != 4 || n.s.View().records.endedRuns.Len() != 0 {
-		t.Errorf("after the schedule: %+v", c)
+		t.Errorf("after the deletion: %d finished drivers and %d ended runs, want 4 and 0", c.Finished, n.s.View().records.endedRuns.Len())
 	}
 	checkInvariants(t, n.s)
 }
@@ -310,12 +316,12 @@ func TestRunsForOtherTimes(t *testing.T) {
 	}
 	first := ask(1000, 2000).DriverId
 	if !strings.HasPrefix(first, "s-19700101T000001Z-") || n.s.Counts().Waiting != 1 {
-		t.Errorf("%s, %+v", first, n.s.Counts())
+		t.Errorf("run %s with the counts %+v, want s-19700101T000001Z-… as the only one waiting", first, n.s.Counts())
 	}
 	n.status(n.launch(first), TaskFailed)
-	if s := n.schedule("s"); len(s.Runs) != 2 || len(s.WaitingMs) != 0 {
-		t.Errorf("%+v", s)
-	}
+	s := n.schedule("s")
+	wantEqual(t, "len(Runs)", len(s.Runs), 2)
+	wantEqual(t, "len(WaitingMs)", len(s.WaitingMs), 0)
 	wantCode(t, ask().Code, CodeMalformed)
 	wantCode(t, ask(0).Code, CodeMalformed)
 	wantCode(t, ask(-1).Code, CodeMalformed)
@@ -339,15 +345,15 @@ func TestAfterARestoreAnOperatorDecides(t *testing.T) {
 		t.Fatal(err)
 	}
 	due := n.due("s")
-	if run := n.advance("s"); run != "" || n.schedule("s").DoubtfulMs != due.RunMs {
-		t.Errorf("%s, %+v", run, n.schedule("s"))
-	}
+	run := n.advance("s")
+	wantEqual(t, "run", run, "")
+	wantEqual(t, "DoubtfulMs", n.schedule("s").DoubtfulMs, due.RunMs)
 	if run := n.advance("s"); run == "" {
-		t.Error("later times are not run either")
+		t.Error("the time after the uncertain one has no run, want one")
 	}
 	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
 	if s := n.schedule("s"); s.DoubtfulMs != 0 || s.NextMs == 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("DoubtfulMs = %d and NextMs = %d, want only NextMs set", s.DoubtfulMs, s.NextMs)
 	}
 }
 
@@ -368,7 +374,7 @@ func TestWrongSchedulesAreRefused(t *testing.T) {
 		c := newSchedule("s", OverlapForbid)
 		edit(c)
 		if code := Code(n.do(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: c}).Code); code != CodeMalformed {
-			t.Errorf("%s: %s", what, code)
+			t.Errorf("%s: %s, want %v", what, code, CodeMalformed)
 		}
 	}
 	wantCode(t, n.do(NumberSetSchedule, &fsmpb.SetSchedule{}).Code, CodeMalformed)
@@ -431,12 +437,12 @@ func TestAScheduleGoesOnWithAllTheRunsThatItKeeps(t *testing.T) {
 	for range MaxRuns + 2 {
 		run := n.advance("s")
 		if run == "" {
-			t.Fatalf("there is no run after %d", len(n.schedule("s").Runs))
+			t.Fatalf("there is no run after %d, want one for every time", len(n.schedule("s").Runs))
 		}
 		n.kill(run)
 	}
 	if run := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{1}}).DriverId; run == "" || len(n.schedule("s").Runs) != MaxRuns+1 {
-		t.Errorf("%s, %d runs", run, len(n.schedule("s").Runs))
+		t.Errorf("started %q and has %d runs, want a new run and %d", run, len(n.schedule("s").Runs), MaxRuns+1)
 	}
 }
 
@@ -450,8 +456,7 @@ func TestTheRunsThatEndedLastAreKept(t *testing.T) {
 	}
 	n.status(long, TaskFinished)
 	wantState(t, n.driver(long), DriverFinished)
-	if s := n.schedule("s"); len(s.Runs) != 3 {
-		t.Errorf("%v", s.Runs)
-	}
+	s := n.schedule("s")
+	wantEqual(t, "len(Runs)", len(s.Runs), 3)
 	checkInvariants(t, n.s)
 }

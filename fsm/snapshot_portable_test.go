@@ -111,11 +111,11 @@ func TestPortableSnapshotsLoseNothing(t *testing.T) {
 		// An empty list and a missing one are the same.
 		text := func(s *State) string { return strings.ReplaceAll(describe(s), "[]", "null") }
 		if diff := cmp.Diff(text(s), text(restored(t, data))); diff != "" {
-			t.Errorf("command set %d: %s", set, diff)
+			t.Errorf("restored state of command set %d (-want +got):\n%s", set, diff)
 		}
 		// A node of 0.4.0 would take a stand-in for the record.
 		if got := bytes.Contains(data, []byte("stand-in-2")); got != (set >= commandset.PortableArchivesSince) {
-			t.Errorf("command set %d uses stand-ins: %t", set, got)
+			t.Errorf("command set %d uses stand-ins: %t, want %t", set, got, !got)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func TestASnapshotRestoresTheSameState(t *testing.T) {
 	data := snapshot(t, n.s)
 	s := restored(t, data)
 	if diff := cmp.Diff(describe(n.s), describe(s)); diff != "" {
-		t.Error(diff)
+		t.Errorf("restored state (-want +got):\n%s", diff)
 	}
 	if !bytes.Equal(data, snapshot(t, s)) {
 		t.Error("the snapshot of a restored state differs")
@@ -110,12 +110,12 @@ func TestASnapshotRestoresTheSameState(t *testing.T) {
 	checkInvariants(t, s)
 	for name, want := range recordsOf(n.s) {
 		if got := recordsOf(s)[name]; got != want || want == 0 {
-			t.Errorf("%d %s are restored of %d", got, name, want)
+			t.Errorf("%d %s are restored of %d, want all, and at least one", got, name, want)
 		}
 	}
 	t.Run("of the empty state", func(t *testing.T) {
 		if s := restored(t, snapshot(t, New())); describe(s) != describe(New()) {
-			t.Error(describe(s))
+			t.Errorf("got %s, want the empty state", describe(s))
 		}
 	})
 }
@@ -152,7 +152,7 @@ func TestADamagedSnapshotIsRefusedAndChangesNothing(t *testing.T) {
 	refused := func(what string, data []byte) {
 		t.Helper()
 		if err := old.s.Restore(bytes.NewReader(data)); !errors.Is(err, ErrSnapshot) {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v, want ErrSnapshot", what, err)
 		}
 	}
 	for i := range data {
@@ -208,7 +208,7 @@ func TestASnapshotThatContradictsItselfIsRefused(t *testing.T) {
 	other := func(d *fsmpb.Driver) { d.Id, d.Seq = "e", 2 }
 	event := &fsmpb.Record{Kind: &fsmpb.Record_Event{Event: &ClusterEvent{What: JournalLeaderElected}}}
 	if err := New().Restore(bytes.NewReader(forge(t, drivers(2), driver(nil), driver(other)))); err != nil {
-		t.Fatalf("a good one: %v", err)
+		t.Fatalf("a consistent snapshot: %v, want no error", err)
 	}
 	for _, c := range []struct {
 		name    string
@@ -242,7 +242,7 @@ func TestASnapshotThatContradictsItselfIsRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			err := New().Restore(bytes.NewReader(forge(t, c.header, c.records...)))
 			if !errors.Is(err, ErrSnapshot) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%v, want it to say %q", err, c.says)
+				t.Errorf("got %v, want it to say %q", err, c.says)
 			}
 		})
 	}
@@ -255,7 +255,7 @@ func TestTheLargestDriverFitsARecord(t *testing.T) {
 		d.Attempts = append(d.Attempts, &fsmpb.Attempt{TaskId: text[:maxDriverID+20], AgentId: text, Last: &Status{TaskId: text, Message: text, Uuid: make([]byte, 16)}})
 	}
 	if n := proto.Size(&fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: d}}); n > maxRecord {
-		t.Errorf("it takes %d bytes of %d", n, maxRecord)
+		t.Errorf("the record has %d bytes, want at most %d", n, maxRecord)
 	}
 }
 
@@ -276,7 +276,7 @@ func TestAWriterThatFailsFailsTheSnapshot(t *testing.T) {
 	size := len(snapshot(t, n.s))
 	for left := range size {
 		if got, err := n.s.View().WriteTo(&failingWriter{left}); err == nil || got != int64(left) {
-			t.Fatalf("%d of %d bytes written: said %d, %v", left, size, got, err)
+			t.Fatalf("the writer fails after %d of %d bytes: WriteTo = %d, %v; want %d and an error", left, size, got, err, left)
 		}
 	}
 }

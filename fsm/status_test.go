@@ -63,9 +63,9 @@ func TestAStatusOfTheCurrentAttemptMovesItsDriver(t *testing.T) {
 				state, super, _ := strings.Cut(column, "+")
 				id := n.in(DriverState(state), super == "s")
 				r := n.status(id, taskStates[name], variantReason(variant))
-				if r.Code != 0 || r.Kill || r.DriverId != id {
-					t.Fatalf("result %v", r)
-				}
+				wantEqual(t, "Code", r.Code, 0)
+				wantEqual(t, "Kill", r.Kill, false)
+				wantEqual(t, "DriverId", r.DriverId, id)
 				d := n.driver(id)
 				wantState(t, d, DriverState(want[[2]string{row, column}]))
 				checkEnded(t, d, taskStates[name])
@@ -73,7 +73,7 @@ func TestAStatusOfTheCurrentAttemptMovesItsDriver(t *testing.T) {
 		}
 	}
 	if len(seen) != len(taskStates) {
-		t.Errorf("table has %d task states of %d", len(seen), len(taskStates))
+		t.Errorf("the table has %d task states, want %d", len(seen), len(taskStates))
 	}
 }
 
@@ -93,16 +93,16 @@ func checkEnded(t *testing.T, d *Driver, state TaskState) {
 	t.Helper()
 	a := d.Current()
 	if a.Last == nil || a.Last.State != int32(state) || d.LastStatus() != a.Last {
-		t.Errorf("status is not recorded: %v", a.Last)
+		t.Errorf("the last status is {%v}, want task state %d", a.Last, state)
 	}
 	if (a.EndedMs == 0) != d.State.Active() {
-		t.Errorf("attempt ended at %d, driver is %s", a.EndedMs, d.State)
+		t.Errorf("attempt ended at %d, driver is %s; want an end exactly if the driver is not active", a.EndedMs, d.State)
 	}
 	if (d.FinishedMs == 0) == d.State.Terminal() {
-		t.Errorf("driver finished at %d and is %s", d.FinishedMs, d.State)
+		t.Errorf("driver finished at %d and is %s, want a time exactly in terminal states", d.FinishedMs, d.State)
 	}
 	if a.Dropped != (d.State == DriverQueued) && d.State != DriverKilled {
-		t.Errorf("dropped: %v in %s", a.Dropped, d.State)
+		t.Errorf("dropped: %v in %s, want %t", a.Dropped, d.State, !a.Dropped)
 	}
 }
 
@@ -136,12 +136,12 @@ func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
 				overtaken := slices.Contains(final, c.end) && !slices.Contains(final, state)
 				r := n.status(id, state)
 				if Code(r.Code) != CodeStale || r.Kill != (state.Alive() && !overtaken) || r.DriverId != id {
-					t.Errorf("result %v", r)
+					t.Errorf("result %v, want CodeStale for %s with Kill %t", r, id, state.Alive() && !overtaken)
 				}
 				after := n.driver(id)
-				if after.State != before.State || after.Retries != before.Retries || after.NotBeforeMs != before.NotBeforeMs {
-					t.Errorf("driver moved from %s to %s", before.State, after.State)
-				}
+				wantEqual(t, "after.State", after.State, before.State)
+				wantEqual(t, "after.Retries", after.Retries, before.Retries)
+				wantEqual(t, "after.NotBeforeMs", after.NotBeforeMs, before.NotBeforeMs)
 				want := state
 				if overtaken {
 					want = c.end
@@ -199,7 +199,7 @@ func TestARepeatedStatusIsADuplicate(t *testing.T) {
 	wantCode(t, n.status(task, TaskFailed, uuid("3")).Code, CodeOK)
 	wantCode(t, n.status(task, TaskFailed, uuid("3")).Code, CodeDuplicate)
 	if d := n.driver(id); d.Retries != 1 {
-		t.Errorf("a duplicate counted: %d retries", d.Retries)
+		t.Errorf("%d retries after a duplicate status, want 1", d.Retries)
 	}
 	old := n.launch(id)
 	n.status(old, TaskLost)
@@ -233,7 +233,7 @@ func TestBackOffSeries(t *testing.T) {
 				d := n.driver(id)
 				waits = append(waits, d.WaitSeconds)
 				if d.NotBeforeMs != n.now+int64(d.WaitSeconds)*1000 || d.Retries != int32(i+1) {
-					t.Fatalf("not before %d at %d after retry %d", d.NotBeforeMs, n.now, d.Retries)
+					t.Fatalf("not before %d at %d after retry %d, want a wait of %d s after retry %d", d.NotBeforeMs, n.now, d.Retries, d.WaitSeconds, i+1)
 				}
 			}
 			if got := fmt.Sprint(waits[:7], waits[39]); got != c.want {
@@ -292,15 +292,15 @@ func TestALongHealthyRunStartsTheSeriesAgain(t *testing.T) {
 		fail(59_999)
 	}
 	if d := n.driver(id); d.Retries != 3 || d.WaitSeconds != 4 {
-		t.Fatalf("%d retries, wait %d s", d.Retries, d.WaitSeconds)
+		t.Fatalf("%d retries, wait %d s; want 3 and 4 s", d.Retries, d.WaitSeconds)
 	}
 	d := fail(60_000) // the limit is reached, but failures from before a healthy run don't count
 	wantState(t, d, DriverRetrying)
 	if d.Retries != 1 || d.WaitSeconds != 1 {
-		t.Errorf("%d retries, wait %d s after a healthy run", d.Retries, d.WaitSeconds)
+		t.Errorf("%d retries, wait %d s after a healthy run; want 1 and 1 s", d.Retries, d.WaitSeconds)
 	}
 	if d = fail(-100_000); d.Retries != 2 {
-		t.Errorf("a clock set back reset the series: %d retries", d.Retries)
+		t.Errorf("%d retries after the clock was set back, want 2", d.Retries)
 	}
 }
 
@@ -320,11 +320,11 @@ func TestRetryOnNamesTheTaskStates(t *testing.T) {
 				return n.driver(id).State
 			}
 			if got := end(state); got != DriverRetrying {
-				t.Errorf("named state leads to %s", got)
+				t.Errorf("named state leads to %s, want %v", got, DriverRetrying)
 			}
 			for other, s := range taskStates {
 				if s != state && !s.Alive() && !end(s).Terminal() {
-					t.Errorf("%s is retried too", other)
+					t.Errorf("%s is retried too, want a terminal state", other)
 				}
 			}
 		})
@@ -341,16 +341,17 @@ func TestDroppedLaunchesBackOffAndKeepTheirPlace(t *testing.T) {
 		wantState(t, d, DriverQueued)
 		wait := d.NotBeforeMs - n.now
 		if wait < last || wait > dropWaitMaxMs || wait < dropWaitMs || d.Drops != int32(i+1) || d.Retries != 0 {
-			t.Fatalf("drop %d: wait of %d ms after %d, %d retries", d.Drops, wait, last, d.Retries)
+			t.Fatalf("drop %d: wait of %d ms after %d, %d retries; want drop %d, a wait of %d to %d ms and no retries",
+				d.Drops, wait, last, d.Retries, i+1, max(last, dropWaitMs), dropWaitMaxMs)
 		}
 		last = wait
 	}
 	if got := waitingIDs(n.s); got[0] != first || got[1] != second {
-		t.Errorf("queue is %v", got)
+		t.Errorf("queue is %v, want [%s %s]", got, first, second)
 	}
 	n.status(n.launch(first), TaskRunning)
 	if d := n.driver(first); d.Drops != 0 {
-		t.Errorf("%d drops counted after a start", d.Drops)
+		t.Errorf("%d drops counted after a start, want 0", d.Drops)
 	}
 }
 
@@ -362,7 +363,7 @@ func TestAnUnreachableDriverThatIsWaitedForGoesOn(t *testing.T) {
 	n.status(task, TaskRunning)
 	n.status(task, TaskUnreachable)
 	if d := n.driver(id); d.State != DriverRunning || d.Current().EndedMs != 0 {
-		t.Fatalf("%s, ended %d", d.State, d.Current().EndedMs)
+		t.Fatalf("the driver is %s with EndedMs %d, want RUNNING and 0", d.State, d.Current().EndedMs)
 	}
 	n.status(task, TaskRunning)
 	n.status(task, TaskUnreachable)
@@ -380,7 +381,7 @@ func TestTheReasonOfAnEndIsThatEnds(t *testing.T) {
 	task := n.launch(id)
 	n.status(task, TaskError, func(st *Status) { st.Message = "bad command" })
 	if d := n.driver(id); d.Reason != "bad command" {
-		t.Errorf("reason %q", d.Reason)
+		t.Errorf("reason %q, want %q", d.Reason, "bad command")
 	}
 }
 
@@ -391,7 +392,7 @@ func TestALongMessageIsCutInsideNoCharacter(t *testing.T) {
 	n.status(task, TaskFailed, func(st *Status) { st.Message = "x" + strings.Repeat("ü", maxText) })
 	got := n.driver(id).Current().Last.Message
 	if len(got) != maxText-1 || got != "x"+strings.Repeat("ü", (maxText-1)/2) {
-		t.Errorf("message of %d bytes", len(got))
+		t.Errorf("message of %d bytes, want the first %d", len(got), maxText-1)
 	}
 	restored(t, snapshot(t, n.s))
 }

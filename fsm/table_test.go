@@ -56,7 +56,8 @@ func TestTableOfStrings(t *testing.T) {
 	}
 	if table.Name() != "door" || table.Initial() != "closed" ||
 		!slices.Equal(table.States(), []door{"closed", "open", "gone"}) || !slices.Equal(table.Events(), []action{"open", "close", "wall up"}) {
-		t.Errorf("%s begins in %s, with the states %q and the events %q", table.Name(), table.Initial(), table.States(), table.Events())
+		t.Errorf("%s begins in %s, with the states %q and the events %q; want door, closed, [closed open gone] and [open close wall up]",
+			table.Name(), table.Initial(), table.States(), table.Events())
 	}
 }
 
@@ -102,7 +103,7 @@ func TestDeclareNamesEveryMistake(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			table, err := fsm.Declare("door", c.initial, c.transitions)
 			if table != nil || err == nil {
-				t.Fatalf("accepted: %v", err)
+				t.Fatalf("Declare = %v, %v, want only an error", table, err)
 			}
 			for _, want := range append(c.want, `lifecycle "door"`) {
 				if !strings.Contains(err.Error(), want) {
@@ -122,7 +123,7 @@ func TestDeclareNamesEveryMistake(t *testing.T) {
 func TestDeclareAcceptsARepeatedTransition(t *testing.T) {
 	once, twice := fsm.MustDeclare("door", "closed", doors()), fsm.MustDeclare("door", "closed", append(doors(), doors()...))
 	if once.Mermaid() != twice.Mermaid() {
-		t.Errorf("the repetition shows:\n%s", twice.Mermaid())
+		t.Errorf("got the diagram\n%s\nwant\n%s", twice.Mermaid(), once.Mermaid())
 	}
 }
 
@@ -130,7 +131,7 @@ func TestTableRefusesValuesThatCannotBeCompared(t *testing.T) {
 	for _, bad := range []any{[]int{1}, math.NaN(), struct{ any }{map[int]int{}}} {
 		for _, transition := range []fsm.Transition[any, any]{{From: []any{bad}}, {From: []any{nil}, On: bad}, {From: []any{nil}, To: bad}} {
 			if _, err := fsm.Declare("any", nil, []fsm.Transition[any, any]{transition}); err == nil || !strings.Contains(err.Error(), "cannot be compared") {
-				t.Errorf("%v: %v", transition, err)
+				t.Errorf("%v: %v, want an error that it cannot be compared", transition, err)
 			}
 		}
 	}
@@ -154,7 +155,7 @@ func TestTableThatWasNotDeclaredRefusesEverything(t *testing.T) {
 	var table fsm.Table[door, action]
 	wantRefusal(t, &table, "open", "close", fsm.IllegalTransition{State: "open", Event: "close"})
 	if got := table.Mermaid(); got != "stateDiagram-v2\n" {
-		t.Errorf("diagram %q", got)
+		t.Errorf("diagram %q, want %q", got, "stateDiagram-v2\n")
 	}
 }
 
@@ -178,7 +179,7 @@ func TestTablesAndLifecyclesAreSafeForConcurrentUse(t *testing.T) {
 func TestTableNextDoesNotAllocate(t *testing.T) {
 	table := fsm.MustDeclare("door", "closed", doors())
 	if n := testing.AllocsPerRun(100, func() { table.Next("closed", "open") }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 

@@ -75,9 +75,10 @@ func TestATaskIDIsNeverUsedTwice(t *testing.T) {
 			t.Errorf("task %d: %s, want %s", c.number, got, c.want)
 		}
 	}
-	if a, _ := n.s.App(app); a.NextNumber != math.MaxInt64 || !a.FineGrained || len(a.AgentExecutors) != 1 {
-		t.Errorf("%+v", a)
-	}
+	a, _ := n.s.App(app)
+	wantEqual(t, "NextNumber", a.NextNumber, math.MaxInt64)
+	wantEqual(t, "FineGrained", a.FineGrained, true)
+	wantEqual(t, "len(AgentExecutors)", len(a.AgentExecutors), 1)
 	checkInvariants(t, n.s)
 }
 
@@ -114,7 +115,7 @@ func TestTheFirstTaskOnAnAgentStartsItsExecutor(t *testing.T) {
 	a, _ := n.s.App(app)
 	x := a.OnAgent("a1")
 	if x == nil || x.First != 1 || x.SinceMs != n.now || x.FrameworkId != "fw-app" || x.Host != "h" || a.OnAgent("a2") != nil || a.NextNumber != 3 {
-		t.Errorf("%+v of %+v", x, a)
+		t.Errorf("executor {%v} of %+v, want only one, on a1 at host h, for fw-app since task 1 at %d, and NextNumber 3", x, a, n.now)
 	}
 	checkInvariants(t, n.s)
 }
@@ -157,35 +158,33 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 		want       Code
 	}{{app, "a1", 2, CodeUnchanged}, {app, "a3", 1, CodeUnchanged}, {"nobody", "a1", 1, CodeNotFound}, {app, "a1", 1, CodeOK}, {app, "a1", 1, CodeUnchanged}} {
 		if got := n.endExecutor(c.app, c.agent, c.first); got != c.want {
-			t.Errorf("%+v: %s", c, got)
+			t.Errorf("%+v: %s, want %v", c, got, c.want)
 		}
 	}
-	if e := n.wantExecutor(app, running, ExecutorLost); e.Reason != "exit status 9" {
-		t.Errorf("%+v", e)
-	}
+	e := n.wantExecutor(app, running, ExecutorLost)
+	wantEqual(t, "Reason", e.Reason, "exit status 9")
 	n.wantExecutor(app, killed, ExecutorKilled)
 	n.wantExecutor(app, done, ExecutorFinished)
 	n.wantExecutor(app, other, ExecutorLaunching)
 	a, _ := n.s.App(app)
 	if a.OnAgent("a1") != nil || a.OnAgent("a2") == nil || a.NotBeforeMs("a1") != n.logMs()+dropWaitMs || a.NotBeforeMs("a2") != 0 {
-		t.Errorf("%+v", a)
+		t.Errorf("executors %v with the delays %v, want one only on a2, and only a1 delayed, by %d ms", a.AgentExecutors, a.Exclusions, dropWaitMs)
 	}
 	n.execStatus(app, n.task(app, "a1", 8), TaskRunning)
 	if a, _ := n.s.App(app); len(a.Exclusions) != 0 {
-		t.Errorf("an executor that runs tasks does not end the wait: %v", a.Exclusions)
+		t.Errorf("exclusions after a task has started: %v, want none", a.Exclusions)
 	}
 	wantCode(t, uint32(n.endExecutor(app, "a1", 8)), CodeOK)
 	n.task(app, "a1", 9)
-	if a, _ := n.s.App(app); a.OnAgent("a1").First != 9 {
-		t.Errorf("%+v", a.AgentExecutors)
-	}
+	a, _ = n.s.App(app)
+	wantEqual(t, `OnAgent("a1").First`, a.OnAgent("a1").First, 9)
 	if r := n.execStatus(app, running, TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
-		t.Errorf("a task of it that came back is not killed: %v", r)
+		t.Errorf("a task that came back: %v, want CodeStale with Kill", r)
 	}
 	checkInvariants(t, n.s)
 	wantCode(t, n.appEvent(app, FrameworkRemove, "").Code, CodeOK)
 	if a, _ := n.s.App(app); len(a.AgentExecutors) != 0 {
-		t.Errorf("executors of a framework that is no more: %v", a.AgentExecutors)
+		t.Errorf("executors of a removed framework: %v, want none", a.AgentExecutors)
 	}
 	checkInvariants(t, n.s)
 }
@@ -200,7 +199,7 @@ func TestTasksDroppedTogetherHoldTheAgentBackOnce(t *testing.T) {
 	n.ok(NumberRecordExecutorStatuses, body)
 	a, _ := n.s.App(app)
 	if wait := a.NotBeforeMs("a1") - n.logMs(); wait != dropWaitMs {
-		t.Errorf("the agent is held back for %d ms", wait)
+		t.Errorf("the agent is held back for %d ms, want %v", wait, dropWaitMs)
 	}
 }
 
@@ -213,7 +212,7 @@ func TestMoreEndedTasksThanExecutorsAreKept(t *testing.T) {
 	kept := 0
 	n.s.View().Executors(app, func(*Executor) bool { kept++; return true })
 	if kept != retainedTasks {
-		t.Errorf("%d are kept", kept)
+		t.Errorf("%d are kept, want %v", kept, retainedTasks)
 	}
 	checkInvariants(t, n.s)
 }

@@ -28,18 +28,18 @@ func TestTokensAreCreatedAndRevoked(t *testing.T) {
 	n.token("ci", RoleSubmit, 60_000)
 	k, found := n.s.Token(secretOf("ci"))
 	if !found || k.Name != "ci" || k.Role != "submit" || k.User != "ann" || k.Creator != "root" || k.CreatedMs != n.now || k.ExpiresMs != n.logMs()+60_000 {
-		t.Fatalf("%v", k)
+		t.Fatalf("token {%v}, want ci with the role submit for ann, created by root at %d, expiring at %d", k, n.now, n.logMs()+60_000)
 	}
 	if _, found := n.s.Token(secretOf("other")); found {
-		t.Error("another secret is taken")
+		t.Error("another secret finds a token, want none")
 	}
 	n.s = restored(t, snapshot(t, n.s))
 	if k, found := n.s.Token(secretOf("ci")); !found || k.Role != "submit" {
-		t.Fatalf("after a restore: %v", k)
+		t.Fatalf("after a restore: %v, want the token with the role submit", k)
 	}
 	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
 	if k, found := n.s.Token(secretOf("ci")); found {
-		t.Errorf("revoked, and still there: %v", k)
+		t.Errorf("found {%v} after its revocation, want no token", k)
 	}
 	wantCode(t, n.do(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}).Code, CodeNotFound)
 }
@@ -50,14 +50,14 @@ func TestExpiredTokensMakeRoomForNewOnes(t *testing.T) {
 	n.token("nightly", RoleRead, 10)
 	k, _ := n.s.Token(secretOf("nightly"))
 	if Expired(k, n.logMs()+9) || !Expired(k, n.logMs()+10) || Expired(newToken("x", RoleRead), MaxTimeMs) {
-		t.Errorf("%v", k)
+		t.Errorf("token {%v}, want it to expire exactly at %d, and a token without a lifetime never", k, n.logMs()+10)
 	}
 	n.now += 9
 	wantCode(t, n.do(NumberCreateToken, &fsmpb.CreateToken{Token: newToken("nightly", RoleRead)}).Code, CodeConflict)
 	n.now++
 	n.token("nightly", RoleOperate, 0)
 	if k, _ := n.s.Token(secretOf("nightly")); k.GetRole() != "operate" {
-		t.Errorf("%v", k)
+		t.Errorf("token {%v}, want the role operate", k)
 	}
 }
 

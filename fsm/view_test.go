@@ -32,7 +32,7 @@ func TestTheQueueRunsByPriorityThenByAcceptance(t *testing.T) {
 		t.Errorf("queue is %s\nwant %s", got, all)
 	}
 	if got := fmt.Sprint(waitingIDs(restored(t, snapshot(t, n.s)))); got != all {
-		t.Errorf("queue after a restore is %s", got)
+		t.Errorf("queue after a restore is %s, want %v", got, all)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestPagesOfAViewMissAndRepeatNothing(t *testing.T) {
 		})
 	}
 	if fmt.Sprint(forward) != fmt.Sprint(want) || fmt.Sprint(backward) != fmt.Sprint(want) {
-		t.Errorf("forward %v\nbackward %v", forward, backward)
+		t.Errorf("forward %v\nbackward %v, want %v both ways", forward, backward, want)
 	}
 	v.After(math.MaxUint64, func(d *Driver) bool { t.Errorf("%s is behind the end", d.ID); return true })
 	v.After(25, func(d *Driver) bool { t.Errorf("%s is behind the end", d.ID); return true })
@@ -110,7 +110,7 @@ func TestPagesOfAViewMissAndRepeatNothing(t *testing.T) {
 	seen := 0
 	v.Before(math.MaxUint64, func(*Driver) bool { seen++; return true })
 	if seen != 25 {
-		t.Errorf("%d drivers ahead of the end", seen)
+		t.Errorf("%d drivers ahead of the end, want 25", seen)
 	}
 }
 
@@ -124,17 +124,17 @@ func TestRetriesAndFinishedDriversAreVisitedInOrder(t *testing.T) {
 	var due []string
 	n.s.View().Retrying(func(d *Driver) bool { due = append(due, d.ID); return true })
 	if fmt.Sprint(due) != fmt.Sprint([]string{early, late}) {
-		t.Errorf("due: %v", due)
+		t.Errorf("due: %v, want [%s %s]", due, early, late)
 	}
 	n.kill(late)
 	n.kill(early)
 	var over []string
 	n.s.View().Finished(func(d *Driver) bool { over = append(over, d.ID); return true })
 	if fmt.Sprint(over) != fmt.Sprint([]string{early, late}) {
-		t.Errorf("finished, the latest first: %v", over)
+		t.Errorf("finished, the latest first: %v; want [%s %s]", over, early, late)
 	}
 	if c := n.s.Counts(); c != (Counts{Finished: 2}) {
-		t.Errorf("counts %+v", c)
+		t.Errorf("counts %+v, want only 2 finished", c)
 	}
 }
 
@@ -155,11 +155,12 @@ func TestFeedGivesWhatIsAskedFor(t *testing.T) {
 	} {
 		changes, lost, wake := f.Since(c.since, c.limit)
 		if len(changes) != c.count || lost != c.lost || wake == nil {
-			t.Errorf("since %d limit %d: %d changes, lost %v", c.since, c.limit, len(changes), lost)
+			t.Errorf("since %d limit %d: %d changes, lost %v; want %d, %t and a channel to wait on",
+				c.since, c.limit, len(changes), lost, c.count, c.lost)
 		}
 		for i, ch := range changes {
 			if ch.Number != c.since+uint64(i) {
-				t.Errorf("change %d has number %d", i, ch.Number)
+				t.Errorf("change %d has number %d, want %v", i, ch.Number, c.since+uint64(i))
 			}
 		}
 	}
@@ -172,16 +173,17 @@ func TestFeedForgetsTheOldestAndSaysSo(t *testing.T) {
 	for i := range feedLength {
 		n.submit(nil)
 		if _, lost, _ := f.Since(1, 1); lost != (i+3 > feedLength) {
-			t.Fatalf("change 1 of %d is lost: %v", i+3, lost)
+			t.Fatalf("change 1 of %d is lost: %v, want %v", i+3, lost, i+3 > feedLength)
 		}
 	}
 	if _, lost, _ := f.Since(2, 0); !lost {
-		t.Error("change 2 is said to be kept")
+		t.Error("change 2 is reported as kept, want lost")
 	}
 	changes, lost, _ := f.Since(3, 0)
-	if lost || len(changes) != feedLength || changes[0].Number != 3 || changes[feedLength-1].Number != feedLength+2 {
-		t.Errorf("%d changes kept, lost %v", len(changes), lost)
-	}
+	wantEqual(t, "lost", lost, false)
+	wantEqual(t, "len(changes)", len(changes), feedLength)
+	wantEqual(t, "changes[0].Number", changes[0].Number, 3)
+	wantEqual(t, "changes[feedLength-1].Number", changes[feedLength-1].Number, feedLength+2)
 }
 
 func TestFeedStartsAgainAfterARestore(t *testing.T) {
@@ -202,9 +204,10 @@ func TestFeedStartsAgainAfterARestore(t *testing.T) {
 		t.Error("a reader behind the restored state is not told")
 	}
 	n.submit(nil)
-	if changes, lost, _ := n.s.Feed().Since(n.s.View().NextChange()-1, 0); lost || len(changes) != 1 || changes[0].Number != 2 {
-		t.Errorf("%v, lost %v", changes, lost)
-	}
+	changes, lost, _ := n.s.Feed().Since(n.s.View().NextChange()-1, 0)
+	wantEqual(t, "lost", lost, false)
+	wantEqual(t, "len(changes)", len(changes), 1)
+	wantEqual(t, "changes[0].Number", changes[0].Number, 2)
 }
 
 // A View is never ahead of the feed: readers that continue from its NextChange
@@ -226,7 +229,7 @@ func TestReadersOfTheFeedSeeEveryChangeOnce(t *testing.T) {
 				}
 				for _, c := range changes {
 					if c.Number != next {
-						t.Errorf("change %d after %d", c.Number, next-1)
+						t.Errorf("got change %d, want %d", c.Number, next)
 						return
 					}
 					next++
@@ -251,6 +254,6 @@ func TestAViewCostsTheSameWhateverTheSize(t *testing.T) {
 		return testing.AllocsPerRun(100, func() { n.s.View() })
 	}
 	if small, large := cost(10), cost(2_000); small != large {
-		t.Errorf("%v allocations with 10 drivers, %v with 2000", small, large)
+		t.Errorf("%v allocations with 10 drivers, %v with 2000; want equal numbers", small, large)
 	}
 }

@@ -42,7 +42,7 @@ func TestTheTimeOfTheLogIsThatOfItsFirstLeader(t *testing.T) {
 		}
 		for _, m := range []Machine{first, second} {
 			if off := m.Clock.Now().Sub(began) - time.Since(began); off.Abs() > 10*time.Millisecond {
-				t.Errorf("the log time is off by %v", off)
+				t.Errorf("the log time is off by %v, want at most 10ms", off)
 			}
 		}
 	})

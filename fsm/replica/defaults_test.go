@@ -47,7 +47,7 @@ func TestAClusterWithoutVersionIsUpgradedNodeByNode(t *testing.T) {
 		c.Leader().Propose(command(t, fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Cores: 1, MemMib: 1024}))
 		c.Same()
 		if got := c.Leader().Store().Status().MinVersion; got != 1 {
-			t.Fatalf("command set %d before %s is upgraded", got, n.ID)
+			t.Fatalf("command set %d before %s is upgraded, want 1", got, n.ID)
 		}
 		n.Stop()
 		n.Start()
@@ -60,7 +60,7 @@ func TestAClusterWithoutVersionIsUpgradedNodeByNode(t *testing.T) {
 	last.Stop()
 	version.Store(1)
 	if s, err := raftstore.Open(t.Context(), last.Config(), bareMachine()); !errors.Is(err, raftstore.ErrTooOld) {
-		t.Errorf("rollback after the upgrade: %v", err)
+		t.Errorf("rollback after the upgrade: %v, want ErrTooOld", err)
 		if err == nil {
 			s.Crash()
 		}
@@ -72,12 +72,13 @@ func TestAMachineWithoutClockStampsTheTimeOfTheCommand(t *testing.T) {
 		var got fsmpb.Command
 		err := proto.Unmarshal(bareMachine().Stamp(command(t, fsm.NumberSetPolicy, fsm.DefaultPolicy()), version), &got)
 		if err != nil || got.ClockMs != want.ClockMs || got.CommandSet != want.CommandSet {
-			t.Errorf("version %d: log time %d, command set %d (%v)", version, got.ClockMs, got.CommandSet, err)
+			t.Errorf("version %d: log time %d, command set %d (%v); want %d and %d",
+				version, got.ClockMs, got.CommandSet, err, want.ClockMs, want.CommandSet)
 		}
 	}
 	for _, data := range []string{"", "\xff", "\x18", "no command"} {
 		if got := bareMachine().Stamp([]byte(data), fsm.CommandVersion); string(got) != data {
-			t.Errorf("%q became %q", data, got)
+			t.Errorf("%q became %q, want it unchanged", data, got)
 		}
 	}
 }

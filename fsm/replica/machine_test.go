@@ -53,15 +53,15 @@ func TestWhichArchivesMayReplaceTheState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := Machine{State: c.now}.PrepareRestore(raftstore.ArchiveMeta{Cluster: c.from}, "here", bytes.NewReader(archive.Bytes()))
 			if !errors.Is(err, c.want) {
-				t.Fatalf("%v, want %v", err, c.want)
+				t.Fatalf("got %v, want %v", err, c.want)
 			}
 			if err == nil && got.(*fsm.View).Len() != 2 {
-				t.Errorf("%d drivers", got.(*fsm.View).Len())
+				t.Errorf("%d drivers, want 2", got.(*fsm.View).Len())
 			}
 		})
 	}
 	_, err := Machine{State: fsm.New()}.PrepareRestore(raftstore.ArchiveMeta{}, "", bytes.NewReader(archive.Bytes()[:archive.Len()-1]))
 	if !errors.Is(err, fsm.ErrSnapshot) {
-		t.Errorf("half a state: %v", err)
+		t.Errorf("a truncated archive: %v, want ErrSnapshot", err)
 	}
 }
