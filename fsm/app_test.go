@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-func TestRegisterApp(t *testing.T) {
+func TestOnlyValidApplicationsAreRegistered(t *testing.T) {
 	n := newNode(t)
 	register := func(c *fsmpb.RegisterApp) *fsmpb.Result { return n.do(NumberRegisterApp, c) }
 	for _, c := range []struct {
@@ -46,7 +46,7 @@ func TestRegisterApp(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestSetTotals(t *testing.T) {
+func TestExecutorTotalsAreValidatedAndSorted(t *testing.T) {
 	n := newNode(t)
 	n.app("app", 1)
 	set := func(c *fsmpb.SetTotals) Code { return Code(n.do(NumberSetTotals, c).Code) }
@@ -122,7 +122,7 @@ func TestEndedExecutorsAreForgottenAndTheirNumbersAreNot(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestAnApplicationThatIsOverMakesRoom(t *testing.T) {
+func TestAnEndedApplicationIsEvictedForANewOne(t *testing.T) {
 	n := newNode(t)
 	for i := range maxApps {
 		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: fmt.Sprintf("app-%d", i)})

@@ -32,16 +32,16 @@ func applyAnnounceMaintenance(t *txn, c *fsmpb.AnnounceMaintenance) *fsmpb.Resul
 		}
 		next := *e
 		next.MaintenanceMs = start
-		t.enterExecutor(&next)
+		t.indexExecutor(&next)
 		t.executorChanged(&next, EventMaintenance, e.State)
 		r.Code = uint32(CodeOK)
 	}
 	return r
 }
 
-// noteAgent records that an executor ran on an agent. It emits no change, and
+// recordAgent records that an executor ran on an agent. It emits no change, and
 // does nothing for entries of earlier releases, which don't know this field.
-func (t *txn) noteAgent(e *Executor) {
+func (t *txn) recordAgent(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	i, found := findAgent(a.Agents, e.AgentID)
 	if t.clockMs == 0 || a.FineGrained || found || len(a.Agents) >= maxExclusions {
@@ -56,10 +56,10 @@ func findAgent(list []*Agent, id string) (int, bool) {
 	return slices.BinarySearchFunc(list, id, func(a *Agent, id string) int { return cmp.Compare(a.Id, id) })
 }
 
-// failureMemoryMs is how long a failure counts against an agent. It is also how
+// failureWindowMs is how long a failure counts against an agent. It is also how
 // long an executor must run before its failure no longer counts: after that long,
 // the agent is not to blame.
-const failureMemoryMs = 3_600_000
+const failureWindowMs = 3_600_000
 
 // countFailure counts an executor's failure against its agent, and excludes the
 // agent if there are too many. Expired failures don't count.
@@ -68,14 +68,14 @@ func (t *txn) countFailure(e *Executor) {
 	if a.MaxAgentFailures <= 0 || e.AgentID == "" {
 		return
 	}
-	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= failureMemoryMs {
+	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= failureWindowMs {
 		return
 	}
 	x := t.failuresOn(a, e)
 	if x == nil {
 		return
 	}
-	if x.FailedMs > 0 && t.clockMs-x.FailedMs >= failureMemoryMs && !x.Excluded {
+	if x.FailedMs > 0 && t.clockMs-x.FailedMs >= failureWindowMs && !x.Excluded {
 		x.Failures = 0
 	}
 	x.FailedMs = t.clockMs

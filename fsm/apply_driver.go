@@ -38,11 +38,11 @@ func (t *txn) submit(c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
 		d.TimeLimits.KeepMs = 0
 	}
 	if t.set >= commandset.ResubmissionsSince {
-		t.takeOver(d, c.Repeats)
+		t.linkResubmission(d, c.Repeats)
 	}
-	t.texts.ofDriver(d)
+	t.interner.ofDriver(d)
 	t.scalars.nextSeq = seq + 1
-	t.enter(d)
+	t.indexDriver(d)
 	t.changed(d, "submit", "", "")
 	return &fsmpb.Result{DriverId: id}
 }
@@ -132,7 +132,7 @@ func (t *txn) launch(l *fsmpb.Launch) *fsmpb.Result {
 	if t.set >= commandset.SharingSince {
 		a.LaunchedClockMs = t.clockMs
 	}
-	t.texts.ofAttempt(d, a)
+	t.interner.ofAttempt(d, a)
 	next := *d
 	next.begin(a)
 	return t.move(d, &next, EventLaunch, l.TaskId)
@@ -211,11 +211,11 @@ func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
 
 // replace replaces a record in every index that contains it.
 func (t *txn) replace(old, next *Driver) {
-	t.leave(old, next.State)
-	t.enter(next)
+	t.unindexDriver(old, next.State)
+	t.indexDriver(next)
 }
 
-func (t *txn) enter(d *Driver) {
+func (t *txn) indexDriver(d *Driver) {
 	t.records.bySeq.Set(d.Seq, d)
 	t.indexOrigin(d.Origin, d.Seq)
 	if numberIn(d.ID) != d.Seq {
@@ -242,8 +242,8 @@ func (t *txn) enter(d *Driver) {
 	}
 }
 
-// leave removes d from the index for its state, unless its next version will overwrite it there.
-func (t *txn) leave(d *Driver, next DriverState) {
+// unindexDriver removes d from the index for its state, unless its next version will overwrite it there.
+func (t *txn) unindexDriver(d *Driver, next DriverState) {
 	if d.Deadline() != 0 {
 		t.records.deadlines.Delete(d)
 	}

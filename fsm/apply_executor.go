@@ -73,7 +73,7 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 		AgentID: l.AgentId, Host: l.Host, Cores: l.Cores, MemMiB: l.MemMib, GPUs: l.Gpus,
 		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs,
 	}
-	t.enterExecutor(e)
+	t.indexExecutor(e)
 	t.executorChanged(e, EventLaunch, "")
 	return nil
 }
@@ -151,7 +151,7 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	}
 	event := executorEvent(e, st)
 	if event == "" {
-		t.enterExecutor(&next)
+		t.indexExecutor(&next)
 		return &fsmpb.StatusResult{}
 	}
 	next.Dropped = event == EventDropped
@@ -166,7 +166,7 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 		t.countDrop(&next)
 	case event == EventRunning && e.RunningMs == 0:
 		t.forgetDrops(&next)
-		t.noteAgent(&next)
+		t.recordAgent(&next)
 	case e.State != ExecutorDraining && (event == EventFailed || event == EventLost):
 		t.countFailure(&next)
 	}
@@ -227,7 +227,7 @@ func (t *txn) moveExecutor(e, next *Executor, event string) *fsmpb.Result {
 		app.NextEnd++
 		t.records.apps.Set(app.ID, &app)
 	}
-	t.enterExecutor(next)
+	t.indexExecutor(next)
 	if next.State.Terminal() {
 		t.trimExecutors(e.AppID)
 	}
@@ -237,18 +237,18 @@ func (t *txn) moveExecutor(e, next *Executor, event string) *fsmpb.Result {
 	return nil
 }
 
-func (t *txn) enterExecutor(e *Executor) {
+func (t *txn) indexExecutor(e *Executor) {
 	key := executorKey(e.AppID, e.Number)
 	t.records.executors.Set(key, e)
 	if e.State.Terminal() {
-		t.leaveLive(key)
+		t.unindexLive(key)
 		t.records.ended.Set(executorKey(e.AppID, e.EndSeq), e)
 	} else if _, replaced := t.records.live.Set(key, e); !replaced {
 		t.records.chargeExecutor(e, 1)
 	}
 }
 
-func (t *txn) leaveLive(key string) {
+func (t *txn) unindexLive(key string) {
 	if e, found := t.records.live.Delete(key); found {
 		t.records.chargeExecutor(e, -1)
 	}
@@ -269,7 +269,7 @@ func (t *txn) trimExecutors(appID string) {
 func (t *txn) dropExecutor(appID string, number uint64) {
 	key := executorKey(appID, number)
 	if e, found := t.records.executors.Delete(key); found {
-		t.leaveLive(key)
+		t.unindexLive(key)
 		t.records.ended.Delete(executorKey(appID, e.EndSeq))
 	}
 }

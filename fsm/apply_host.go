@@ -83,7 +83,7 @@ func (t *txn) hostRepeated(old *App, c *fsmpb.HostApp) *fsmpb.Result {
 	case !old.Hosted() || !bytes.Equal(old.Spec, c.App.Spec):
 		return refuse(CodeConflict, "application %s is registered with other properties; register under another id, or stop it first", old.ID)
 	}
-	t.heard(old)
+	t.recordHeartbeat(old)
 	return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: old.ID}
 }
 
@@ -129,10 +129,10 @@ func (t *txn) forgetHosted() {
 	}
 }
 
-// heard records a heartbeat. It emits no change, because heartbeats are frequent
+// recordHeartbeat records a heartbeat. It emits no change, because heartbeats are frequent
 // and nobody waits for them. What counts is their number, not their time, because
 // the clocks of the nodes that timestamp them differ.
-func (t *txn) heard(a *App) {
+func (t *txn) recordHeartbeat(a *App) {
 	next := *t.withOwner(a)
 	next.Heard++
 	next.HeardMs = max(a.HeardMs, t.timeMs)
@@ -153,7 +153,7 @@ func applyKeepApp(t *txn, c *fsmpb.KeepApp) *fsmpb.Result {
 	if r != nil {
 		return r
 	}
-	t.heard(a)
+	t.recordHeartbeat(a)
 	return &fsmpb.Result{AppId: a.ID}
 }
 

@@ -63,7 +63,7 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 	}
 	d := t.imported(c)
 	t.scalars.nextSeq++
-	t.enter(d)
+	t.indexDriver(d)
 	t.changed(d, EventImport, "", c.TaskId)
 	return CodeOK, ""
 }

@@ -65,21 +65,21 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 
 // attemptAfter returns the attempt with the status added.
 func (t *txn) attemptAfter(a *Attempt, st *Status, current bool) *Attempt {
-	t.texts.ofStatus(a, st)
+	t.interner.ofStatus(a, st)
 	next := *a
 	next.Last = st
 	state := TaskState(st.State)
 	if state.Alive() && state != TaskStaging && next.StartedMs == 0 {
 		next.StartedMs, next.StartedClockMs = t.timeMs, t.clockMs
 	}
-	if !state.Alive() && next.EndedMs == 0 && (!current || !t.waits(state)) {
+	if !state.Alive() && next.EndedMs == 0 && (!current || !t.waitsForAgent(state)) {
 		next.EndedMs = t.timeMs
 	}
 	return &next
 }
 
-// waits reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent.
-func (t *txn) waits(state TaskState) bool {
+// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent.
+func (t *txn) waitsForAgent(state TaskState) bool {
 	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable
 }
 
@@ -87,7 +87,7 @@ func (t *txn) waits(state TaskState) bool {
 func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	state := TaskState(st.State)
 	switch {
-	case state == TaskStaging || t.waits(state):
+	case state == TaskStaging || t.waitsForAgent(state):
 		return ""
 	case state.Alive():
 		return EventStarted
@@ -99,7 +99,7 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 		return t.retryOr(d, a, state, EventError)
 	case state == TaskFailed:
 		return t.retryOr(d, a, state, EventFailed)
-	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && gaveUp(st):
+	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
 		return EventDropped
 	}
 	return t.retryOr(d, a, state, EventLost)

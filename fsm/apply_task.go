@@ -70,7 +70,7 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, AgentID: l.AgentId, Host: l.Host,
 		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, CPUs: l.Cpus, Name: l.Name, First: l.Executor,
 	}
-	t.enterExecutor(e)
+	t.indexExecutor(e)
 	t.executorChanged(e, EventLaunch, "")
 	return nil
 }

@@ -96,7 +96,7 @@ func TestABackfillQueuesOneRunAtATime(t *testing.T) {
 	wantEqual(t, "Waiting", c.Waiting, 0)
 }
 
-func TestAPauseHoldsABackfillButNoRunOnRequest(t *testing.T) {
+func TestAPauseHoldsABackfillButNotAManualRun(t *testing.T) {
 	n := subscribed(t)
 	n.scheduled("s", OverlapForbid)
 	first := n.backfill("s", 1, 2).DriverId

@@ -28,17 +28,17 @@ func (t *trees) countBacklog() Backlog {
 	if t.quotas.Len() == 0 {
 		return b
 	}
-	var all []*standing
-	open := func(a Account) *standing {
-		s := t.newStanding(a)
+	var all []*limitedAccount
+	open := func(a Account) *limitedAccount {
+		s := t.newLimitedAccount(a)
 		if s != nil {
 			all = append(all, s)
 		}
 		return s
 	}
 	var queueName string
-	var queue *standing
-	users := map[string]*standing{"": nil}
+	var queue *limitedAccount
+	users := map[string]*limitedAccount{"": nil}
 	t.groups.Scan(func(g group) bool {
 		if g.queue != queueName { // the groups of a queue are adjacent
 			queueName, queue = g.queue, open(Account{Queue: g.queue})
@@ -68,14 +68,14 @@ func (t *trees) countBacklog() Backlog {
 // backlog counts the queued drivers that quotas hold back. It follows from the records. Apply keeps it from one
 // entry to the next, and recounts only the accounts that have changed.
 type backlog struct {
-	accounts                map[Account]*standing // those with a quota and queued drivers
-	staleUsers, staleQueues []*standing
+	accounts                map[Account]*limitedAccount // those with a quota and queued drivers
+	staleUsers, staleQueues []*limitedAccount
 	held                    int            // by all accounts
 	blocked                 *blockedGroups // nil until a schedule is blocked
 }
 
-// standing is an account with a quota.
-type standing struct {
+// limitedAccount is an account with a quota.
+type limitedAccount struct {
 	Account
 	quota  *Quota
 	claims []*claim // in the order of their groups
@@ -84,10 +84,10 @@ type standing struct {
 	stale  bool // usage and held must be recounted
 }
 
-func (a *standing) paused() bool { return a != nil && a.quota.Paused }
+func (a *limitedAccount) paused() bool { return a != nil && a.quota.Paused }
 
 // take counts n drivers of the same size, and returns how many of them the quota allows. a may be nil.
-func (a *standing) take(each Usage, n int) int {
+func (a *limitedAccount) take(each Usage, n int) int {
 	if a == nil || n == 0 {
 		return n
 	}
@@ -104,18 +104,18 @@ type claim struct {
 	driver *Driver // any of the group
 	each   Usage
 	size   int
-	passed int       // how many of them the user's quota allows
-	queue  *standing // nil without a quota
+	passed int             // how many of them the user's quota allows
+	queue  *limitedAccount // nil without a quota
 }
 
 // newBacklog returns a backlog in which all accounts are stale.
 func (t *trees) newBacklog() *backlog {
-	b := &backlog{accounts: make(map[Account]*standing, min(t.quotas.Len(), t.groups.Len()))}
+	b := &backlog{accounts: make(map[Account]*limitedAccount, min(t.quotas.Len(), t.groups.Len()))}
 	if t.quotas.Len() == 0 {
 		return b
 	}
 	var last groupKey
-	var limiting [2]*standing
+	var limiting [2]*limitedAccount
 	t.groups.Scan(func(g group) bool {
 		if g.queue != last.queue || g.user != last.user { // the groups of the same accounts are adjacent
 			last, limiting = g.groupKey, b.limiting(t, g.groupKey)
@@ -127,33 +127,33 @@ func (t *trees) newBacklog() *backlog {
 }
 
 // limiting returns the user and the queue of a group. Each is nil if it can't hold the group back.
-func (b *backlog) limiting(t *trees, k groupKey) [2]*standing {
-	queue := b.standingOf(t, Account{Queue: k.queue})
+func (b *backlog) limiting(t *trees, k groupKey) [2]*limitedAccount {
+	queue := b.limitedAccountOf(t, Account{Queue: k.queue})
 	if k.user == "" || queue.paused() {
-		return [2]*standing{nil, queue}
+		return [2]*limitedAccount{nil, queue}
 	}
-	return [2]*standing{b.standingOf(t, Account{User: k.user}), queue}
+	return [2]*limitedAccount{b.limitedAccountOf(t, Account{User: k.user}), queue}
 }
 
-// standingOf returns nil for an account without a quota.
-func (b *backlog) standingOf(t *trees, a Account) *standing {
+// limitedAccountOf returns nil for an account without a quota.
+func (b *backlog) limitedAccountOf(t *trees, a Account) *limitedAccount {
 	if known := b.accounts[a]; known != nil {
 		return known
 	}
-	return t.newStanding(a)
+	return t.newLimitedAccount(a)
 }
 
-// newStanding returns nil for an account without a quota.
-func (t *trees) newStanding(a Account) *standing {
+// newLimitedAccount returns nil for an account without a quota.
+func (t *trees) newLimitedAccount(a Account) *limitedAccount {
 	if q := t.quotaOf(a); q != nil {
-		return &standing{Account: a, quota: q, usage: t.usageOf(a)}
+		return &limitedAccount{Account: a, quota: q, usage: t.usageOf(a)}
 	}
 	return nil
 }
 
 // put adds, replaces or removes the claim of a group. find locates it among the claims of an account.
-func (b *backlog) put(g group, limiting [2]*standing, find func([]*claim) (at int, found bool)) {
-	if limiting == [2]*standing{} {
+func (b *backlog) put(g group, limiting [2]*limitedAccount, find func([]*claim) (at int, found bool)) {
+	if limiting == [2]*limitedAccount{} {
 		return
 	}
 	c := &claim{driver: g.first, each: g.head().room(), size: g.size, passed: g.size, queue: limiting[1]}
@@ -174,7 +174,7 @@ func (b *backlog) put(g group, limiting [2]*standing, find func([]*claim) (at in
 }
 
 // markStale has the account recounted, unless it is nil.
-func (b *backlog) markStale(a *standing) {
+func (b *backlog) markStale(a *limitedAccount) {
 	if a == nil || a.stale {
 		return
 	}
@@ -227,7 +227,7 @@ func (b *backlog) recount(t *trees) {
 	b.staleUsers, b.staleQueues = nil, nil
 }
 
-func (b *backlog) recountAccount(t *trees, a *standing) {
+func (b *backlog) recountAccount(t *trees, a *limitedAccount) {
 	b.held -= a.held
 	a.usage, a.held, a.stale = t.usageOf(a.Account), 0, false
 	for _, c := range a.claims {
@@ -257,8 +257,8 @@ const (
 	verdicts
 )
 
-// judge returns the account's verdict on one more driver, and the limit that would hold it back. a may be nil.
-func (a *standing) judge(need Usage, allowance int) (verdict, Limit) {
+// classify returns the account's verdict on one more driver, and the limit that would hold it back. a may be nil.
+func (a *limitedAccount) classify(need Usage, allowance int) (verdict, Limit) {
 	if a == nil {
 		return usesShared, ""
 	}
@@ -280,7 +280,7 @@ func (b *backlog) sharedHasRoom(t *trees, allowance int) bool {
 func (b *backlog) admits(t *trees, k groupKey, allowance int) *fsmpb.Result {
 	need := k.head().room()
 	for _, a := range b.limiting(t, k) {
-		v, limit := a.judge(need, allowance)
+		v, limit := a.classify(need, allowance)
 		if v == usesOwn {
 			return nil
 		}

@@ -10,7 +10,7 @@ type blockedGroups struct {
 	groups    map[groupKey]*blockedGroup
 	count     [verdicts]int                      // of groups
 	limited   map[Account]map[*blockedGroup]bool // by the accounts that can hold them back
-	changed   map[Account]bool                   // those of limited that must judge their groups again
+	changed   map[Account]bool                   // those of limited that must classify their groups again
 }
 
 // blockedGroup stands for the blocked schedules whose runs are in the same group.
@@ -59,27 +59,27 @@ func (b *backlog) currentBlocked(t *trees, allowance int) *blockedGroups {
 	}
 	if len(b.blocked.changed) > 0 {
 		for a := range b.blocked.changed { //lint:ordered each account sets only its own verdicts
-			b.blocked.judge(b.standingOf(t, a))
+			b.blocked.reclassify(b.limitedAccountOf(t, a))
 		}
 		b.blocked.changed = map[Account]bool{} // clear would keep the size of the largest change
 	}
 	return b.blocked
 }
 
-// judge updates an account's verdicts.
-func (b *blockedGroups) judge(a *standing) {
+// reclassify updates an account's verdicts.
+func (b *blockedGroups) reclassify(a *limitedAccount) {
 	for g := range b.limited[a.Account] { //lint:ordered each group is judged on its own
 		b.count[g.verdict()]--
 		if a.User != "" {
-			g.user, _ = a.judge(g.need, b.allowance)
+			g.user, _ = a.classify(g.need, b.allowance)
 		} else {
-			g.queue, _ = a.judge(g.need, b.allowance)
+			g.queue, _ = a.classify(g.need, b.allowance)
 		}
 		b.count[g.verdict()]++
 	}
 }
 
-// accountChanged has an account judge its groups again. b may be nil.
+// accountChanged has an account classify its groups again. b may be nil.
 func (b *blockedGroups) accountChanged(a Account) {
 	if b != nil && b.limited[a] != nil {
 		b.changed[a] = true
@@ -102,10 +102,10 @@ func (t *trees) blockedChanged(s *Schedule) {
 }
 
 // add adds the group of a schedule. An account that is stale judges it again after its recount.
-func (b *blockedGroups) add(first *Schedule, limiting [2]*standing) {
+func (b *blockedGroups) add(first *Schedule, limiting [2]*limitedAccount) {
 	g := &blockedGroup{first: first, need: first.group().head().room()}
-	g.user, _ = limiting[0].judge(g.need, b.allowance)
-	g.queue, _ = limiting[1].judge(g.need, b.allowance)
+	g.user, _ = limiting[0].classify(g.need, b.allowance)
+	g.queue, _ = limiting[1].classify(g.need, b.allowance)
 	b.groups[first.group()] = g
 	b.count[g.verdict()]++
 	for _, a := range limiting {

@@ -6,7 +6,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-func TestARunningDriverIsDroppedOnlyByTheLeadersVerdict(t *testing.T) {
+func TestARunningDriverIsRequeuedOnlyIfTheLeaderReportsAFailedBootstrap(t *testing.T) {
 	for rule, tc := range map[string]struct {
 		set    uint32
 		source int32

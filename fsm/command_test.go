@@ -13,8 +13,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-// untouched runs do and fails if it changed anything but the index.
-func (n *node) untouched(do func()) {
+// wantUnchanged runs do and fails if it changed anything but the index.
+func (n *node) wantUnchanged(do func()) {
 	n.t.Helper()
 	before := n.s.View()
 	do()
@@ -25,7 +25,7 @@ func (n *node) untouched(do func()) {
 	}
 }
 
-func TestAnEntryThatIsNoCommandIsRefused(t *testing.T) {
+func TestAMalformedEntryIsRefused(t *testing.T) {
 	n := subscribed(t)
 	n.submit(nil)
 	id := RequestID{5}
@@ -57,7 +57,7 @@ func TestAnEntryThatIsNoCommandIsRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n.t = t
-			n.untouched(func() { wantCode(t, n.raw(c.entry).Code, c.want) })
+			n.wantUnchanged(func() { wantCode(t, n.raw(c.entry).Code, c.want) })
 		})
 	}
 	for number := range Number(10) {
@@ -66,17 +66,17 @@ func TestAnEntryThatIsNoCommandIsRefused(t *testing.T) {
 		}
 		t.Run("body of "+number.Name(), func(t *testing.T) {
 			n.t = t
-			n.untouched(func() {
+			n.wantUnchanged(func() {
 				entry := encode(&fsmpb.Command{Number: uint32(number), RequestId: id[:], TimeMs: 1, Body: []byte{0xff}})
 				wantCode(t, n.raw(entry).Code, CodeMalformed)
 			})
 		})
 	}
-	t.Run("text that is no UTF-8", func(t *testing.T) {
+	t.Run("invalid UTF-8", func(t *testing.T) {
 		body := append([]byte{0x0a, 2}, 0xff, 0xfe) // id_prefix
 		entry := encode(&fsmpb.Command{Number: 1, RequestId: id[:], TimeMs: 1, Body: body})
 		n.t = t
-		n.untouched(func() { wantCode(t, n.raw(entry).Code, CodeMalformed) })
+		n.wantUnchanged(func() { wantCode(t, n.raw(entry).Code, CodeMalformed) })
 	})
 	t.Run("invalid text is not encoded", func(t *testing.T) {
 		if _, err := Encode(NumberKillDriver, n.stamp(), &fsmpb.KillDriver{DriverId: "\xff"}); err == nil {
@@ -85,7 +85,7 @@ func TestAnEntryThatIsNoCommandIsRefused(t *testing.T) {
 	})
 }
 
-func TestFieldsOfTheFutureAreDropped(t *testing.T) {
+func TestUnknownFieldsOfANodeAreDropped(t *testing.T) {
 	n := subscribed(t)
 	node := []byte{0x0a, 2, 'n', '1', 0x9a, 0x06, 3, 'n', 'e', 'w'} // id, and field 99
 	body := append([]byte{0x0a, byte(len(node))}, node...)
@@ -96,7 +96,7 @@ func TestFieldsOfTheFutureAreDropped(t *testing.T) {
 	}
 }
 
-func TestSubmit(t *testing.T) {
+func TestSubmitQueuesValidDriversUnderUniqueIDs(t *testing.T) {
 	t.Run("gives the next number", func(t *testing.T) {
 		n := subscribed(t)
 		for i := range 3 {
@@ -109,7 +109,7 @@ func TestSubmit(t *testing.T) {
 			t.Errorf("id %s, want driver-123456", id)
 		}
 	})
-	t.Run("keeps what was asked for", func(t *testing.T) {
+	t.Run("stores the submitted fields", func(t *testing.T) {
 		n := subscribed(t)
 		d := n.driver(n.submit(func(c *fsmpb.SubmitDriver) {
 			c.MainClass, c.Queue, c.Priority, c.Supervise, c.MaxRetries = "Main", "q", 2.5, true, 7
@@ -127,7 +127,7 @@ func TestSubmit(t *testing.T) {
 		wantEqual(t, "Name", d.Name, "job")
 		wantState(t, d, DriverQueued)
 	})
-	t.Run("an id that is taken is passed over for good", func(t *testing.T) {
+	t.Run("an id that is taken is skipped permanently", func(t *testing.T) {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
 		n.submit(func(c *fsmpb.SubmitDriver) { c.DriverId = "driver-0002" }) // takes number 1
@@ -201,14 +201,14 @@ func TestTheQueueHasALimit(t *testing.T) {
 		n.status(id, TaskFinished)
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeOK) // regardless of how many are waiting
 	})
-	t.Run("of none", func(t *testing.T) {
+	t.Run("of zero", func(t *testing.T) {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxDrivers = 0 })
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
 	})
 }
 
-func TestKill(t *testing.T) {
+func TestTheOutcomeOfAKillDependsOnTheDriversState(t *testing.T) {
 	for _, c := range []struct {
 		before  DriverState
 		code    Code
@@ -257,7 +257,7 @@ func TestKill(t *testing.T) {
 	})
 }
 
-func TestLaunch(t *testing.T) {
+func TestOnlyTheNextAttemptOfAWaitingDriverIsLaunched(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(supervised)
 	try := func(attempt uint32, task string) *fsmpb.LaunchResult {
@@ -293,7 +293,7 @@ func TestLaunch(t *testing.T) {
 			t.Error("an empty batch has results, want none")
 		}
 	})
-	t.Run("only under a framework that lives", func(t *testing.T) {
+	t.Run("only with a registered framework", func(t *testing.T) {
 		id := n.submit(nil)
 		for _, event := range []string{FrameworkDisconnect, FrameworkRemove, FrameworkReset} {
 			n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: event})
@@ -307,7 +307,7 @@ func TestLaunch(t *testing.T) {
 	})
 }
 
-func TestReject(t *testing.T) {
+func TestOnlyAWaitingDriverCanBeRejected(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	reject := func(id string) Code {
@@ -330,7 +330,7 @@ func TestReject(t *testing.T) {
 	}
 }
 
-func TestSetPolicy(t *testing.T) {
+func TestOnlyAValidPolicyIsStored(t *testing.T) {
 	n := subscribed(t)
 	good := func() *Policy { return proto.Clone(DefaultPolicy()).(*Policy) }
 	wantCode(t, n.do(NumberSetPolicy, good()).Code, CodeUnchanged)
@@ -343,7 +343,7 @@ func TestSetPolicy(t *testing.T) {
 	} {
 		p := good()
 		change(p)
-		n.untouched(func() {
+		n.wantUnchanged(func() {
 			if r := n.do(NumberSetPolicy, p); Code(r.Code) != CodeMalformed {
 				t.Errorf("%s: %s, want %v", name, Code(r.Code), CodeMalformed)
 			}
@@ -357,7 +357,7 @@ func TestSetPolicy(t *testing.T) {
 	}
 }
 
-func TestNodes(t *testing.T) {
+func TestNodesAreAddedUpdatedAndRemoved(t *testing.T) {
 	n := newNode(t)
 	put := func(id, addr string) Code {
 		return Code(n.do(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: id, RaftAddr: addr}}).Code)
@@ -399,7 +399,7 @@ func TestOutcomesHaveNamesAndErrors(t *testing.T) {
 	}
 }
 
-func TestTaskIDs(t *testing.T) {
+func TestATaskIDNamesItsDriverAndAttempt(t *testing.T) {
 	for _, c := range []struct {
 		driver  string
 		attempt uint32
@@ -411,7 +411,7 @@ func TestTaskIDs(t *testing.T) {
 	}
 }
 
-func TestCommandsOfALaterReleaseAreTold(t *testing.T) {
+func TestCheckCommandRejectsOnlyUnknownCommands(t *testing.T) {
 	command := func(number uint32) []byte {
 		data, err := proto.Marshal(&fsmpb.Command{Number: number, RequestId: make([]byte, 16), TimeMs: 1})
 		if err != nil {

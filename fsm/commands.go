@@ -85,8 +85,8 @@ type handler struct {
 	apply func(*txn, proto.Message) *fsmpb.Result
 }
 
-// by returns the handler that calls apply.
-func by[M any, P interface {
+// handlerOf returns the handler that calls apply.
+func handlerOf[M any, P interface {
 	*M
 	proto.Message
 }](apply func(*txn, P) *fsmpb.Result) handler {
@@ -101,48 +101,48 @@ func by[M any, P interface {
 
 // commands is the table of all commands. Every node refuses unknown numbers in the same way.
 var commands = map[Number]command{
-	NumberSubmitDriver:   {"submit driver", 1, remembered, by(applySubmitDriver)},
-	NumberKillDriver:     {"kill driver", 1, remembered, by(applyKillDriver)},
-	NumberLaunchDrivers:  {"launch drivers", 1, idempotent, by(applyLaunchDrivers)},
-	NumberRejectDriver:   {"reject driver", 1, idempotent, by(applyRejectDriver)},
-	NumberRecordStatuses: {"record statuses", 1, idempotent, by(applyRecordStatuses)},
-	NumberSetPolicy:      {"set policy", 1, idempotent, by(applySetPolicy)},
-	NumberFrameworkEvent: {"framework event", 1, idempotent, by(applyFrameworkEvent)},
-	NumberUpsertNode:     {"upsert node", 1, idempotent, by(applyUpsertNode)},
-	NumberRemoveNode:     {"remove node", 1, idempotent, by(applyRemoveNode)},
-	NumberImportDriver:   {"import driver", 1, idempotent, by(applyImportDriver)},
-	NumberImportDrivers:  {"import drivers", 2, idempotent, by(applyImportDrivers)},
-	NumberRecordFailure:  {"record failure", 3, idempotent, by(applyRecordFailure)},
-	NumberCreateToken:    {"create token", 4, remembered, by(applyCreateToken)},
-	NumberRevokeToken:    {"revoke token", 4, remembered, by(applyRevokeToken)},
-	NumberRecordEvent:    {"record event", 4, remembered, by(applyRecordEvent)},
+	NumberSubmitDriver:   {"submit driver", 1, remembered, handlerOf(applySubmitDriver)},
+	NumberKillDriver:     {"kill driver", 1, remembered, handlerOf(applyKillDriver)},
+	NumberLaunchDrivers:  {"launch drivers", 1, idempotent, handlerOf(applyLaunchDrivers)},
+	NumberRejectDriver:   {"reject driver", 1, idempotent, handlerOf(applyRejectDriver)},
+	NumberRecordStatuses: {"record statuses", 1, idempotent, handlerOf(applyRecordStatuses)},
+	NumberSetPolicy:      {"set policy", 1, idempotent, handlerOf(applySetPolicy)},
+	NumberFrameworkEvent: {"framework event", 1, idempotent, handlerOf(applyFrameworkEvent)},
+	NumberUpsertNode:     {"upsert node", 1, idempotent, handlerOf(applyUpsertNode)},
+	NumberRemoveNode:     {"remove node", 1, idempotent, handlerOf(applyRemoveNode)},
+	NumberImportDriver:   {"import driver", 1, idempotent, handlerOf(applyImportDriver)},
+	NumberImportDrivers:  {"import drivers", 2, idempotent, handlerOf(applyImportDrivers)},
+	NumberRecordFailure:  {"record failure", 3, idempotent, handlerOf(applyRecordFailure)},
+	NumberCreateToken:    {"create token", 4, remembered, handlerOf(applyCreateToken)},
+	NumberRevokeToken:    {"revoke token", 4, remembered, handlerOf(applyRevokeToken)},
+	NumberRecordEvent:    {"record event", 4, remembered, handlerOf(applyRecordEvent)},
 
-	NumberSetSchedule:     {"set schedule", 6, remembered, by(applySetSchedule)},
-	NumberPauseSchedule:   {"pause schedule", 6, remembered, by(applyPauseSchedule)},
-	NumberDeleteSchedule:  {"delete schedule", 6, remembered, by(applyDeleteSchedule)},
-	NumberAdvanceSchedule: {"advance schedule", 6, idempotent, by(applyAdvanceSchedule)},
-	NumberRunSchedule:     {"run schedule", 6, remembered, by(applyRunSchedule)},
-	NumberCancelBackfill:  {"cancel backfill", 7, remembered, by(applyCancelBackfill)},
-	NumberGiveSchedule:    {"give schedule", 7, remembered, by(applyGiveSchedule)},
-	NumberSetQuota:        {"set quota", 6, remembered, by(applySetQuota)},
-	NumberExpireDrivers:   {"expire drivers", 6, idempotent, by(applyExpireDrivers)},
-	NumberConfirmLaunches: {"confirm launches", 8, idempotent, by(applyConfirmLaunches)},
+	NumberSetSchedule:     {"set schedule", 6, remembered, handlerOf(applySetSchedule)},
+	NumberPauseSchedule:   {"pause schedule", 6, remembered, handlerOf(applyPauseSchedule)},
+	NumberDeleteSchedule:  {"delete schedule", 6, remembered, handlerOf(applyDeleteSchedule)},
+	NumberAdvanceSchedule: {"advance schedule", 6, idempotent, handlerOf(applyAdvanceSchedule)},
+	NumberRunSchedule:     {"run schedule", 6, remembered, handlerOf(applyRunSchedule)},
+	NumberCancelBackfill:  {"cancel backfill", 7, remembered, handlerOf(applyCancelBackfill)},
+	NumberGiveSchedule:    {"give schedule", 7, remembered, handlerOf(applyGiveSchedule)},
+	NumberSetQuota:        {"set quota", 6, remembered, handlerOf(applySetQuota)},
+	NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
+	NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
 
-	NumberRegisterApp:            {"register app", 1, remembered, by(applyRegisterApp)},
-	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, by(applyAppFrameworkEvent)},
-	NumberSetTotals:              {"set totals", 1, remembered, by(applySetTotals)},
-	NumberLaunchExecutors:        {"launch executors", 1, idempotent, by(applyLaunchExecutors)},
-	NumberRecordExecutorStatuses: {"record executor statuses", 1, idempotent, by(applyRecordExecutorStatuses)},
-	NumberKillExecutors:          {"kill executors", 1, remembered, by(applyKillExecutors)},
-	NumberExcludeHost:            {"exclude host", 1, remembered, by(applyExcludeHost)},
-	NumberStopApp:                {"stop app", 1, remembered, by(applyStopApp)},
-	NumberHostApp:                {"host app", 2, remembered, by(applyHostApp)},
-	NumberKeepApp:                {"keep app", 2, idempotent, by(applyKeepApp)},
-	NumberExpireApp:              {"expire app", 2, idempotent, by(applyExpireApp)},
-	NumberAnnounceMaintenance:    {"announce maintenance", 4, idempotent, by(applyAnnounceMaintenance)},
+	NumberRegisterApp:            {"register app", 1, remembered, handlerOf(applyRegisterApp)},
+	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, handlerOf(applyAppFrameworkEvent)},
+	NumberSetTotals:              {"set totals", 1, remembered, handlerOf(applySetTotals)},
+	NumberLaunchExecutors:        {"launch executors", 1, idempotent, handlerOf(applyLaunchExecutors)},
+	NumberRecordExecutorStatuses: {"record executor statuses", 1, idempotent, handlerOf(applyRecordExecutorStatuses)},
+	NumberKillExecutors:          {"kill executors", 1, remembered, handlerOf(applyKillExecutors)},
+	NumberExcludeHost:            {"exclude host", 1, remembered, handlerOf(applyExcludeHost)},
+	NumberStopApp:                {"stop app", 1, remembered, handlerOf(applyStopApp)},
+	NumberHostApp:                {"host app", 2, remembered, handlerOf(applyHostApp)},
+	NumberKeepApp:                {"keep app", 2, idempotent, handlerOf(applyKeepApp)},
+	NumberExpireApp:              {"expire app", 2, idempotent, handlerOf(applyExpireApp)},
+	NumberAnnounceMaintenance:    {"announce maintenance", 4, idempotent, handlerOf(applyAnnounceMaintenance)},
 
-	NumberLaunchTasks:      {"launch tasks", 2, idempotent, by(applyLaunchTasks)},
-	NumberEndAgentExecutor: {"end agent executor", 2, idempotent, by(applyEndAgentExecutor)},
+	NumberLaunchTasks:      {"launch tasks", 2, idempotent, handlerOf(applyLaunchTasks)},
+	NumberEndAgentExecutor: {"end agent executor", 2, idempotent, handlerOf(applyEndAgentExecutor)},
 }
 
 // Name returns the command's name, for logs and metrics.

@@ -64,7 +64,7 @@ func TestTimeLimitsEndAttemptsAndWaits(t *testing.T) {
 }
 
 // Each attempt has the whole time.
-func TestARetriedAttemptHasItsTimeAgain(t *testing.T) {
+func TestARetryRestartsTheTimeLimit(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(limited(3000, 0, 0))
 	n.status(n.launch(id), TaskRunning)
@@ -82,7 +82,7 @@ func TestARetriedAttemptHasItsTimeAgain(t *testing.T) {
 	wantState(t, n.driver(id), DriverKilling)
 }
 
-func TestDriversAreKeptForATimeOfTheirOwn(t *testing.T) {
+func TestADriverIsKeptForItsOwnRetentionTime(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 2 })
 	kept := n.submit(limited(0, 0, 10_000))

@@ -39,10 +39,10 @@ const (
 
 // repeated returns the outcome of an earlier request with the same id, or nil.
 func (t *txn) repeated(c *fsmpb.Command) *fsmpb.Result {
-	was := t.earlier(RequestID(c.RequestId))
+	was := t.findRequest(RequestID(c.RequestId))
 	if was == nil && c.CommandSet >= commandset.OriginsSince && len(c.FormerId) == len(RequestID{}) {
 		// Other requests may have had the same former id.
-		was = t.earlier(RequestID(c.FormerId))
+		was = t.findRequest(RequestID(c.FormerId))
 		if was != nil && (was.keyed && !was.early || !was.matches(c)) {
 			was = nil
 		}
@@ -66,8 +66,8 @@ func (q *request) matches(c *fsmpb.Command) bool {
 	return q.number == Number(c.Number) && (q.fingerprint == 0 || c.Fingerprint == 0 || q.fingerprint == c.Fingerprint)
 }
 
-// earlier returns the request with this id, or nil.
-func (t *txn) earlier(id RequestID) *request {
+// findRequest returns the request with this id, or nil.
+func (t *txn) findRequest(id RequestID) *request {
 	if q, found := t.requests[id]; found {
 		return q
 	}
@@ -125,22 +125,22 @@ func (t *txn) remember(c *fsmpb.Command, r *fsmpb.Result) {
 		return // a refusal for something that can't exist; don't store it, so that the window's size stays bounded
 	}
 	if _, kept := t.origins[q.id]; !kept {
-		t.keep(q)
+		t.appendRequest(q)
 	}
 }
 
-// keep adds a request as the newest in its window.
-func (t *txn) keep(q *request) {
+// appendRequest adds a request as the newest in its window.
+func (t *txn) appendRequest(q *request) {
 	q.seq, q.keyed = t.scalars.nextReq, q.fingerprint != 0 && t.set >= commandset.OriginsSince
 	t.scalars.nextReq++
 	if q.keyed {
 		q.clockMs = t.scalars.clockMs
 	}
-	t.enterRequest(q)
+	t.indexRequest(q)
 	t.evict = true
 }
 
-func (t *txn) enterRequest(q *request) {
+func (t *txn) indexRequest(q *request) {
 	t.requests[q.id] = q
 	if q.keyed {
 		t.records.keyed.Set(q.seq, q)
@@ -190,7 +190,7 @@ func (t *txn) upgradeRequest(q *request) {
 	case q.fingerprint != 0:
 		later := *q // views may share q
 		later.early = true
-		t.keep(&later)
+		t.appendRequest(&later)
 	}
 }
 
@@ -198,7 +198,7 @@ func (t *txn) upgradeRequest(q *request) {
 func (t *txn) keepOrigin(o Origin, n Number, subject string) {
 	if o != (Origin{}) {
 		delete(t.origins, o.RequestID)
-		t.keep(o.request(n, subject))
+		t.appendRequest(o.request(n, subject))
 	}
 }
 

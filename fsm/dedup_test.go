@@ -36,7 +36,7 @@ func TestARepeatedRequestGetsTheFirstOutcome(t *testing.T) {
 			for range 3 {
 				n.now += 1000
 				s.TimeMs = n.now
-				n.untouched(func() {
+				n.wantUnchanged(func() {
 					again := n.stamped(c.number, s, c.body)
 					if !again.RepeatedRequest || first.RepeatedRequest || again.Code != first.Code ||
 						again.DriverId != first.DriverId || again.Message != first.Message {
@@ -48,13 +48,13 @@ func TestARepeatedRequestGetsTheFirstOutcome(t *testing.T) {
 	}
 }
 
-func TestARequestIDServesOneRequest(t *testing.T) {
+func TestARequestIDCannotBeReusedForAnotherRequest(t *testing.T) {
 	n := subscribed(t)
 	s := n.stamp()
 	s.Fingerprint = 7
 	submit, kill := &fsmpb.SubmitDriver{IdPrefix: "d-"}, &fsmpb.KillDriver{DriverId: "d-0001"}
 	wantCode(t, n.stamped(NumberSubmitDriver, s, submit).Code, CodeOK)
-	n.untouched(func() {
+	n.wantUnchanged(func() {
 		wantCode(t, n.stamped(NumberKillDriver, s, kill).Code, CodeRequestMismatch)
 		wantCode(t, n.stamped(NumberLaunchDrivers, s, &fsmpb.LaunchDrivers{}).Code, CodeRequestMismatch)
 		s.Fingerprint = 8
@@ -66,7 +66,7 @@ func TestARequestIDServesOneRequest(t *testing.T) {
 	})
 }
 
-func TestWhatIsRefusedForTheMomentMayBeAskedForAgain(t *testing.T) {
+func TestATemporarilyRefusedRequestCanBeRetried(t *testing.T) {
 	n := newNode(t)
 	s := Stamp{RequestID: RequestID{1}, TimeMs: startMs, Fingerprint: 1}
 	submit := &fsmpb.SubmitDriver{IdPrefix: "d-"}
@@ -83,7 +83,7 @@ func TestWhatIsRefusedForTheMomentMayBeAskedForAgain(t *testing.T) {
 	}
 }
 
-func TestOnlyRequestsFromOutsideTakeAPlaceInTheWindow(t *testing.T) {
+func TestOnlyClientRequestsEnterTheDeduplicationWindow(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil) // the driver remembers it
 	n.launch(id)
@@ -123,17 +123,17 @@ func TestTheWindowForgetsTheOldestRequests(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-// busy makes n forget all but the latest of the requests without a key.
-func (n *node) busy() {
+// overflowWindow makes n forget all but the latest of the requests without a key.
+func (n *node) overflowWindow() {
 	for range 2 * n.s.Policy().DedupWindow {
 		n.kill("nobody")
 		n.submit(nil)
 	}
 }
 
-// again repeats a request, and returns whether the driver or application is that of the
+// deduplicates repeats a request, and returns whether the driver or application is that of the
 // first time.
-func (n *node) again(number Number, s Stamp, body proto.Message, first *fsmpb.Result) bool {
+func (n *node) deduplicates(number Number, s Stamp, body proto.Message, first *fsmpb.Result) bool {
 	n.t.Helper()
 	checkInvariants(n.t, n.s)
 	n.s = restored(n.t, snapshot(n.t, n.s))
@@ -141,7 +141,7 @@ func (n *node) again(number Number, s Stamp, body proto.Message, first *fsmpb.Re
 	return r.RepeatedRequest && r.DriverId == first.DriverId && r.AppId == first.AppId && r.Code == first.Code && r.Message == first.Message
 }
 
-func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
+func TestARequestIsRememberedWhileItsDriverOrApplicationExists(t *testing.T) {
 	submit := &fsmpb.SubmitDriver{IdPrefix: "d-"}
 	for day, set := range map[string]uint32{"same": CommandVersion, "next": CommandVersion, "of an upgrade": commandset.OriginsSince - 1} {
 		t.Run(day, func(t *testing.T) {
@@ -155,11 +155,11 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 			ofApp.Fingerprint = 8
 			app := n.stamped(NumberHostApp, ofApp, hostedApp(""))
 			n.set = CommandVersion
-			n.busy()
-			if !n.again(NumberSubmitDriver, s, submit, first) {
+			n.overflowWindow()
+			if !n.deduplicates(NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started another driver")
 			}
-			if !n.again(NumberHostApp, ofApp, hostedApp(""), app) {
+			if !n.deduplicates(NumberHostApp, ofApp, hostedApp(""), app) {
 				t.Fatal("the repeated registration started another application")
 			}
 			n.status(n.launch(first.DriverId), TaskFinished)
@@ -167,8 +167,8 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 			if _, found := n.s.Driver(first.DriverId); found {
 				t.Fatal("the driver is still known, want it evicted")
 			}
-			n.busy()
-			if !n.again(NumberSubmitDriver, s, submit, first) {
+			n.overflowWindow()
+			if !n.deduplicates(NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started a driver that had finished")
 			}
 			withKeys := func(count int) {
@@ -178,7 +178,7 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 					n.stamped(NumberKillDriver, k, &fsmpb.KillDriver{DriverId: "nobody"})
 				}
 			}
-			if withKeys(2 * 6); !n.again(NumberSubmitDriver, s, submit, first) {
+			if withKeys(2 * 6); !n.deduplicates(NumberSubmitDriver, s, submit, first) {
 				t.Fatal("the repeated submission started a driver that had finished on the same day")
 			}
 			if day == "next" {
@@ -187,7 +187,7 @@ func TestARequestIsFoundForAsLongAsWhatItCreated(t *testing.T) {
 			} else {
 				withKeys(2 * 6)
 			}
-			if n.again(NumberSubmitDriver, s, submit, first) {
+			if n.deduplicates(NumberSubmitDriver, s, submit, first) {
 				t.Error("the request is still remembered, want it evicted from the window")
 			}
 		})
@@ -201,8 +201,8 @@ func TestAKillWithAKeyIsRememberedApartFromOtherRequests(t *testing.T) {
 	s := n.stamp()
 	s.Fingerprint = 1
 	first := n.stamped(NumberKillDriver, s, kill)
-	n.busy()
-	if !n.again(NumberKillDriver, s, kill, first) {
+	n.overflowWindow()
+	if !n.deduplicates(NumberKillDriver, s, kill, first) {
 		t.Errorf("the repeated kill has another outcome, want {%v}", first)
 	}
 }
@@ -218,10 +218,10 @@ func TestARequestIsFoundUnderItsFormerID(t *testing.T) {
 		first := n.stamped(NumberSubmitDriver, s, submit)
 		n.set = CommandVersion
 		if busy {
-			n.busy()
+			n.overflowWindow()
 		}
 		own := Stamp{RequestID: RequestID{2}, FormerID: RequestID{1}, TimeMs: startMs, Fingerprint: 7}
-		if !n.again(NumberSubmitDriver, own, submit, first) {
+		if !n.deduplicates(NumberSubmitDriver, own, submit, first) {
 			t.Error("the repeated submission started another driver")
 		}
 		own.Fingerprint = 8

@@ -94,7 +94,7 @@ func smallApps(n *node) {
 		name  string
 		state TaskState
 	}{{"starting", TaskStarting}, {"running", TaskRunning}, {"finished", TaskFinished}, {"failed", TaskFailed}, {"killed", TaskKilled}, {"lost", TaskLost}, {"dropped", TaskDropped}} {
-		n.execStatus("app", at[c.name], c.state, full13)
+		n.execStatus("app", at[c.name], c.state, fillStatus)
 	}
 	n.killExec("app", at["draining"])
 	n.ok(NumberAnnounceMaintenance, &fsmpb.AnnounceMaintenance{AppId: "app", Agents: []*fsmpb.Maintenance{{AgentId: "ar", StartMs: n.now + 1}}})
@@ -206,7 +206,7 @@ func TestStatusesMoveAnExecutor(t *testing.T) {
 	}
 }
 
-func TestAStatusOfAnExecutorThatIsOverCountsForNothing(t *testing.T) {
+func TestAStatusDoesNotChangeAnEndedExecutor(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 3)
 	task := n.executor(app, "a1")
@@ -257,7 +257,7 @@ func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 	if excluded("a1") {
 		t.Fatal("failures from before the exclusion count again")
 	}
-	t.Run("for good", func(t *testing.T) {
+	t.Run("without a timeout, until it is lifted", func(t *testing.T) {
 		n := newNode(t)
 		app := n.app("app", 10)
 		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: app, Name: "pi", MaxAgentFailures: 1})
@@ -275,9 +275,9 @@ func TestAnAgentIsExcludedAfterTwoFailuresUntilThatExpires(t *testing.T) {
 
 // An executor that ran for a long time fails for its own reasons, and failures
 // far apart are unrelated.
-func TestFailuresAreForgotten(t *testing.T) {
-	const long = failureMemoryMs
-	for name, story := range map[string]func(n *node, app string){
+func TestOutdatedFailuresDoNotExcludeAnAgent(t *testing.T) {
+	const long = failureWindowMs
+	for name, scenario := range map[string]func(n *node, app string){
 		"both ran for long": func(n *node, app string) {
 			first, second := n.executor(app, "a"), n.executor(app, "a")
 			n.execStatus(app, first, TaskRunning)
@@ -295,7 +295,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
 			app := n.app("app", 10)
-			story(n, app)
+			scenario(n, app)
 			if a, _ := n.s.App(app); a.Excluded("a", "", n.logMs()) != nil {
 				t.Errorf("exclusions %v, want agent a not excluded", a.Exclusions)
 			}
@@ -303,7 +303,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 	}
 }
 
-func TestExcludeHost(t *testing.T) {
+func TestHostsAndAgentsAreExcludedOnRequest(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 1)
 	exclude := func(c *fsmpb.ExcludeHost) Code {
@@ -333,7 +333,7 @@ func TestExcludeHost(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestNoExecutorIsLaunchedThatIsNotWanted(t *testing.T) {
+func TestInvalidOrSurplusExecutorLaunchesAreRefused(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 1)
 	try := func(l *fsmpb.ExecutorLaunch) Code {
@@ -401,7 +401,7 @@ func TestKillExecutorsIsAllOrNothing(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestStopDrainsAndTearDownEnds(t *testing.T) {
+func TestStopDrainsExecutorsAndTearDownEndsThem(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 3)
 	a, b := n.executor(app, "a1"), n.executor(app, "a2")
@@ -425,7 +425,7 @@ func TestStopDrainsAndTearDownEnds(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestTheFrameworkOfAnApplication(t *testing.T) {
+func TestRemovingAnApplicationsFrameworkLosesItsExecutorsAndAllowsAReset(t *testing.T) {
 	n := newNode(t)
 	app := n.app("app", 2)
 	task := n.executor(app, "a1")

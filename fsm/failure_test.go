@@ -38,7 +38,7 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 	wantEqual(t, "State", d.State, DriverRetrying)
 }
 
-func TestOnlyAnAttemptThatHasEndedTakesAFailure(t *testing.T) {
+func TestAFailureIsRecordedOnlyForAnEndedAttempt(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	task := n.launch(id)

@@ -41,7 +41,7 @@ func TestTheFrameworkIDIsNeverReplacedSilently(t *testing.T) {
 	wantCode(t, n.framework("no such event", "").Code, CodeIllegal)
 }
 
-func TestAFrameworkThatEndedRefusesSubmissionsAndNamesTheVerb(t *testing.T) {
+func TestAnEndedFrameworkRefusesSubmissionsAndSuggestsAReset(t *testing.T) {
 	for _, end := range []string{FrameworkRemove, FrameworkTearDown} {
 		t.Run(end, func(t *testing.T) {
 			n := subscribed(t)
@@ -62,13 +62,13 @@ func TestAFrameworkThatEndedRefusesSubmissionsAndNamesTheVerb(t *testing.T) {
 	}
 }
 
-func TestADisconnectedFrameworkTakesSubmissions(t *testing.T) {
+func TestADisconnectedFrameworkAcceptsSubmissions(t *testing.T) {
 	n := subscribed(t)
 	n.framework(FrameworkDisconnect, "")
 	n.submit(nil)
 }
 
-func TestAResetAbandonsWhatWasActive(t *testing.T) {
+func TestAFrameworkResetEndsActiveAttempts(t *testing.T) {
 	n := subscribed(t)
 	queued := n.submit(nil)
 	launching, running, killing := n.submit(nil), n.submit(nil), n.submit(supervised)
@@ -109,7 +109,7 @@ func TestAResetAbandonsWhatWasActive(t *testing.T) {
 	}
 }
 
-func TestTheMasterInUseIsKept(t *testing.T) {
+func TestASubscriptionRecordsTheNewMaster(t *testing.T) {
 	n := subscribed(t)
 	next := n.s.View().NextChange()
 	n.now++

@@ -43,7 +43,7 @@ func TestABackfillGivesWayToARunThatThenFindsNoRoom(t *testing.T) {
 }
 
 // Whatever happens to schedules in a full queue with limits, Apply returns, and no run is left behind.
-func TestSchedulesInAFullQueueWithLimits(t *testing.T) {
+func TestNoScheduleStallsInAFullQueueWithLimits(t *testing.T) {
 	for seed := range uint64(40) {
 		dice := rand.New(rand.NewPCG(seed, 0))
 		one := func(of ...string) string { return of[dice.IntN(len(of))] }

@@ -50,7 +50,7 @@ func smallHosted(n *node) {
 	n.ok(NumberExpireApp, &fsmpb.ExpireApp{AppId: "gone", Heard: 1, Reason: "its driver stayed away"})
 }
 
-func TestHostApp(t *testing.T) {
+func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
 	n := subscribed(t)
 	n.app("library", 1)
 	n.host("app")
@@ -104,7 +104,7 @@ func TestHostApp(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestTheClusterChoosesAnIdThatNobodyHas(t *testing.T) {
+func TestGeneratedApplicationIDsAreUnique(t *testing.T) {
 	n := newNode(t)
 	n.host("app-0002")
 	s := n.stamp()
@@ -119,7 +119,7 @@ func TestTheClusterChoosesAnIdThatNobodyHas(t *testing.T) {
 	}
 }
 
-func TestASignOfLifeWinsOverATearDownDecidedBefore(t *testing.T) {
+func TestAHeartbeatCancelsAPendingExpiry(t *testing.T) {
 	n := newNode(t)
 	a := n.host("app")
 	task := n.executor("app", "a1")
@@ -131,7 +131,7 @@ func TestASignOfLifeWinsOverATearDownDecidedBefore(t *testing.T) {
 	wantEqual(t, "Heard", b.Heard, a.Heard+1)
 	wantEqual(t, "HeardMs", b.HeardMs, a.HeardMs)
 	wantEqual(t, "Feed().Next()", n.s.Feed().Next(), feed)
-	n.untouched(func() { wantCode(t, n.do(NumberExpireApp, expire).Code, CodeConflict) })
+	n.wantUnchanged(func() { wantCode(t, n.do(NumberExpireApp, expire).Code, CodeConflict) })
 	n.wantExecutor("app", task, ExecutorLaunching)
 	expire.Heard++
 	n.ok(NumberExpireApp, expire)
@@ -139,17 +139,17 @@ func TestASignOfLifeWinsOverATearDownDecidedBefore(t *testing.T) {
 	wantEqual(t, "Stopped", b.Stopped, true)
 	wantEqual(t, "StopReason", b.StopReason, "away")
 	n.wantExecutor("app", task, ExecutorDraining)
-	n.untouched(func() {
+	n.wantUnchanged(func() {
 		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"}).Code, CodeTerminated)
 		wantCode(t, n.do(NumberExpireApp, expire).Code, CodeTerminated)
 		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "nobody"}).Code, CodeNotFound)
 	})
 	n.app("library", 1)
-	n.untouched(func() { wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "library"}).Code, CodeIllegal) })
+	n.wantUnchanged(func() { wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "library"}).Code, CodeIllegal) })
 	checkInvariants(t, n.s)
 }
 
-func TestHostedApplicationsThatAreOverAreForgottenInTime(t *testing.T) {
+func TestEndedHostedApplicationsAreEvictedByCountAndSize(t *testing.T) {
 	over := func(n *node, i int, size int) string {
 		body := hostedApp(fmt.Sprintf("app-%04d", i))
 		body.App.Spec = []byte(strings.Repeat("s", size))

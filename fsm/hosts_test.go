@@ -64,7 +64,7 @@ func TestMaintenanceIsAnnouncedToEachExecutorOfTheAgentOnce(t *testing.T) {
 	if e := n.wantExecutor("app", elsewhere, ExecutorLaunching); e.MaintenanceMs != 0 {
 		t.Errorf("an executor on another agent has MaintenanceMs %d, want 0", e.MaintenanceMs)
 	}
-	n.untouched(func() {
+	n.wantUnchanged(func() {
 		if code, _ := announce(-1); code != CodeMalformed {
 			t.Errorf("got %v, want %v", code, CodeMalformed)
 		}

@@ -20,7 +20,7 @@ func importOf(id string, state DriverState, attempt uint32) *fsmpb.ImportDriver 
 	return c
 }
 
-func TestAnImportedDriverGoesOnWhereItStood(t *testing.T) {
+func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 	n := newNode(t)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
 	for _, id := range []string{"q-1", "q-2", "q-3"} { // upstream's queue has no limit
@@ -112,7 +112,7 @@ func TestAClusterThatHadDriversImportsNone(t *testing.T) {
 	wantEqual(t, "ID", fw.ID, "")
 }
 
-func TestAnImportThatMakesNoSenseIsRefused(t *testing.T) {
+func TestAnInvalidImportIsRefused(t *testing.T) {
 	n := newNode(t)
 	for what, damage := range map[string]func(*fsmpb.ImportDriver){
 		"no framework":         func(c *fsmpb.ImportDriver) { c.FrameworkId = "" },
@@ -141,7 +141,7 @@ func TestAnImportThatMakesNoSenseIsRefused(t *testing.T) {
 	}
 }
 
-func TestDriversOfOneImportAreTakenOverInOrderWhateverBecomesOfOne(t *testing.T) {
+func TestABatchImportKeepsItsOrderAndSkipsInvalidDrivers(t *testing.T) {
 	n := newNode(t)
 	bad := importOf("bad", DriverFinished, 0)
 	batch := &fsmpb.ImportDrivers{Drivers: []*fsmpb.ImportDriver{

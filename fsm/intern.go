@@ -1,47 +1,47 @@
 package fsm
 
-// texts interns strings that many records share. This saves 0.3 KB per retained driver.
-type texts map[string]string
+// interner keeps one copy of strings that many records share. This saves 0.3 KB per retained driver.
+type interner map[string]string
 
-// maxKnownTexts is the maximum number of interned strings. When it is reached, the table is cleared, which
+// maxInterned is the maximum number of interned strings. When it is reached, the table is cleared, which
 // only costs some memory.
-const maxKnownTexts = 10_000
+const maxInterned = 10_000
 
-// one returns the interned copy of text.
-func (t texts) one(text string) string {
-	if known, found := t[text]; found {
+// intern returns the interned copy of text.
+func (in interner) intern(text string) string {
+	if known, found := in[text]; found {
 		return known
 	}
-	if len(t) >= maxKnownTexts {
-		clear(t)
+	if len(in) >= maxInterned {
+		clear(in)
 	}
-	t[text] = text
+	in[text] = text
 	return text
 }
 
 // ofDriver interns the strings of a new record.
-func (t texts) ofDriver(d *Driver) {
-	d.Name, d.MainClass, d.Queue, d.User = t.one(d.Name), t.one(d.MainClass), t.one(d.Queue), t.one(d.User)
+func (in interner) ofDriver(d *Driver) {
+	d.Name, d.MainClass, d.Queue, d.User = in.intern(d.Name), in.intern(d.MainClass), in.intern(d.Queue), in.intern(d.User)
 	if r := &d.Run; r.Schedule != "" {
-		r.Schedule, r.Cron, r.Timezone = t.one(r.Schedule), t.one(r.Cron), t.one(r.Timezone)
+		r.Schedule, r.Cron, r.Timezone = in.intern(r.Schedule), in.intern(r.Cron), in.intern(r.Timezone)
 	}
 	for _, a := range d.Attempts {
-		t.ofAttempt(d, a)
+		in.ofAttempt(d, a)
 	}
 }
 
-func (t texts) ofAttempt(d *Driver, a *Attempt) {
+func (in interner) ofAttempt(d *Driver, a *Attempt) {
 	if a.TaskID == d.ID {
 		a.TaskID = d.ID
 	}
-	a.AgentID, a.AgentHost = t.one(a.AgentID), t.one(a.AgentHost)
+	a.AgentID, a.AgentHost = in.intern(a.AgentID), in.intern(a.AgentHost)
 	if a.Last != nil {
-		t.ofStatus(a, a.Last)
+		in.ofStatus(a, a.Last)
 	}
 }
 
-func (t texts) ofStatus(a *Attempt, st *Status) {
-	st.TaskId, st.AgentId = a.TaskID, t.one(st.AgentId)
+func (in interner) ofStatus(a *Attempt, st *Status) {
+	st.TaskId, st.AgentId = a.TaskID, in.intern(st.AgentId)
 	if st.ExecutorId == a.TaskID {
 		st.ExecutorId = a.TaskID
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
-func (n *node) tell(what, about string) {
+func (n *node) recordEvent(what, about string) {
 	n.t.Helper()
 	n.ok(NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: what, Node: about}})
 }
@@ -24,7 +24,7 @@ func (n *node) journal() string {
 	return strings.Join(all, "; ")
 }
 
-func TestTheJournalTellsWhatCommandsDo(t *testing.T) {
+func TestCommandsAreRecordedInTheJournal(t *testing.T) {
 	n := newNode(t)
 	for _, c := range []struct {
 		do   func()
@@ -44,7 +44,7 @@ func TestTheJournalTellsWhatCommandsDo(t *testing.T) {
 		{func() { n.framework(FrameworkRemove, "fw") }, "framework removed 1"},
 		{func() { n.token("ci", RoleRead, 0) }, "token created ci root 1"},
 		{func() { n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci", User: "eve"}) }, "token revoked ci eve 1"},
-		{func() { n.tell(JournalLeaderElected, "n2") }, "leader elected n2 1"},
+		{func() { n.recordEvent(JournalLeaderElected, "n2") }, "leader elected n2 1"},
 		{func() { n.do(NumberRecordEvent, &fsmpb.RecordEvent{}) }, ""},
 	} {
 		before := n.journal()
@@ -61,15 +61,15 @@ func TestTheJournalTellsWhatCommandsDo(t *testing.T) {
 }
 
 // Neither a bulk operation nor a flapping node displaces the rest.
-func TestEventsThatAreAlikeShareAnEntry(t *testing.T) {
+func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1000 })
 	first := n.now
 	for range 300 {
 		n.now += 1000
 		n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: n.submit(nil), User: "ann"})
-		n.tell(JournalNodeUnhealthy, "n3")
-		n.tell(JournalNodeHealthy, "n3")
+		n.recordEvent(JournalNodeUnhealthy, "n3")
+		n.recordEvent(JournalNodeHealthy, "n3")
 	}
 	const all = "node healthy again n3 300; node unhealthy n3 300; driver killed driver-0300 ann 300; Mesos connected 1"
 	got := n.journal()
@@ -80,12 +80,12 @@ func TestEventsThatAreAlikeShareAnEntry(t *testing.T) {
 		return false
 	})
 	n.now += alikeWithinMs
-	n.tell(JournalNodeHealthy, "n3")
+	n.recordEvent(JournalNodeHealthy, "n3")
 	if got := n.journal(); got != "node healthy again n3 1; "+all {
 		t.Errorf("much later: %s, want %v", got, "node healthy again n3 1; "+all)
 	}
 	for i := range maxJournal {
-		n.tell(JournalNodeStarted, fmt.Sprint("m", i))
+		n.recordEvent(JournalNodeStarted, fmt.Sprint("m", i))
 	}
 	if got := n.journal(); strings.Count(got, ";") != maxJournal-1 || strings.Contains(got, "n3") {
 		t.Errorf("journal %q, want the latest %d events, without n3", got, maxJournal)

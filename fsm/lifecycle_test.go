@@ -111,7 +111,7 @@ func TestTerminalAndActiveStatesAgreeWithTheTable(t *testing.T) {
 	}
 }
 
-func TestListsOfALifecycleCanBeChangedByTheCaller(t *testing.T) {
+func TestALifecycleReturnsCopiesOfItsLists(t *testing.T) {
 	l := Lifecycles()[0]
 	l.States()[0], l.Events()[0] = "X", "X"
 	if l.States()[0] == "X" || l.Events()[0] == "X" {

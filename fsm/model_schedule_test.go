@@ -26,7 +26,7 @@ var (
 
 // Whatever happens to schedules in a short queue with quotas, Apply returns, keeps the limits, and neither
 // loses nor repeats a run. A node that starts from a snapshot has the same indexes, results and state.
-func TestSchedulesKeepTheirRulesWhateverTheLogHolds(t *testing.T) {
+func TestSchedulesKeepTheirRulesForAnyLog(t *testing.T) {
 	var applying atomic.Pointer[trial]
 	defer stopEndlessLoops(&applying)()
 	reached := map[string]int{}
@@ -42,7 +42,7 @@ func TestSchedulesKeepTheirRulesWhateverTheLogHolds(t *testing.T) {
 	}
 	for _, what := range want {
 		if reached[what] == 0 {
-			t.Errorf("no log has reached %q; add it to the commands that crowd draws", what)
+			t.Errorf("no log has reached %q; add it to the commands that workload draws", what)
 		}
 	}
 	t.Log(reached)
@@ -80,33 +80,33 @@ func stopEndlessLoops(applying *atomic.Pointer[trial]) (stop func()) {
 // trial applies one log and checks each entry.
 type trial struct {
 	*testing.T
-	seed    uint64
-	crowd   *crowd
-	index   atomic.Uint64
-	number  Number
-	body    proto.Message
-	slots   map[Run]bool   // the regular runs so far
-	reached map[string]int // commands and notable situations, of all trials
+	seed     uint64
+	workload *workload
+	index    atomic.Uint64
+	number   Number
+	body     proto.Message
+	slots    map[Run]bool   // the regular runs so far
+	reached  map[string]int // commands and notable situations, of all trials
 
 	hadQuotas bool
 }
 
 func newTrial(t *testing.T, seed uint64, reached map[string]int) *trial {
 	dice := rand.New(rand.NewPCG(seed, 0))
-	c := &crowd{entries: entries{now: startMs}, pick: func(_ string, n int) int { return dice.IntN(n) }}
+	c := &workload{entries: entries{now: startMs}, pick: func(_ string, n int) int { return dice.IntN(n) }}
 	if c.oneIn(3) {
 		c.upgrade = dice.Uint64N(150)
 	}
 	if c.oneIn(2) {
 		c.linger = dice.Uint64N(150)
 	}
-	return &trial{T: t, seed: seed, crowd: c, slots: map[Run]bool{}, reached: reached}
+	return &trial{T: t, seed: seed, workload: c, slots: map[Run]bool{}, reached: reached}
 }
 
 func (m *trial) Fatalf(format string, args ...any) {
 	m.Helper()
 	m.T.Fatalf("-model.seed=%d, entry %d of command set %d, %s {%v}: %s",
-		m.seed, m.index.Load(), m.crowd.set(), m.number.Name(), m.body, fmt.Sprintf(format, args...))
+		m.seed, m.index.Load(), m.workload.set(), m.number.Name(), m.body, fmt.Sprintf(format, args...))
 }
 
 func (m *trial) reach(what string, did bool) {
@@ -117,7 +117,7 @@ func (m *trial) reach(what string, did bool) {
 
 func (m *trial) run(applying *atomic.Pointer[trial]) {
 	applying.Store(m)
-	c, h := m.crowd, newHistory(m)
+	c, h := m.workload, newHistory(m)
 	first, late := New(), New()
 	for range 200 {
 		index, before, st := m.index.Add(1), first.View(), c.stamp(c.pick)
@@ -201,7 +201,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 		m.reach(row.name, proto.MessageName(body) == proto.MessageName(m.body) && (accepted || !frequent))
 	}
 	if c, is := m.body.(*fsmpb.SubmitDriver); is && (accepted && Code(r.Code) == CodeOK || Code(r.Code) == CodeQueueFull) {
-		if room := hasRoom(before, m.crowd.set(), c); room != accepted {
+		if room := hasRoom(before, m.workload.set(), c); room != accepted {
 			m.Fatalf("the outcome is %s, but room in the queue is %v", Code(r.Code), room)
 		}
 	}
@@ -276,7 +276,7 @@ func (m *trial) checkLaunch(before, after *View, d *Driver) {
 	}
 	for _, a := range d.Accounts() {
 		q, u := after.QuotaOf(a), after.Usage(a)
-		if q == nil || m.crowd.set() < commandset.SharingSince {
+		if q == nil || m.workload.set() < commandset.SharingSince {
 			continue
 		}
 		if q.Paused || q.Running > 0 && u.Running > int(q.Running) || d.Cores > 0 && (q.Cores > 0 && u.Cores > q.Cores || q.TotalCores > 0 && u.TotalCores > q.TotalCores) {
@@ -347,11 +347,11 @@ func (m *trial) checkProgress(v *View, s *Schedule) {
 	if s.Blocked && hasRoom(v, v.scalars.set, s.Driver) {
 		m.Fatalf("the queue has room for a blocked schedule: %+v", s)
 	}
-	if m.crowd.upgrade == 0 {
+	if m.workload.upgrade == 0 {
 		m.checkGivingWay(v, s)
 	}
 	// Before command set 7, a change to OverlapAllow takes effect only with the next run.
-	if len(unheldRuns(v, s)) > 0 && (s.Overlap != OverlapAllow || m.crowd.upgrade > 0) {
+	if len(unheldRuns(v, s)) > 0 && (s.Overlap != OverlapAllow || m.workload.upgrade > 0) {
 		return
 	}
 	ms, kind := s.firstWaiting()

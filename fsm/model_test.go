@@ -105,14 +105,14 @@ type history struct {
 	t       fataler
 	next    map[[2]string]string
 	number  uint64                 // of the next change
-	stands  map[uint64]DriverState // by Seq
+	states  map[uint64]DriverState // by Seq
 	tasks   map[string]uint64      // task id → Seq of its driver
 	drivers map[string]uint64      // driver id → Seq
 }
 
 func newHistory(t fataler) *history {
 	_, _, next := goldenTable(driverTable)
-	return &history{t: t, next: next, number: 1, stands: map[uint64]DriverState{}, tasks: map[string]uint64{}, drivers: map[string]uint64{}}
+	return &history{t: t, next: next, number: 1, states: map[uint64]DriverState{}, tasks: map[string]uint64{}, drivers: map[string]uint64{}}
 }
 
 // follow checks and returns the changes of the latest entry.
@@ -139,10 +139,10 @@ func (h *history) follow(s *State) []Change {
 
 func (h *history) driver(c Change) {
 	d := c.Driver
-	if was := h.stands[d.Seq]; string(was) != c.From || d.ID != c.ID || string(d.State) != c.To {
+	if was := h.states[d.Seq]; string(was) != c.From || d.ID != c.ID || string(d.State) != c.To {
 		h.t.Fatalf("the change says %s: %s → %s, want %s: %s → %s", c.ID, c.From, c.To, d.ID, was, d.State)
 	}
-	h.stands[d.Seq] = d.State
+	h.states[d.Seq] = d.State
 	if c.Event == "submit" || c.Event == EventImport {
 		if _, again := h.drivers[d.ID]; again {
 			h.t.Fatalf("driver id %s is given twice", d.ID)
@@ -306,7 +306,7 @@ func (e *entries) driver(s *State, pick func(string, int) int) *Driver {
 
 // The same log always leads to the same bytes: applied from the start, from a
 // snapshot, or while others read. Every step keeps the invariants.
-func TestEveryNodeComesToTheSameStateWhateverTheLogHolds(t *testing.T) {
+func TestEveryNodeReachesTheSameStateForAnyLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		first, read := New(), New()
 		var late *State

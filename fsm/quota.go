@@ -43,7 +43,7 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	case !found && t.records.quotas.Len() >= maxQuotas:
 		return refuse(CodeConflict, "there are %d quotas already; delete some first", maxQuotas)
-	case found && same(old, q):
+	case found && sameQuota(old, q):
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	case limits:
 		t.records.quotas.Set(key, q)
@@ -56,8 +56,8 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	return ok()
 }
 
-// same reports whether two quotas have the same limits and note.
-func same(a, b *Quota) bool {
+// sameQuota reports whether two quotas have the same limits and note.
+func sameQuota(a, b *Quota) bool {
 	return a.Running == b.Running && a.Cores == b.Cores && a.TotalCores == b.TotalCores && a.TotalMemMib == b.TotalMemMib &&
 		a.Paused == b.Paused && a.Note == b.Note
 }

@@ -40,14 +40,14 @@ func PrepareRestore(r io.Reader) (*View, error) {
 		next.NextNumber += executorsSkipped
 		s.records.apps.Set(next.ID, &next)
 	}
-	s.doubtSchedules()
-	s.doubtDrivers()
+	s.markSchedulesRestored()
+	s.markDriversUnconfirmed()
 	return s.View(), nil
 }
 
-// doubtDrivers marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been
-// launched again under the same id, after the restore of an older archive. Like doubtSchedules, this needs no gate.
-func (s *State) doubtDrivers() {
+// markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been
+// launched again under the same id, after the restore of an older archive. Like markSchedulesRestored, this needs no gate.
+func (s *State) markDriversUnconfirmed() {
 	t := &txn{State: s}
 	s.View().After(0, func(d *Driver) bool {
 		if d.State.Terminal() {

@@ -44,7 +44,7 @@ func TestNoDriverGetsAnIDFromBeforeTheRestore(t *testing.T) {
 	}
 }
 
-func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
+func TestARestoredStateAdoptsTasksLaunchedAfterTheBackup(t *testing.T) {
 	n := subscribed(t)
 	running, queued, failing := n.submit(nil), n.submit(nil), n.submit(supervised)
 	n.status(n.launch(running), TaskRunning)
@@ -57,7 +57,7 @@ func TestARestoredStateLearnsWhatMesosRuns(t *testing.T) {
 
 	n = newNode(t)
 	n.framework(FrameworkSubscribe, "before")
-	n.tell(JournalSnapshotSaved, "")
+	n.recordEvent(JournalSnapshotSaved, "")
 	n.restore(archive)
 	fw := n.s.Framework()
 	wantEqual(t, "ID", fw.ID, "fw")

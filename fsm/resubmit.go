@@ -39,9 +39,9 @@ func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 // maxResubmissions limits how many successive resubmissions one entry follows.
 const maxResubmissions = 1000
 
-// takeOver makes the new driver d the only one of its job that has not been resubmitted, so that a selection of
+// linkResubmission makes the new driver d the only one of its job that has not been resubmitted, so that a selection of
 // failed drivers finds each job once. repeats is the driver that the request named, if any.
-func (t *txn) takeOver(d *Driver, repeats string) {
+func (t *txn) linkResubmission(d *Driver, repeats string) {
 	if old, found := t.records.driver(repeats); found {
 		d.ResubmissionOf = old.ID
 		if latest := t.latestResubmission(old); latest != old {

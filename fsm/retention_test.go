@@ -37,7 +37,7 @@ func TestFinishedDriversAreKeptUpToTheLimit(t *testing.T) {
 	}
 }
 
-func TestALowerLimitDropsDownToItAtOnce(t *testing.T) {
+func TestLoweringTheRetentionLimitEvictsDriversAtOnce(t *testing.T) {
 	n := subscribed(t)
 	n.finish(50)
 	waiting := n.submit(nil)
@@ -88,7 +88,7 @@ func TestAMuchShorterWindowOfRequestsIsReachedInSteps(t *testing.T) {
 }
 
 // One finished driver beyond a large limit doesn't delete thousands.
-func TestALargeLimitIsKeptByFewAtATime(t *testing.T) {
+func TestALargeHistoryIsTrimmedInBoundedBatches(t *testing.T) {
 	n := subscribed(t)
 	const limit = 20 * forgetAtOnce
 	n.policy(func(p *Policy) { p.RetainedDrivers = limit })

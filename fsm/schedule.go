@@ -208,10 +208,10 @@ func (t *txn) setSchedule(s *Schedule) {
 	t.records.schedules.Set(s.Name, s)
 }
 
-// doubtSchedules marks schedules as restored from an archive. Their pending runs may have happened since the
+// markSchedulesRestored marks schedules as restored from an archive. Their pending runs may have happened since the
 // archive was made, so an operator decides whether to start them. This needs no gate, because a restore is refused
 // until all members run the same release.
-func (s *State) doubtSchedules() {
+func (s *State) markSchedulesRestored() {
 	t := &txn{State: s}
 	for _, old := range s.View().allSchedules() {
 		next := *old

@@ -128,7 +128,7 @@ func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 	wantEqual(t, "Waiting", c.Waiting, 1)
 }
 
-func TestWhatHappensAtATimeWhileARunIsNotOver(t *testing.T) {
+func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 	type outcome struct {
 		runs            []DriverState
 		skipped         uint64
@@ -169,7 +169,7 @@ func TestWhatHappensAtATimeWhileARunIsNotOver(t *testing.T) {
 }
 
 // A retrying driver is not over either.
-func TestARetryingRunIsNotOver(t *testing.T) {
+func TestARetryingRunCountsAsAnOverlap(t *testing.T) {
 	n := subscribed(t)
 	c := newSchedule("s", OverlapForbid)
 	c.Driver.Supervise = true
@@ -278,7 +278,7 @@ func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
 }
 
 // Neither other people's drivers nor those of other schedules are forgotten for a frequent one.
-func TestASchedulesKeepsItsOwnRuns(t *testing.T) {
+func TestAScheduleKeepsItsOwnRuns(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 2 })
 	other := n.in(DriverFinished, false)
@@ -308,7 +308,7 @@ func TestASchedulesKeepsItsOwnRuns(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestRunsForOtherTimes(t *testing.T) {
+func TestRequestedTimesRunOneAfterAnother(t *testing.T) {
 	n := subscribed(t)
 	n.scheduled("s", OverlapForbid)
 	ask := func(times ...int64) *fsmpb.Result {
@@ -330,7 +330,7 @@ func TestRunsForOtherTimes(t *testing.T) {
 }
 
 // An archive does not know which runs have happened since it was made.
-func TestAfterARestoreAnOperatorDecides(t *testing.T) {
+func TestAnUncertainTimeDoesNotRunAutomaticallyAfterARestore(t *testing.T) {
 	n := subscribed(t)
 	n.scheduled("s", OverlapForbid)
 	archive, err := PrepareRestore(strings.NewReader(string(snapshot(t, n.s))))
@@ -357,7 +357,7 @@ func TestAfterARestoreAnOperatorDecides(t *testing.T) {
 	}
 }
 
-func TestWrongSchedulesAreRefused(t *testing.T) {
+func TestInvalidSchedulesAreRefused(t *testing.T) {
 	n := subscribed(t)
 	for what, edit := range map[string]func(*fsmpb.Schedule){
 		"no name":       func(c *fsmpb.Schedule) { c.Name = "" },
@@ -428,7 +428,7 @@ func TestNoTimeHasTwoRuns(t *testing.T) {
 }
 
 // Runs that are kept do not use up the room for new ones.
-func TestAScheduleGoesOnWithAllTheRunsThatItKeeps(t *testing.T) {
+func TestAScheduleWithAFullHistoryStillStartsRuns(t *testing.T) {
 	n := subscribed(t)
 	c := newSchedule("s", OverlapForbid)
 	c.Keep = MaxRuns

@@ -165,7 +165,7 @@ func (s *State) Restore(r io.Reader) error {
 	if restored.scalars.fromArchive {
 		restored.scalars.continueFrom(&s.scalars)
 	}
-	s.records, s.requests, s.origins, s.texts, s.scalars = restored.records, restored.requests, restored.origins, restored.texts, restored.scalars
+	s.records, s.requests, s.origins, s.interner, s.scalars = restored.records, restored.requests, restored.origins, restored.interner, restored.scalars
 	s.feed.restart(s.scalars.nextChange)
 	s.mu.Unlock()
 	return nil
@@ -209,17 +209,17 @@ func readSnapshot(r *summingReader) (*State, error) {
 			if _, taken := tx.records.driver(d.ID); taken {
 				return fail("driver %q is listed twice", d.ID)
 			}
-			tx.texts.ofDriver(d)
+			tx.interner.ofDriver(d)
 			if why := invalidDriver(d, &tx.scalars); why != "" {
 				return fail("driver %q: %s", d.ID, why)
 			}
-			tx.enter(d)
+			tx.indexDriver(d)
 		case *fsmpb.Record_Request:
 			if len(k.Request.Id) != len(RequestID{}) {
 				return fail("record %d: no request id", n)
 			}
 			q := requestFromPB(k.Request)
-			tx.enterRequest(q)
+			tx.indexRequest(q)
 			tx.scalars.nextReq = max(tx.scalars.nextReq, q.seq+1)
 		case *fsmpb.Record_Node:
 			tx.records.nodes.Set(k.Node.Id, k.Node)
@@ -254,7 +254,7 @@ func readSnapshot(r *summingReader) (*State, error) {
 			if why := tx.records.invalidExecutor(e); why != "" {
 				return fail("executor %d of %q: %s", e.Number, e.AppID, why)
 			}
-			tx.enterExecutor(e)
+			tx.indexExecutor(e)
 		default:
 			return fail("record %d has an unknown kind", n)
 		}

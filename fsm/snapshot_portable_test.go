@@ -42,7 +42,7 @@ func beyondOldLimits(t *testing.T, set uint32) *State {
 }
 
 // stretch sets a random field of a command to an extreme value. It finds new fields by itself.
-func (c *crowd) stretch(m protoreflect.Message) {
+func (c *workload) stretch(m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	if fields.Len() == 0 {
 		return
@@ -82,7 +82,7 @@ func richStates(t *testing.T, logs uint64, visit func(name string, s *State)) {
 	visit("beyond the old limits", beyondOldLimits(t, CommandVersion))
 	for seed := *modelSeed; seed < *modelSeed+logs; seed++ {
 		m, s := newTrial(t, seed, map[string]int{}), New()
-		for c := m.crowd; c.count < 600; {
+		for c := m.workload; c.count < 600; {
 			st := c.stamp(c.pick)
 			number, body := c.command(s)
 			// Earlier sets accept nonsense that no node has ever proposed, and cannot be changed.

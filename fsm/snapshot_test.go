@@ -23,7 +23,7 @@ func small(t testing.TB) *node {
 	n := newNode(t)
 	n.keep = true
 	last := &Status{State: int32(TaskFailed)}
-	full13(last)
+	fillStatus(last)
 	n.ok(NumberImportDriver, &fsmpb.ImportDriver{
 		FrameworkId: "fw", State: string(DriverRetrying), Attempt: 2, TaskId: "imported-retry-2", AgentId: "a", AgentHost: "h", AppId: "fw-imported",
 		LaunchedMs: 43, Retries: 3, WaitS: 4, NotBeforeMs: 4300, Last: last,
@@ -59,14 +59,14 @@ func small(t testing.TB) *node {
 	keyed.Fingerprint, keyed.FormerID = 1, RequestID{1}
 	n.stamped(NumberKillDriver, keyed, &fsmpb.KillDriver{DriverId: at["killed"]})
 	for s, state := range map[string]TaskState{"running": TaskRunning} {
-		n.status(n.launch(at[s]), state, full13)
+		n.status(n.launch(at[s]), state, fillStatus)
 	}
 	for _, c := range []struct {
 		name  string
 		state TaskState
 	}{{"retrying", TaskFailed}, {"finished", TaskFinished}, {"failed", TaskFailed}, {"lost", TaskLost}, {"error", TaskError}, {"dropped", TaskDropped}} {
 		n.now += 3
-		n.status(n.launch(at[c.name]), c.state, full13)
+		n.status(n.launch(at[c.name]), c.state, fillStatus)
 	}
 	n.ok(NumberConfirmLaunches, &fsmpb.ConfirmLaunches{Launches: []*fsmpb.Launch{{TaskId: n.launch(at["launching"])}}})
 	n.launch(at["killing"])
@@ -87,8 +87,8 @@ func small(t testing.TB) *node {
 	return n
 }
 
-// full13 sets every field of a status.
-func full13(st *Status) {
+// fillStatus sets every field of a status.
+func fillStatus(st *Status) {
 	st.Message, st.Source, st.HasSource, st.Reason, st.HasReason = "why", 2, true, 1, true
 	st.AgentId, st.ExecutorId, st.Timestamp, st.Uuid = "a", "e", 12.5, []byte{1, 2, 3}
 	st.HasHealthy, st.Healthy = true, true
@@ -138,7 +138,7 @@ func recordsOf(s *State) map[string]int {
 func oneOfEach(t testing.TB) *node {
 	n := subscribed(t)
 	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1"}})
-	n.status(n.launch(n.submit(nil)), TaskRunning, full13)
+	n.status(n.launch(n.submit(nil)), TaskRunning, fillStatus)
 	n.app("app", 1)
 	n.executor("app", "a")
 	return n

@@ -188,7 +188,7 @@ type State struct {
 	records  trees
 	requests map[RequestID]*request // the requests in reqOrder and keyed, by id; only Apply uses it
 	origins  map[RequestID]uint64   // the Seq of the driver that a request created; only Apply uses it
-	texts    texts
+	interner interner
 	changes  []Change      // reused for the changes of each entry
 	command  fsmpb.Command // reused for each entry
 	scalars  scalars
@@ -201,7 +201,7 @@ func New() *State {
 		records:  newTrees(),
 		requests: make(map[RequestID]*request),
 		origins:  make(map[RequestID]uint64),
-		texts:    make(texts),
+		interner: make(interner),
 		scalars:  freshScalars(),
 		feed:     newFeed(),
 	}

@@ -68,9 +68,9 @@ func (s TaskState) known() bool { return s >= TaskStarting && s <= TaskUnknown }
 // sourceExecutor is Mesos' SOURCE_EXECUTOR.
 const sourceExecutor = 2
 
-// gaveUp reports whether a task ended before it started the driver. Executors never send TASK_DROPPED, so
+// bootstrapFailed reports whether a task ended before it started the driver. Executors never send TASK_DROPPED, so
 // this status means that the leader substituted it for the executor's TASK_FAILED.
-func gaveUp(st *Status) bool {
+func bootstrapFailed(st *Status) bool {
 	return TaskState(st.State) == TaskDropped && st.HasSource && st.Source == sourceExecutor
 }
 

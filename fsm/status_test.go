@@ -158,7 +158,7 @@ func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
 	}
 }
 
-func TestAStatusOfNoKnownAttempt(t *testing.T) {
+func TestAStatusOfAnUnknownAttemptKillsOnlyALiveTask(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	for _, c := range []struct {
@@ -211,7 +211,7 @@ func TestARepeatedStatusIsADuplicate(t *testing.T) {
 	wantCode(t, n.status(old, TaskRunning).Code, CodeStale) // without a uuid it comes from reconciliation and is never a duplicate
 }
 
-func TestBackOffSeries(t *testing.T) {
+func TestTheBackOffDoublesUpToItsLimit(t *testing.T) {
 	for _, c := range []struct {
 		max  int32
 		want string
@@ -266,7 +266,7 @@ func TestRetriesEndAtTheLimit(t *testing.T) {
 			}
 		})
 	}
-	t.Run("a negative limit of the driver is none", func(t *testing.T) {
+	t.Run("a negative limit means unlimited retries", func(t *testing.T) {
 		n := subscribed(t)
 		n.policy(func(p *Policy) { p.MaxRetries = 1 })
 		id := n.submit(func(s *fsmpb.SubmitDriver) { s.Supervise, s.MaxRetries = true, -1 })
@@ -277,7 +277,7 @@ func TestRetriesEndAtTheLimit(t *testing.T) {
 	})
 }
 
-func TestALongHealthyRunStartsTheSeriesAgain(t *testing.T) {
+func TestALongHealthyRunResetsTheBackOff(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.BackoffResetMs, p.MaxRetries = 60_000, 3 })
 	id := n.submit(supervised)
@@ -304,7 +304,7 @@ func TestALongHealthyRunStartsTheSeriesAgain(t *testing.T) {
 	}
 }
 
-func TestRetryOnNamesTheTaskStates(t *testing.T) {
+func TestOnlyTaskStatesInRetryOnAreRetried(t *testing.T) {
 	for name, state := range taskStates {
 		if retryStates&(1<<uint(state)) == 0 {
 			continue
@@ -355,7 +355,7 @@ func TestDroppedLaunchesBackOffAndKeepTheirPlace(t *testing.T) {
 	}
 }
 
-func TestAnUnreachableDriverThatIsWaitedForGoesOn(t *testing.T) {
+func TestAnUnreachableDriverKeepsRunningIfThePolicyIsToWait(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.WaitForUnreachable = true })
 	id := n.submit(supervised)
@@ -371,7 +371,7 @@ func TestAnUnreachableDriverThatIsWaitedForGoesOn(t *testing.T) {
 	wantState(t, n.driver(id), DriverRetrying)
 }
 
-func TestTheReasonOfAnEndIsThatEnds(t *testing.T) {
+func TestAnEndedDriverHasTheReasonOfItsFinalStatus(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(supervised)
 	n.launch(id)
@@ -385,7 +385,7 @@ func TestTheReasonOfAnEndIsThatEnds(t *testing.T) {
 	}
 }
 
-func TestALongMessageIsCutInsideNoCharacter(t *testing.T) {
+func TestALongMessageIsTruncatedBetweenCharacters(t *testing.T) {
 	n := subscribed(t)
 	id := n.submit(nil)
 	task := n.launch(id)

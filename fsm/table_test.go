@@ -46,7 +46,7 @@ func wantRefusal[S, E comparable](t *testing.T, table *fsm.Table[S, E], state S,
 	}
 }
 
-func TestTableOfStrings(t *testing.T) {
+func TestTableOfStringsAllowsOnlyDeclaredTransitions(t *testing.T) {
 	table := fsm.MustDeclare("door", "closed", doors())
 	wantNext(t, table, "closed", "open", "open")
 	wantNext(t, table, "open", "close", "closed")
@@ -61,7 +61,7 @@ func TestTableOfStrings(t *testing.T) {
 	}
 }
 
-func TestTableOfIntegers(t *testing.T) {
+func TestTableOfIntegersAllowsOnlyDeclaredTransitions(t *testing.T) {
 	table := fsm.MustDeclare("lift", 0, []fsm.Transition[level, int]{{From: []level{0}, On: 0, To: -1}, {From: []level{-1}, On: 1, To: 0}})
 	wantNext(t, table, 0, 0, -1)
 	wantNext(t, table, -1, 1, 0)

@@ -51,7 +51,7 @@ func (n *node) everyTask() {
 	app := n.tasksApp("fine")
 	for i, s := range []TaskState{TaskStaging, TaskStarting, TaskRunning, TaskFinished, TaskFailed, TaskKilled, TaskLost, TaskDropped} {
 		n.now += 5
-		n.execStatus(app, n.task(app, fmt.Sprintf("a%d", i%3), uint64(3*i)), s, full13)
+		n.execStatus(app, n.task(app, fmt.Sprintf("a%d", i%3), uint64(3*i)), s, fillStatus)
 	}
 	n.killExec(app, "3", "6")
 	n.task(app, "gone", 100)
@@ -120,7 +120,7 @@ func TestTheFirstTaskOnAnAgentStartsItsExecutor(t *testing.T) {
 	checkInvariants(t, n.s)
 }
 
-func TestNoTaskIsLaunchedThatCannotBe(t *testing.T) {
+func TestInvalidTaskLaunchesAreRefused(t *testing.T) {
 	n := newNode(t)
 	app := n.tasksApp("app")
 	for _, l := range []*fsmpb.ExecutorLaunch{

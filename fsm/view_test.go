@@ -138,7 +138,7 @@ func TestRetriesAndFinishedDriversAreVisitedInOrder(t *testing.T) {
 	}
 }
 
-func TestFeedGivesWhatIsAskedFor(t *testing.T) {
+func TestFeedReturnsTheRequestedRange(t *testing.T) {
 	n := subscribed(t) // change 1
 	for range 9 {
 		n.submit(nil)
@@ -166,7 +166,7 @@ func TestFeedGivesWhatIsAskedFor(t *testing.T) {
 	}
 }
 
-func TestFeedForgetsTheOldestAndSaysSo(t *testing.T) {
+func TestFeedReportsEvictedChangesAsLost(t *testing.T) {
 	n := subscribed(t)
 	n.policy(func(p *Policy) { p.MaxDrivers = 1 << 30 }) // changes 1 and 2
 	f := n.s.Feed()

@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-func TestTheTimeOfTheLogIsThatOfItsFirstLeader(t *testing.T) {
+func TestLogTimeContinuesFromTheFirstLeadersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := func(ahead time.Duration) Machine {
 			return Machine{State: fsm.New(), Clock: NewClock(func() time.Time { return time.Now().Add(ahead) })}

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-func TestWhichArchivesMayReplaceTheState(t *testing.T) {
+func TestAForeignArchiveReplacesOnlyAnEmptyState(t *testing.T) {
 	state := func(framework string, drivers int) *fsm.State {
 		s := fsm.New()
 		apply := func(n fsm.Number, body proto.Message) {

@@ -10,22 +10,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
-// crowd draws commands for a few schedules and users that compete for a short queue, mixed with all other
+// workload draws commands for a few schedules and users that compete for a short queue, mixed with all other
 // commands.
-type crowd struct {
+type workload struct {
 	entries
 	pick  func(string, int) int
 	ticks []*fsmpb.AdvanceSchedule // all so far, for a former leader to repeat
 	slot  int64                    // the latest regular time of any schedule
 }
 
-func oneOf[T any](c *crowd, of ...T) T { return of[c.pick("one", len(of))] }
+func oneOf[T any](c *workload, of ...T) T { return of[c.pick("one", len(of))] }
 
-func (c *crowd) oneIn(n int) bool { return c.pick("chance", n) == 0 }
+func (c *workload) oneIn(n int) bool { return c.pick("chance", n) == 0 }
 
-func (c *crowd) user() string { return oneOf(c, "ann", "bob", "eve") }
+func (c *workload) user() string { return oneOf(c, "ann", "bob", "eve") }
 
-func (c *crowd) command(s *State) (Number, proto.Message) {
+func (c *workload) command(s *State) (Number, proto.Message) {
 	v := s.View()
 	switch state := s.Framework().State; {
 	case c.count == 1 && c.oneIn(8):
@@ -57,14 +57,14 @@ func (c *crowd) command(s *State) (Number, proto.Message) {
 	return c.app(s, c.pick)
 }
 
-func (c *crowd) policy() *Policy {
+func (c *workload) policy() *Policy {
 	return &Policy{
 		MaxDrivers: oneOf[int32](c, 1, 1, 2, 2, 3, 5), MaxDriversCountsLaunched: c.oneIn(10), RetainedDrivers: 5, MaxRetries: 2,
 		RetryWaitMaxS: 60, DedupWindow: 2, QueuePriorities: []*fsmpb.QueuePriority{{Queue: "batch", Priority: oneOf(c, -1.0, 1)}},
 	}
 }
 
-func (c *crowd) submission() *fsmpb.SubmitDriver {
+func (c *workload) submission() *fsmpb.SubmitDriver {
 	d := &fsmpb.SubmitDriver{
 		IdPrefix: "d-", User: c.user(), Queue: oneOf(c, "", "", "batch"), Cores: oneOf(c, 1.0, 1, 2), MemMib: 1024,
 		Supervise: c.oneIn(5), Spec: []byte{oneOf[byte](c, 1, 2)},
@@ -79,7 +79,7 @@ func (c *crowd) submission() *fsmpb.SubmitDriver {
 }
 
 // operate draws a change of the limits or the tokens.
-func (c *crowd) operate() (Number, proto.Message) {
+func (c *workload) operate() (Number, proto.Message) {
 	switch user := c.user(); c.pick("operate", 10) {
 	case 0:
 		return NumberSetPolicy, c.policy()
@@ -94,7 +94,7 @@ func (c *crowd) operate() (Number, proto.Message) {
 }
 
 // work draws a step in the life of a driver, which may be a run.
-func (c *crowd) work(v *View) (Number, proto.Message) {
+func (c *workload) work(v *View) (Number, proto.Message) {
 	from := func(indexes ...func(func(*Driver) bool)) *Driver {
 		var all []*Driver
 		for _, scan := range indexes {
@@ -132,7 +132,7 @@ func (c *crowd) work(v *View) (Number, proto.Message) {
 }
 
 // schedule draws a command for a schedule. No regular time is requested twice, except by a repeated tick.
-func (c *crowd) schedule(v *View) (Number, proto.Message) {
+func (c *workload) schedule(v *View) (Number, proto.Message) {
 	name := oneOf(c, "a", "a", "b", "b", "c")
 	s, found := v.records.schedules.Get(name)
 	if !found {
