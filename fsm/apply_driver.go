@@ -42,8 +42,7 @@ func (t *txn) submit(c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
 	}
 	t.interner.ofDriver(d)
 	t.scalars.nextSeq = seq + 1
-	t.indexDriver(d)
-	t.changed(d, "submit", "", "")
+	t.addDriver(d, "submit", "")
 	return &fsmpb.Result{DriverId: id}
 }
 
@@ -194,9 +193,10 @@ func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
 		next.NotBeforeMs, next.DueMs = 0, 0
 		t.scalars.nextFinish++
 	}
-	t.replace(d, next)
 	if d.State != next.State {
-		t.changed(next, event, d.State, taskID)
+		t.updateDriver(d, next, Change{Event: event, TaskID: taskID, Reason: next.Reason})
+	} else {
+		t.updateSilently(d, next)
 	}
 	switch {
 	case !next.scheduled():
@@ -207,55 +207,6 @@ func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
 		t.startRuns(next.Run.Schedule)
 	}
 	return nil
-}
-
-// replace replaces a record in every index that contains it.
-func (t *txn) replace(old, next *Driver) {
-	t.unindexDriver(old, next.State)
-	t.indexDriver(next)
-}
-
-func (t *txn) indexDriver(d *Driver) {
-	t.records.bySeq.Set(d.Seq, d)
-	t.indexOrigin(d.Origin, d.Seq)
-	if numberIn(d.ID) != d.Seq {
-		t.records.foreign.Set(d.ID, d)
-	}
-	switch {
-	case d.State == DriverQueued:
-		t.records.enqueue(d)
-	case d.State == DriverRetrying:
-		t.records.retrying.Set(d)
-	case d.State.Active():
-		if _, replaced := t.records.active.Set(d.ID, d); !replaced {
-			t.records.charge(d.Accounts(), d.Usage(), 1)
-		}
-	case d.scheduled():
-		t.records.endedRuns.Set(d.FinishSeq, d)
-	case d.hasRetention():
-		t.records.kept.Set(d.FinishSeq, d)
-	default:
-		t.records.finished.Set(d.FinishSeq, d)
-	}
-	if d.Deadline() != 0 {
-		t.records.deadlines.Set(d)
-	}
-}
-
-// unindexDriver removes d from the index for its state, unless its next version will overwrite it there.
-func (t *txn) unindexDriver(d *Driver, next DriverState) {
-	if d.Deadline() != 0 {
-		t.records.deadlines.Delete(d)
-	}
-	switch {
-	case d.State == DriverQueued:
-		t.records.dequeue(d)
-	case d.State == DriverRetrying:
-		t.records.retrying.Delete(d)
-	case d.State.Active() && !next.Active():
-		t.records.active.Delete(d.ID)
-		t.records.charge(d.Accounts(), d.Usage(), -1)
-	}
 }
 
 // forgetAtOnce is the maximum number of records that one entry deletes: Apply
@@ -294,17 +245,4 @@ func (t *txn) forget(d *Driver) {
 	t.records.bySeq.Delete(d.Seq)
 	t.records.foreign.Delete(d.ID)
 	t.keepOrigin(d.Origin, NumberSubmitDriver, d.ID)
-}
-
-func (t *txn) changed(d *Driver, event string, from DriverState, taskID string) {
-	t.emit(Change{
-		Kind: ChangeDriver, ID: d.ID, Event: event, From: string(from), To: string(d.State),
-		TaskID: taskID, Reason: d.Reason, Driver: d,
-	})
-}
-
-func (t *txn) emit(c Change) {
-	c.Number, c.Index, c.TimeMs = t.scalars.nextChange, t.index, t.timeMs
-	t.scalars.nextChange++
-	t.changes = append(t.changes, c)
 }

@@ -37,11 +37,7 @@ func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
 	next := *d
 	next.Attempts = d.withAttempt(i, &explained)
 	forgetFailure(next.Attempts)
-	t.replace(d, &next)
-	t.emit(Change{
-		Kind: ChangeDriver, ID: d.ID, Event: EventExplained, From: string(d.State), To: string(d.State),
-		TaskID: c.TaskId, Reason: explained.Failure.Reason, Driver: &next,
-	})
+	t.updateDriver(d, &next, Change{Event: EventExplained, TaskID: c.TaskId, Reason: explained.Failure.Reason})
 	return &fsmpb.Result{DriverId: d.ID}
 }
 

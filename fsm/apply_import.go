@@ -63,8 +63,7 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 	}
 	d := t.imported(c)
 	t.scalars.nextSeq++
-	t.indexDriver(d)
-	t.changed(d, EventImport, "", c.TaskId)
+	t.addDriver(d, EventImport, c.TaskId)
 	return CodeOK, ""
 }
 

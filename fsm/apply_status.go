@@ -47,12 +47,12 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 	next := *d
 	next.Attempts = d.withAttempt(i, t.attemptAfter(a, st, current))
 	if !current {
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive(), DriverId: d.ID}
 	}
 	event := t.eventOf(d, a, st)
 	if event == "" {
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 		return &fsmpb.StatusResult{DriverId: d.ID}
 	}
 	t.prepare(&next, a, event, st)

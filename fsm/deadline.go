@@ -72,7 +72,7 @@ func (t *txn) expire(d *Driver) {
 	if t.set >= commandset.ScheduleRunsSince {
 		next := *d
 		next.TimedOut = true
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 	}
 	applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: reason})
 }

@@ -181,7 +181,7 @@ func (t *txn) upgradeRequest(q *request) {
 	case q.code == CodeOK && q.number == NumberSubmitDriver && isDriver:
 		next := *d
 		next.Origin = origin
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 	case q.code == CodeOK && q.number == NumberHostApp && isApp:
 		next := *a
 		next.Origin = origin

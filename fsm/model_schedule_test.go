@@ -123,7 +123,7 @@ func (m *trial) run(applying *atomic.Pointer[trial]) {
 		index, before, st := m.index.Add(1), first.View(), c.stamp(c.pick)
 		m.number, m.body = c.command(first)
 		data := c.encode(m, m.number, st, m.body)
-		out := first.Apply(index, data)
+		out := applyAndCheckEvents(m, first, index, data)
 		if !bytes.Equal(out, late.Apply(index, data)) {
 			m.Fatalf("a restored state has a different result")
 		}

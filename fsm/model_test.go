@@ -324,7 +324,7 @@ func TestEveryNodeReachesTheSameStateForAnyLog(t *testing.T) {
 					&fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw-a"})
 			}
 			index := uint64(i + 1)
-			out := first.Apply(index, data)
+			out := applyAndCheckEvents(t, first, index, data)
 			if !bytes.Equal(out, read.Apply(index, data)) || late != nil && !bytes.Equal(out, late.Apply(index, data)) {
 				t.Fatalf("entry %d has another result in a state that is read or restored, want %x everywhere", index, out)
 			}

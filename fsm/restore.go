@@ -60,7 +60,7 @@ func (s *State) markDriversUnconfirmed() {
 			a.Restored = true
 			next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
 		}
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 		return true
 	})
 }
@@ -119,7 +119,7 @@ func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
 			a.FrameworkID, a.SecretHash = l.FrameworkId, l.SecretHash
 		}
 		next.Attempts, next.Unconfirmed = d.withAttempt(len(d.Attempts)-1, &a), false
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 	}
 	return ok()
 }

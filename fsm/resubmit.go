@@ -81,7 +81,7 @@ func (t *txn) latestResubmission(d *Driver) *Driver {
 func (t *txn) markResubmitted(old, as *Driver) {
 	next := *old
 	next.ResubmittedAs = as.ID
-	t.replace(old, &next)
+	t.updateSilently(old, &next)
 }
 
 // trimOriginal makes room in a full history for a resubmission that has ended, by deleting the driver that it

@@ -134,9 +134,10 @@ func (t *txn) startRuns(name string) (first string) {
 func (t *txn) setHeld(d *Driver, held bool) {
 	next := *d
 	next.Run.Held, next.WaitingMs, next.ChangedMs = held, t.clockMs, t.timeMs
-	t.replace(d, &next)
-	if !held {
-		t.changed(&next, EventRelease, d.State, "")
+	if held {
+		t.updateSilently(d, &next)
+	} else {
+		t.updateDriver(d, &next, Change{Event: EventRelease, Reason: next.Reason})
 	}
 }
 
@@ -299,7 +300,7 @@ func (t *txn) detach(d *Driver) {
 	t.records.endedRuns.Delete(d.FinishSeq)
 	if t.set < commandset.ScheduleRunsSince {
 		next.Run = Run{}
-		t.replace(d, &next)
+		t.updateSilently(d, &next)
 		return
 	}
 	if d.State.Terminal() {
@@ -311,7 +312,7 @@ func (t *txn) detach(d *Driver) {
 	}
 	next.Run.Detached = true
 	next.TimeLimits = &TimeLimits{RunMs: d.TimeLimits.GetRunMs(), QueueMs: d.TimeLimits.GetQueueMs(), KeepMs: detachedKeepMs}
-	t.replace(d, &next)
+	t.updateSilently(d, &next)
 	if next.Run.Held { // its turn would never come
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: "its schedule was deleted before it started"})
 	}

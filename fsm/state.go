@@ -249,6 +249,13 @@ type txn struct {
 // logMs returns the log time of this entry or, if it has none, its timestamp.
 func (t *txn) logMs() int64 { return cmp.Or(t.clockMs, t.timeMs) }
 
+// emit numbers a change, which the feed gets when the entry has been applied.
+func (t *txn) emit(c Change) {
+	c.Number, c.Index, c.TimeMs = t.scalars.nextChange, t.index, t.timeMs
+	t.scalars.nextChange++
+	t.changes = append(t.changes, c)
+}
+
 // decoding drops unknown fields. Kept as raw bytes, they would be state of
 // unbounded size that nothing here can read.
 var decoding = proto.UnmarshalOptions{DiscardUnknown: true}
