@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
 // fixtures are the command sets of the releases, and the current one. Each has a folder in testdata. Never
@@ -147,6 +149,22 @@ func replayFixture(t *testing.T, set int) {
 	}
 	if SnapshotVersion == 1 && !bytes.Equal(snapshot(t, s), fixture(t, set, "snapshot.bin")) {
 		t.Error("the log gives another snapshot than it did, under the same version of the format")
+	}
+}
+
+func TestCommandsAreEncodedAsInAReleasedLog(t *testing.T) {
+	for i, want := range unframe(t, fixture(t, 7, "log.bin")) {
+		var c fsmpb.Command
+		if err := decoding.Unmarshal(want, &c); err != nil {
+			t.Fatal(err)
+		}
+		stamp := Stamp{RequestID: RequestID(c.RequestId), TimeMs: c.TimeMs, Fingerprint: c.Fingerprint}
+		copy(stamp.FormerID[:], c.FormerId)
+		body, _ := commands[Number(c.Number)].body(c.Body)
+		got, err := Encode(Number(c.Number), stamp, body)
+		if got = StampClock(got, c.ClockMs, c.CommandSet); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("entry %d: got %x, %v\nwant %x", i+1, got, err, want)
+		}
 	}
 }
 
