@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -33,7 +34,10 @@ func TestSpecKeepsEveryField(t *testing.T) {
 	fill.Written(t, stored, "")
 }
 
-func TestSpecHasTheBytesOfProtobuf(t *testing.T) {
+// Protobuf does not promise that its encoding stays the same, so this guards upgrades of that module.
+func TestRandomSpecsHaveTheirReleasedBytes(t *testing.T) {
+	const released = "e75006843f5a84ec2d555a4b084f85120b48cf210953b157bd73901dbc763212" // from the EncodeSpec of 0.4.0
+	all := sha256.New()
 	random := rand.New(rand.NewPCG(1, 2))
 	text := func() string { return strings.Repeat("x", random.IntN(2)*random.IntN(200)) }
 	number := func() int64 { return random.Int64N(3) - 1 }
@@ -55,6 +59,10 @@ func TestSpecHasTheBytesOfProtobuf(t *testing.T) {
 		if got, err := EncodeSpec(d); err != nil || string(got) != string(data) {
 			t.Fatalf("%v: got %x, %v\nwant %x", want, got, err, data)
 		}
+		all.Write(data)
+	}
+	if got := fmt.Sprintf("%x", all.Sum(nil)); got != released {
+		t.Errorf("the specifications have the hash %s, want %s", got, released)
 	}
 }
 

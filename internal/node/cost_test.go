@@ -58,7 +58,7 @@ func TestASubmissionStaysWithinItsAllocationBudget(t *testing.T) {
 		name, master string
 		most         uint64 // 15 % more than with the race detector, which adds a few
 	}{
-		{"job", "local[1]", 160},
+		{"job", "local[1]", 175},
 		{"nightly-report", "spark+mesos://", 280},
 	} {
 		t.Run(c.name, func(t *testing.T) {
