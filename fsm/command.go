@@ -27,8 +27,8 @@ type Stamp struct {
 
 // Encode returns a log entry with a command.
 func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
-	// Encode the fsmpb.Command by hand to avoid copying the body. The field order differs from protobuf's and
-	// must not change, because these bytes are stored.
+	// These bytes are stored, and the generated code would write others: it puts FormerID after the body, and
+	// omits an empty body.
 	size := proto.Size(body)
 	b := make([]byte, 0, commandHead+size)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.VarintType), uint64(n))
@@ -46,41 +46,6 @@ func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
 		return nil, fmt.Errorf("encode %s: %w", n.Name(), err)
 	}
 	return b, nil
-}
-
-// decodeCommand decodes data into the empty c and reports whether it is valid. To avoid copying the body, c
-// refers to data.
-func decodeCommand(data []byte, c *fsmpb.Command) bool {
-	for rest := data; len(rest) > 0; {
-		tag, n := uint64(rest[0]), -1
-		rest = rest[1:]
-		var v uint64
-		switch tag {
-		case 1<<3 | uint64(protowire.VarintType):
-			v, n = protowire.ConsumeVarint(rest)
-			c.Number = uint32(v)
-		case 2<<3 | uint64(protowire.BytesType):
-			c.RequestId, n = protowire.ConsumeBytes(rest)
-		case 3<<3 | uint64(protowire.VarintType):
-			v, n = protowire.ConsumeVarint(rest)
-			c.TimeMs = int64(v)
-		case 4<<3 | uint64(protowire.Fixed64Type):
-			c.Fingerprint, n = protowire.ConsumeFixed64(rest)
-		case 5<<3 | uint64(protowire.BytesType):
-			c.Body, n = protowire.ConsumeBytes(rest)
-		case 6<<3 | uint64(protowire.VarintType):
-			v, n = protowire.ConsumeVarint(rest)
-			c.ClockMs = int64(v)
-		case 7<<3 | uint64(protowire.VarintType):
-			v, n = protowire.ConsumeVarint(rest)
-			c.CommandSet = uint32(v)
-		}
-		if n < 0 { // protobuf decides about everything else
-			return decoding.Unmarshal(data, c) == nil
-		}
-		rest = rest[n:]
-	}
-	return true
 }
 
 // commandHead is an upper bound for the size of everything before a command's body.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -430,23 +429,6 @@ func TestCheckCommandRejectsOnlyUnknownCommands(t *testing.T) {
 	for _, garbage := range [][]byte{nil, {0xff}, []byte("hello"), {8}} {
 		if err := CheckCommand(garbage); err != nil {
 			t.Errorf("CheckCommand(%q) = %v, want nil", garbage, err)
-		}
-	}
-}
-
-func TestDecodeCommandAgreesWithProtobuf(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 20000 {
-		stamp := Stamp{RequestID: RequestID{1}, TimeMs: 1 << 40, Fingerprint: random.Uint64N(2), FormerID: RequestID{byte(random.IntN(2))}}
-		data, _ := Encode(NumberKillDriver, stamp, &fsmpb.KillDriver{DriverId: "d"})
-		data = StampClock(data, 1<<41, CommandVersion)
-		for range random.IntN(3) {
-			data[random.IntN(len(data))] = byte(random.IntN(256))
-		}
-		data = append(data, data[:random.IntN(2)*random.IntN(len(data))]...) // repeated and truncated fields
-		got, want := new(fsmpb.Command), new(fsmpb.Command)
-		if valid := decodeCommand(data, got); valid != (decoding.Unmarshal(data, want) == nil) || valid && !proto.Equal(got, want) {
-			t.Fatalf("%x: got %v (valid: %t), want %v", data, got, valid, want)
 		}
 	}
 }

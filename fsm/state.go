@@ -266,7 +266,7 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	}
 	c := &t.command
 	defer c.Reset()
-	if !decodeCommand(data, c) {
+	if decoding.Unmarshal(data, c) != nil {
 		return refuse(CodeMalformed, "log entry is not a command")
 	}
 	row, known := commands[Number(c.Number)]
