@@ -17,14 +17,7 @@ const (
 	fieldOffersOffer     = 1
 	fieldOfferResource   = 5
 	fieldOfferAttribute  = 7
-	fieldOfferURL        = 8
 	fieldOfferAllocation = 10
-	fieldURLScheme       = 1
-	fieldURLAddress      = 2
-	fieldURLPath         = 3
-	fieldAddressHostname = 1
-	fieldAddressIP       = 2
-	fieldAddressPort     = 3
 )
 
 // decoder returns the function that reads the next event of a stream.
@@ -141,10 +134,6 @@ func (d *offerDecoder) decode(data []byte, o *mesos.Offer) bool {
 			ok = o.AllocationInfo == nil
 			o.AllocationInfo = d.allocation.decode(value)
 			ok = ok && o.AllocationInfo != nil
-		case number == fieldOfferURL:
-			ok = o.URL == nil
-			o.URL = decodeURL(value)
-			ok = ok && o.URL != nil
 		default:
 			d.own = append(d.own, data[:len(data)-len(rest)]...)
 		}
@@ -154,35 +143,6 @@ func (d *offerDecoder) decode(data []byte, o *mesos.Offer) bool {
 		data = rest
 	}
 	return o.Unmarshal(d.own) == nil // keeps the fields that are set already
-}
-
-// decodeURL decodes an agent's URL with two allocations instead of eight. It returns nil if data is invalid.
-func decodeURL(data []byte) *mesos.URL {
-	n1, scheme, rest := nextField(data)
-	n2, address, rest := nextField(rest)
-	n3, path, rest := nextField(rest)
-	n4, hostname, address := nextField(address)
-	n5, ip, address := nextField(address)
-	n6, port, address := nextInteger(address)
-	usual := [...]protowire.Number{fieldURLScheme, fieldURLAddress, fieldURLPath, fieldAddressHostname, fieldAddressIP, fieldAddressPort}
-	if [...]protowire.Number{n1, n2, n3, n4, n5, n6} != usual || len(rest)+len(address) > 0 {
-		if u := new(mesos.URL); u.Unmarshal(data) == nil {
-			return u
-		}
-		return nil
-	}
-	text := string(scheme) + string(path) + string(hostname) + string(ip)
-	cut := func(part []byte) (s string) {
-		s, text = text[:len(part)], text[len(part):]
-		return s
-	}
-	u := new(struct {
-		mesos.URL
-		path, hostname, ip string
-	})
-	u.Scheme, u.path, u.hostname, u.ip = cut(scheme), cut(path), cut(hostname), cut(ip)
-	u.Path, u.Address = &u.path, mesos.Address{Hostname: &u.hostname, IP: &u.ip, Port: int32(port)}
-	return &u.URL
 }
 
 type message[T any] interface {
