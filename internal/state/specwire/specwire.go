@@ -1,4 +1,4 @@
-// Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest and
+// Package specwire reads a property of a stored submission, an encoded specpb.Spec, without decoding the rest and
 // without allocating. It is pure.
 package specwire
 
@@ -24,22 +24,6 @@ func Property(spec []byte, key string) (value []byte, ok bool) {
 		spec = spec[size:]
 	}
 	return nil, true
-}
-
-// AppendSettings appends spec without its name, program, arguments and environment, and without the property
-// omit. It returns nil if spec is malformed.
-func AppendSettings(to, spec []byte, omit string) []byte {
-	for len(spec) > 0 {
-		number, content, size := next(spec)
-		if size < 0 {
-			return nil
-		}
-		if number > propertiesField || number == propertiesField && string(first(content, keyField)) != omit {
-			to = append(to, spec[:size]...)
-		}
-		spec = spec[size:]
-	}
-	return to
 }
 
 // first returns the content of the first field with this number, or nil.

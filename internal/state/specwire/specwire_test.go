@@ -1,7 +1,6 @@
 package specwire
 
 import (
-	"bytes"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -42,7 +41,7 @@ func randomSpec(r *rand.Rand) *specpb.Spec {
 }
 
 // Specs are read whole, and cut short.
-func TestReadersAgreeWithTheDecoder(t *testing.T) {
+func TestPropertyAgreesWithTheDecoder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		data, key := encode(t, randomSpec(r)), texts[r.IntN(len(texts))]
@@ -51,7 +50,7 @@ func TestReadersAgreeWithTheDecoder(t *testing.T) {
 		}
 		var s specpb.Spec
 		if proto.Unmarshal(data, &s) != nil {
-			if _, ok := Property(data, "missing"); ok || AppendSettings([]byte("x"), data, key) != nil {
+			if _, ok := Property(data, "missing"); ok {
 				t.Fatalf("%q is accepted", data)
 			}
 			continue
@@ -64,19 +63,13 @@ func TestReadersAgreeWithTheDecoder(t *testing.T) {
 		if got, ok := Property(data, key); !ok || string(got) != want {
 			t.Fatalf("property %q of %v: got %q, %v, want %q", key, &s, got, ok, want)
 		}
-		s.Name, s.AppResource, s.MainClass, s.Args, s.Environment = "", "", "", nil, nil
-		s.Properties = slices.DeleteFunc(s.Properties, hasKey)
-		if got, want := AppendSettings([]byte("x"), data, key), append([]byte("x"), encode(t, &s)...); !bytes.Equal(got, want) {
-			t.Fatalf("settings of %q without %q: got %q, want %q", data, key, got, want)
-		}
 	}
 }
 
-func TestReadersDoNotAllocate(t *testing.T) {
+func TestPropertyDoesNotAllocate(t *testing.T) {
 	long := texts[len(texts)-1]
 	data := encode(t, &specpb.Spec{Properties: slices.Repeat([]*specpb.KeyValue{{Key: long, Value: long}}, 100)})
-	to := make([]byte, 0, len(data))
-	if n := testing.AllocsPerRun(5, func() { Property(data, "a"); AppendSettings(to, data, "a") }); n > 0 {
+	if n := testing.AllocsPerRun(5, func() { Property(data, "a") }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
