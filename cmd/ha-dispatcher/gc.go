@@ -18,8 +18,8 @@ const enoughGarbage = 300 << 20
 
 // gcPercent returns the GOGC value for a live heap of this size, in bytes. Under
 // load, a small heap would otherwise be collected many times a second. For a
-// larger heap, time matters more than memory, so GOGC approaches 200. This saves a
-// fifth of the CPU time per submission. For the largest, it falls back to 100.
+// larger heap, time matters more than memory, so GOGC approaches 200. For the
+// largest, it falls back to 100.
 func gcPercent(live uint64) int {
 	live = max(live, 1<<20)
 	garbage := max(leastGarbage, 2*live-min(2*live, leastGarbage))
