@@ -16,6 +16,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Jar is the plug-in, a jar file.
@@ -31,10 +32,15 @@ const (
 // Driver returns a gzip-compressed jar with only the classes that a driver needs. Compressing the jar
 // as a whole makes it smaller than Jar, because its classes have much in common.
 func Driver() ([]byte, error) {
+	jar, err := driver()
+	return bytes.Clone(jar), err
+}
+
+var driver = sync.OnceValues(func() ([]byte, error) {
 	return gzipped(func(class string) bool {
 		return !strings.HasPrefix(class, executorClasses) && !strings.HasPrefix(class, bootstrapClasses)
 	})
-}
+})
 
 // TaskExecutor returns a jar with the executor for fine-grained mode, in the same form; see
 // backend.Context.

@@ -61,7 +61,7 @@ func (p *Pages) page(name string, build func(*pageRequest) (any, error)) http.Ha
 			status, use, body, v.title = why.Status, "problem", why, http.StatusText(why.Status)
 		}
 		var out bytes.Buffer
-		if err := templates[use].ExecuteTemplate(&out, "layout", v.frame(use, body)); err != nil {
+		if err := templates()[use].ExecuteTemplate(&out, "layout", v.frame(use, body)); err != nil {
 			p.cfg.Logger.Error("a page could not be rendered", "page", use, "error", err)
 			http.Error(w, "the page could not be rendered; see the log of this node", http.StatusInternalServerError)
 			return

@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"io/fs"
 	"net/http"
+	"sync"
 )
 
 //go:embed templates/*.html
@@ -16,8 +17,8 @@ var templateFiles embed.FS
 var staticFiles embed.FS
 
 // templates maps the name of each page to its template, which includes the
-// layout.
-var templates = func() map[string]*template.Template {
+// layout. They are parsed on first use, so that client commands start faster.
+var templates = sync.OnceValue(func() map[string]*template.Template {
 	layout := template.Must(template.New("").Funcs(template.FuncMap{
 		"grouped": func(n any) string {
 			switch n := n.(type) {
@@ -37,7 +38,7 @@ var templates = func() map[string]*template.Template {
 		pages[name] = template.Must(page.ParseFS(templateFiles, "templates/"+name+".html"))
 	}
 	return pages
-}()
+})
 
 // columns are the classes of the columns of lines.
 var columns = [...]string{"state", "id", "name", "detail", "resources", "since"}
