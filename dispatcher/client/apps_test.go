@@ -44,7 +44,7 @@ func TestApplicationCallsUseTheirRoutesAndIdempotencyKeys(t *testing.T) {
 		},
 	} {
 		if err := ask(); err != nil {
-			t.Errorf("%s: %v", want, err)
+			t.Errorf("the request %s failed: %v", want, err)
 		}
 		all := s.requests()
 		r := all[len(all)-1]

@@ -24,7 +24,7 @@ func get[T any](t *testing.T, s http.Handler, path string) T {
 		t.Fatalf("%s: got %d %s, want 200", path, w.Code, w.Body)
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &v); err != nil {
-		t.Fatalf("%s: %v", path, err)
+		t.Fatalf("decode the response to %s: %v", path, err)
 	}
 	return v
 }

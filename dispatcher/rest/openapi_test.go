@@ -140,7 +140,7 @@ func TestOpenAPIExamplesAreAccepted(t *testing.T) {
 	example := func(path, method string) string {
 		content := doc.Paths.Find(path).GetOperation(method).RequestBody.Value.Content.Get("application/json")
 		if err := content.Schema.Value.VisitJSON(content.Example); err != nil {
-			t.Errorf("%s %s: %v", method, path, err)
+			t.Errorf("the example of %s %s does not match its schema: %v", method, path, err)
 		}
 		raw, _ := json.Marshal(content.Example)
 		return string(raw)

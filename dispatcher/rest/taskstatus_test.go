@@ -24,7 +24,7 @@ func parseStatusText(t *testing.T, text string) *fsm.Status {
 		if value[0] == '"' {
 			plain, err := strconv.Unquote(strings.ReplaceAll(value, `\'`, `'`))
 			if err != nil {
-				t.Fatalf("%s: %v", value, err)
+				t.Fatalf("unquote %s: %v", value, err)
 			}
 			value = plain
 		}
