@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -93,22 +94,23 @@ func (c *Cluster[T]) Applied() {
 func (c *Cluster[T]) Same() {
 	c.t.Helper()
 	c.Try("equal states", func(ctx context.Context) error {
-		var first bytes.Buffer
-		var at raftstore.ArchiveMeta
 		running := c.Running()
+		// Snapshots rest most of the time, so take them all at once.
+		states, metas, errs := make([]bytes.Buffer, len(running)), make([]raftstore.ArchiveMeta, len(running)), make([]error, len(running))
+		var wg sync.WaitGroup
 		for i, n := range running {
-			var state bytes.Buffer
-			meta, err := n.snapshot(ctx, &state)
-			switch {
+			wg.Go(func() { metas[i], errs[i] = n.snapshot(ctx, &states[i]) })
+		}
+		wg.Wait()
+		for i, n := range running {
+			switch at, meta, err := metas[0], metas[i], errs[i]; {
 			case errors.Is(err, raftstore.ErrDataLoss):
 				c.t.Fatal(n.ID+": ", err)
 			case err != nil:
 				return fmt.Errorf("%s: %w", n.ID, err)
-			case i == 0:
-				at, first = meta, state
 			case meta.Index != at.Index:
 				return fmt.Errorf("%s is at index %d, %s at %d", running[0].ID, at.Index, n.ID, meta.Index)
-			case !bytes.Equal(withoutNotes(first.Bytes()), withoutNotes(state.Bytes())):
+			case !bytes.Equal(withoutNotes(states[0].Bytes()), withoutNotes(states[i].Bytes())):
 				c.t.Fatal(fmt.Sprintf("the states of %s and %s differ at index %d", running[0].ID, n.ID, at.Index))
 			}
 		}
