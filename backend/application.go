@@ -68,8 +68,9 @@ func (c *application) start(ctx context.Context, follow func(context.Context), r
 	c.mu.Unlock()
 
 	c.work.Go(func() { follow(run) })
-	if _, err := c.resolve(ctx, fsm.NumberRegisterApp, register); err != nil {
-		return err
+	_, refused := c.resolve(ctx, fsm.NumberRegisterApp, register)
+	if refused != nil && !errors.Is(refused, ErrStopped) { // a stopped application may still need a leader to tear it down
+		return refused
 	}
 	c.work.Go(func() {
 		err := c.cfg.Log.RunWhileLeader(run, func(ctx context.Context, term uint64) error {
@@ -81,6 +82,9 @@ func (c *application) start(ctx context.Context, follow func(context.Context), r
 			c.cfg.Logger.Error("this node is no longer the leader", "error", err)
 		}
 	})
+	if refused != nil {
+		return refused
+	}
 	return c.await(ctx, func(a *fsm.App) (bool, error) {
 		switch a.Framework.State {
 		case fsm.FrameworkSubscribed, fsm.FrameworkDisconnected:

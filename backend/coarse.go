@@ -40,7 +40,8 @@ func New(cfg Config) (*Coarse, error) {
 
 // Start registers the application in the log, and waits until the leader has registered it with Mesos.
 // Call it on every node. It blocks until it has also been called on the leader, so start nodes in the
-// same process concurrently. ctx limits only the wait. After an error, call Close.
+// same process concurrently. ctx limits only the wait. After an error, call Close. After ErrStopped,
+// call Stop first: if this node leads, it may still have to end the executors.
 //
 // Errors: ErrStopped, ErrFrameworkRemoved, errors from the log, or ctx.Err() together with the reason
 // why Mesos is unreachable, if known.

@@ -2,6 +2,7 @@ package backendtest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -86,4 +87,25 @@ func TestMistakesFailTheTest(t *testing.T) {
 			backendtest.Start(&p, m, backend.New, storetest.Options{}) // without a Context
 		}()
 	}
+}
+
+func TestANodeThatRestartsDuringStopStillEndsTheExecutors(t *testing.T) {
+	m := mesostest.Start(t, mesostest.Options{Simulated: true})
+	c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
+	n := c.Leader()
+	app := n.Inside()
+	request := func() error { return app.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}) }
+	if err := request(); err != nil {
+		t.Fatal(err)
+	}
+	c.Until("an executor", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+
+	c.Network.Cut(n.Addr, m.Addr())
+	c.Until("the subscription to end", func() bool { return !app.Status().Subscribed })
+	go app.Stop(t.Context())
+	c.Until("the stop to be committed", func() bool { return errors.Is(request(), backend.ErrStopped) })
+	n.Crash()
+	c.Network.Heal()
+	n.Start()
+	c.Until("the executor to end", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 0 })
 }
