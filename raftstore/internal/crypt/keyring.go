@@ -20,10 +20,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// Keyring holds the keys of Config.EncryptionKeyFile. The first one encrypts, and
+// Keyring holds the keys of raftstore.Config.EncryptionKeyFile. The first one encrypts, and
 // all decrypt. Without keys, nothing is encrypted.
 //
-// Log entries are encrypted individually; see encryptedLog. Snapshots, archives and temporary files are age
+// Log entries are encrypted individually; see package storage. Snapshots, archives and temporary files are age
 // files with a custom recipient type, because age detects truncation and reordering in a stream.
 type Keyring struct {
 	File string
@@ -84,10 +84,13 @@ func derive(secret, salt []byte, purpose string) []byte {
 	return out
 }
 
+// Empty reports whether there are no keys.
 func (r *Keyring) Empty() bool { return len(r.Keys) == 0 }
 
+// IsFirst reports whether id names the key that encrypts new data.
 func (r *Keyring) IsFirst(id string) bool { return !r.Empty() && r.Keys[0].ID == id }
 
+// Find returns the key with this id, or an errs.KeyError.
 func (r *Keyring) Find(id string) (key, error) {
 	for _, k := range r.Keys {
 		if k.ID == id {
@@ -111,13 +114,14 @@ func (k key) cipher(salt []byte) cipher.AEAD {
 	return aead
 }
 
-// Encrypt encrypts text and authenticates about as additional data, which decrypt must be given too.
+// Encrypt encrypts text and authenticates about as additional data, which Decrypt must be given too.
 func (k key) Encrypt(text, about []byte) []byte {
 	salt := make([]byte, keySaltSize, keySaltSize+len(text)+64)
 	rand.Read(salt)
 	return k.cipher(salt).Seal(salt, nil, text, about)
 }
 
+// Decrypt reverses Encrypt. It fails if b or about has changed.
 func (k key) Decrypt(b, about []byte) ([]byte, error) {
 	if len(b) < keySaltSize {
 		return nil, errs.ErrChecksum
@@ -170,7 +174,7 @@ type plainWriter struct{ io.Writer }
 
 func (plainWriter) Close() error { return nil }
 
-// Reader reads a stream written by writer, whether it is encrypted or not.
+// Reader reads a stream written by Writer, whether it is encrypted or not.
 func (r *Keyring) Reader(in io.Reader) (io.Reader, error) {
 	buf := bufio.NewReader(in)
 	if start, _ := buf.Peek(len(ageMagic)); string(start) != ageMagic {
@@ -187,6 +191,7 @@ type File struct {
 	Current bool  // it is encrypted with the first key, or there are no keys
 }
 
+// Open opens a file for reading, whether it is encrypted or not.
 func (r *Keyring) Open(path string) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {

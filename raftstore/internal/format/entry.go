@@ -18,10 +18,10 @@ const (
 	// never reach the state machine, so they would leave gaps in its position.
 	EntryTick
 	EntryMetadata // see metadata.go
-	EntryShared   // several commands; see propose_batch.go
+	EntryShared   // several commands; see raftstore/propose_batch.go
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
-	EntryPart    // a part of a state to restore; see restore.go
+	EntryPart    // a part of a state to restore; see raftstore/restore.go
 	EntryRestore // replaces the state with the parts before it
 )
 

@@ -30,6 +30,7 @@ type Metadata struct {
 	Voteless []string `json:"voteless,omitempty"`
 }
 
+// Equal reports whether all fields are equal.
 func (c *Metadata) Equal(o *Metadata) bool {
 	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && slices.Equal(c.Voteless, o.Voteless)
 }
@@ -45,6 +46,7 @@ func (c *Metadata) WithVote(id string, votes bool) *Metadata {
 	return &next
 }
 
+// Votes reports whether a member should have a vote.
 func (c *Metadata) Votes(id string) bool { return !slices.Contains(c.Voteless, id) }
 
 // NewClusterID returns a random id.

@@ -6,6 +6,7 @@ type Position struct {
 	Index uint64 `json:"index"`
 }
 
+// Before reports whether a log that ends at p is less up to date than one that ends at q.
 func (p Position) Before(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }

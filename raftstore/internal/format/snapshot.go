@@ -17,7 +17,7 @@ import (
 // and, since format 2, a checksum over metadata and state.
 //
 // On disk, index and term are zero, so that equal states have equal bytes. The
-// store fills them in when it opens the snapshot, because only the metadata knows
+// store fills them in when it opens the snapshot, because only raft's SnapshotMeta says
 // at which index the state was actually installed.
 type SnapshotHeader struct {
 	Index, Term uint64
@@ -32,6 +32,7 @@ const (
 
 var streamMagic = [7]byte{'R', 'S', 'S', 'N', 'A', 'P', 0} // followed by the format
 
+// Encode returns the bytes that precede the state.
 func (h *SnapshotHeader) Encode() []byte {
 	b := append(streamMagic[:len(streamMagic):len(streamMagic)], 1)
 	if h.Metadata != nil {
@@ -113,14 +114,14 @@ func (s *summingWriter) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
-// OpenSnapshot returns the head of a stream and a reader for its state. The reader
+// OpenSnapshot returns the header of a stream and a reader for its state. The reader
 // fails at the end if the checksum is wrong.
 func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 	h, err := ReadSnapshotHeader(r)
 	if err != nil || h.Metadata == nil {
 		return h, r, err
 	}
-	return h, &stateReader{r: r, lag: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
+	return h, &stateReader{r: r, sum: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
 }
 
 // trailingSum computes a checksum over everything but the last four bytes, which may be
@@ -131,16 +132,16 @@ type trailingSum struct {
 }
 
 // pass adds p, and returns the bytes that are now known not to be the trailing checksum.
-func (l *trailingSum) pass(p []byte) []byte {
-	all := append(l.last[:len(l.last):len(l.last)], p...)
+func (t *trailingSum) pass(p []byte) []byte {
+	all := append(t.last[:len(t.last):len(t.last)], p...)
 	n := max(len(all)-streamSum, 0)
-	l.sum = crc32.Update(l.sum, Castagnoli, all[:n])
-	l.last = all[n:]
+	t.sum = crc32.Update(t.sum, Castagnoli, all[:n])
+	t.last = all[n:]
 	return all[:n]
 }
 
-func (l *trailingSum) check() error {
-	if len(l.last) != streamSum || binary.BigEndian.Uint32(l.last) != l.sum {
+func (t *trailingSum) check() error {
+	if len(t.last) != streamSum || binary.BigEndian.Uint32(t.last) != t.sum {
 		return fmt.Errorf("%w: %w", errs.ErrBadSnapshot, errs.ErrChecksum)
 	}
 	return nil
@@ -148,7 +149,7 @@ func (l *trailingSum) check() error {
 
 type stateReader struct {
 	r    io.Reader
-	lag  trailingSum
+	sum  trailingSum
 	buf  [32 << 10]byte
 	more []byte // read but not returned yet
 }
@@ -156,9 +157,9 @@ type stateReader struct {
 func (s *stateReader) Read(p []byte) (int, error) {
 	for len(s.more) == 0 {
 		n, err := s.r.Read(s.buf[:])
-		s.more = s.lag.pass(s.buf[:n])
+		s.more = s.sum.pass(s.buf[:n])
 		if err == io.EOF && len(s.more) == 0 {
-			if err := s.lag.check(); err != nil {
+			if err := s.sum.check(); err != nil {
 				return 0, err
 			}
 		}
@@ -173,48 +174,49 @@ func (s *stateReader) Read(p []byte) (int, error) {
 
 // SnapshotChecker is a writer that checks whether a complete stream passed through it.
 type SnapshotChecker struct {
-	head []byte       // collected until it is complete
-	lag  *trailingSum // set after that; nil for format 1
-	done bool         // the head is complete
+	header []byte       // collected until it is complete
+	sum    *trailingSum // set after that; nil for format 1
+	done   bool         // the header is complete
 }
 
 func (c *SnapshotChecker) Write(p []byte) (int, error) {
 	n := len(p)
 	if !c.done {
-		c.head = append(c.head, p...)
+		c.header = append(c.header, p...)
 		p = nil
 		switch need := c.need(); {
-		case len(c.head) < need:
-		case c.head[7] == 1:
+		case len(c.header) < need:
+		case c.header[7] == 1:
 			c.done = true
 		default:
-			c.lag = &trailingSum{sum: crc32.Checksum(c.head[streamFixed+4:need], Castagnoli)}
-			c.done, p = true, c.head[need:]
+			c.sum = &trailingSum{sum: crc32.Checksum(c.header[streamFixed+4:need], Castagnoli)}
+			c.done, p = true, c.header[need:]
 		}
 	}
-	if c.lag != nil {
-		c.lag.pass(p)
+	if c.sum != nil {
+		c.sum.pass(p)
 	}
 	return n, nil
 }
 
-// need returns the length of the head, as far as it is known.
+// need returns the length of the header, as far as it is known.
 func (c *SnapshotChecker) need() int {
 	switch {
-	case len(c.head) < streamFixed || c.head[7] == 1:
+	case len(c.header) < streamFixed || c.header[7] == 1:
 		return streamFixed
-	case len(c.head) < streamFixed+4:
+	case len(c.header) < streamFixed+4:
 		return streamFixed + 4
 	}
-	return streamFixed + 4 + int(binary.BigEndian.Uint32(c.head[streamFixed:]))
+	return streamFixed + 4 + int(binary.BigEndian.Uint32(c.header[streamFixed:]))
 }
 
+// Check returns an error if what was written is incomplete or has the wrong checksum.
 func (c *SnapshotChecker) Check() error {
 	switch {
 	case !c.done:
 		return fmt.Errorf("%w: short header", errs.ErrBadSnapshot)
-	case c.lag != nil:
-		return c.lag.check()
+	case c.sum != nil:
+		return c.sum.check()
 	}
 	return nil
 }

@@ -31,5 +31,5 @@ func (e *echoes) end(broke bool) {
 	e.due = time.Time{}
 }
 
-// flap reports whether there were three gaps within flapsWithin.
-func (e *echoes) flap() bool { return time.Since(e.late[len(e.late)-1]) < flapsWithin }
+// flapping reports whether there were three gaps within flapsWithin.
+func (e *echoes) flapping() bool { return time.Since(e.late[len(e.late)-1]) < flapsWithin }

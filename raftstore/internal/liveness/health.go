@@ -10,28 +10,28 @@ import (
 
 // Member is what this node knows about another member. It outlives connections.
 type Member struct {
-	peer    raftnode.Peer
-	cancel  context.CancelFunc
-	Hello   Hello  // the latest one; empty before the first
-	process string // its incarnation; empty if the last known process died and no new one was seen
-	Contact time.Time
-	heard   time.Time // last activity on its connection to this node
-	Up      bool
-	down    bool // the latest dial failed
-	problem string
+	peer     raftnode.Peer
+	cancel   context.CancelFunc
+	Hello    Hello     // the latest one; empty before the first
+	process  string    // its incarnation; empty if the last known process died and no new one was seen
+	Contact  time.Time // its latest hello or echo
+	incoming time.Time // last activity on its connection to this node
+	Up       bool      // this node's connection to it is open
+	down     bool      // the latest dial failed
+	problem  string
 
-	// Results of the latest beat: trouble is the problem that the member reported, behind is how many entries
-	// it lacked of those committed a beat earlier, and late is when it first fell behind.
+	// Results of the latest poll: reported is the member's own account of its problem, behind is how many entries
+	// it lacked of those committed a poll earlier, and late is when it first fell behind.
 	reported string
 	behind   uint64
 	late     time.Time
-	better   int // consecutive beats in which it would have been a better leader
+	better   int // consecutive polls in which it would have been a better leader
 	clock    clockReading
 	echoes   echoes
 }
 
 // Connects reports whether the member can connect to this node.
-func (st *Member) Connects() bool { return time.Since(st.heard) < SilentAfter }
+func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter }
 
 // ClockAhead returns how far the member's wall clock is ahead of one that reads now, or 0 if unknown.
 func (st *Member) ClockAhead(now time.Time) time.Duration { return st.clock.aheadOf(now) }
@@ -49,7 +49,7 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
 	case !st.Connects():
 		return true, fmt.Sprintf("it cannot connect to %s at %s", self.ID, self.Addr)
-	case st.echoes.flap():
+	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:
 		return true, "it gets its vote once it has caught up"

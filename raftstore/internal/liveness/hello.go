@@ -51,21 +51,21 @@ type helloValidity struct {
 	cancel context.CancelFunc
 }
 
-func (g *helloValidity) valid() context.Context {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.ctx == nil {
-		g.ctx, g.cancel = context.WithCancel(context.Background())
+func (v *helloValidity) valid() context.Context {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.ctx == nil {
+		v.ctx, v.cancel = context.WithCancel(context.Background())
 	}
-	return g.ctx
+	return v.ctx
 }
 
-func (g *helloValidity) expire() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.ctx != nil {
-		g.cancel()
-		g.ctx = nil
+func (v *helloValidity) expire() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.ctx != nil {
+		v.cancel()
+		v.ctx = nil
 	}
 }
 
@@ -128,6 +128,7 @@ func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello
 	return conn, h, nil
 }
 
+// Probe asks a node for its current hello, on a new connection.
 func (m *Monitor) Probe(ctx context.Context, p raftnode.Peer) (Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
 	defer cancel()

@@ -57,8 +57,8 @@ type Config struct {
 }
 
 // NewMonitor returns a monitor that does nothing until Run.
-func NewMonitor(node *raftnode.Node, port *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
-	m := &Monitor{node: node, mux: port, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
+func NewMonitor(node *raftnode.Node, mux *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
+	m := &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
 	m.detector.monitor = m
 	return m
 }
@@ -71,6 +71,7 @@ func (m *Monitor) Refresh() {
 	}
 }
 
+// Run keeps a connection to every other member until the node stops.
 func (m *Monitor) Run() {
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
@@ -203,7 +204,7 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) {
 					conn.Close()
 					return
 				}
-				m.notePosition(ctx, st, committed)
+				m.pollPosition(ctx, st, committed)
 				committed = m.node.Raft.CommitIndex()
 			}
 		}
@@ -233,7 +234,7 @@ func (m *Monitor) recordIncoming(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if st := m.members[id]; st != nil {
-		st.heard = time.Now()
+		st.incoming = time.Now()
 	}
 }
 

@@ -18,6 +18,7 @@ type LogPositions struct {
 	logs map[string]format.Position
 }
 
+// Record notes that a node's log reaches p, unless a later position is known.
 func (l *LogPositions) Record(id string, p format.Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,6 +30,7 @@ func (l *LogPositions) Record(id string, p format.Position) {
 	}
 }
 
+// Of returns a node's position, or zero if none is known.
 func (l *LogPositions) Of(id string) format.Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,13 +63,13 @@ func (m *Monitor) Positions(except string) map[string]format.Position {
 	return out
 }
 
-// betterBeats is for how many consecutive beats another node's count must be higher, because nodes don't all
+// betterPolls is for how many consecutive polls another node must be the better leader, because nodes don't all
 // notice a failure at the same time.
-const betterBeats = 3
+const betterPolls = 3
 
-// notePosition records the member's log position, so that data loss is detected if it comes back with a
-// shorter log, and compares the position with the commit index of the previous beat.
-func (m *Monitor) notePosition(ctx context.Context, st *Member, committed uint64) {
+// pollPosition records the member's log position, so that data loss is detected if it comes back with a
+// shorter log, and compares the position with the commit index of the previous poll.
+func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64) {
 	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
 	defer cancel()
 	asked := time.Now()
@@ -84,7 +86,7 @@ func (m *Monitor) notePosition(ctx context.Context, st *Member, committed uint64
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	if st.better++; !better {
 		st.better = 0
-	} else if st.better%betterBeats == 0 {
+	} else if st.better%betterPolls == 0 {
 		m.node.Background.Go(func() { m.cfg.Yield(st.peer) })
 	}
 	switch {

@@ -23,6 +23,26 @@ import (
 // DisabledTimeout is the raft timeout of a node that is not admitted. It is too long to ever fire.
 const DisabledTimeout = 1000 * time.Hour
 
+// Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
+// this node is the first of the peers.
+func (m *Manager) Start(ctx context.Context) error {
+	if m.dir.Info().Status() == storage.Member {
+		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
+			return err
+		}
+		m.monitor.RenewHello()
+	}
+	switch m.dir.Info().Status() {
+	case storage.Member:
+		m.participate()
+	case storage.Empty, storage.Bootstrapping:
+		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
+			m.node.Background.Go(m.bootstrapWhenReady)
+		}
+	}
+	return nil
+}
+
 // Admission is what a leader tells a node that it admits.
 type Admission struct {
 	Cluster string
@@ -40,8 +60,8 @@ func (m *Manager) CheckAdmitted() error {
 	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
 		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
 	}
-	if missing := m.bootstrapErr.Load(); missing != nil && *missing != nil {
-		return fmt.Errorf("%w: it will found one once all nodes are up: %w", errs.ErrNotAdmitted, *missing)
+	if err := m.bootstrapErr.Load(); err != nil && *err != nil {
+		return fmt.Errorf("%w: it will found one once all nodes are up: %w", errs.ErrNotAdmitted, *err)
 	}
 	return fmt.Errorf("%w: its data directory is empty; it is waiting to be joined to a cluster", errs.ErrNotAdmitted)
 }
@@ -95,26 +115,6 @@ func (m *Manager) detectRollback(ctx context.Context, mine format.Position, memb
 		if mine.Before(h.CallerLog) {
 			return m.dir.RecordDataLoss(m.node.Log, fmt.Sprintf("its log ends at entry %d of term %d, and %s remembers entry %d of term %d",
 				mine.Index, mine.Term, id, h.CallerLog.Index, h.CallerLog.Term))
-		}
-	}
-	return nil
-}
-
-// Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
-// this node is the first of the peers.
-func (m *Manager) Start(ctx context.Context) error {
-	if m.dir.Info().Status() == storage.Member {
-		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
-			return err
-		}
-		m.monitor.RenewHello()
-	}
-	switch m.dir.Info().Status() {
-	case storage.Member:
-		m.participate()
-	case storage.Empty, storage.Bootstrapping:
-		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
-			m.node.Background.Go(m.bootstrapWhenReady)
 		}
 	}
 	return nil

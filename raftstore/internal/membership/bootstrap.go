@@ -43,13 +43,13 @@ func (m *Manager) bootstrapWhenReady() {
 		if m.dir.Info().Status() == storage.Member {
 			return
 		}
-		missing := m.othersEmpty(ctx)
-		if missing == nil {
-			missing = m.bootstrap(ctx)
+		err := m.othersEmpty(ctx)
+		if err == nil {
+			err = m.bootstrap(ctx)
 		}
-		said := m.bootstrapErr.Swap(&missing)
-		if missing != nil && ctx.Err() == nil && (said == nil || *said == nil || (*said).Error() != missing.Error()) {
-			m.node.Log.Warn("raftstore: cannot found a cluster yet", "why", missing)
+		previous := m.bootstrapErr.Swap(&err)
+		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
+			m.node.Log.Warn("raftstore: cannot found a cluster yet", "why", err)
 		}
 		retry.Sleep(ctx, bootstrapEvery)
 	}
@@ -101,15 +101,15 @@ func (m *Manager) bootstrap(ctx context.Context) error {
 	m.node.Log.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
 	// The others are recorded as non-voters on the founder's disk, which is the only one that counts so far.
 	// Admit them now; the leader admits any that miss this call.
-	var told sync.WaitGroup
+	var calls sync.WaitGroup
 	for _, p := range m.cfg.Peers {
 		if p.ID != m.node.ID {
-			told.Go(func() {
+			calls.Go(func() {
 				_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1})
 			})
 		}
 	}
-	told.Wait()
+	calls.Wait()
 	m.participate()
 	return nil
 }

@@ -118,9 +118,3 @@ func (m *Manager) Remove(ctx context.Context, id string) error {
 		return m.node.Await(ctx, m.node.Raft.RemoveServer(raft.ServerID(id), 0, m.node.ChangeLimit(ctx)))
 	})
 }
-
-// ShouldVote reports whether a member gets a vote once it has caught up.
-func (m *Manager) ShouldVote(id string) bool {
-	c := m.cfg.Metadata()
-	return c != nil && c.Votes(id)
-}

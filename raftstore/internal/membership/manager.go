@@ -41,6 +41,6 @@ type Manager struct {
 }
 
 // NewManager returns a manager that keeps the node out of the cluster until Start.
-func NewManager(node *raftnode.Node, disk *storage.Storage, port *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
-	return &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, mux: port, peers: peers, monitor: monitor, cfg: cfg}
+func NewManager(node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
+	return &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
 }

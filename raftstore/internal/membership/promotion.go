@@ -42,6 +42,7 @@ func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
 	}
 }
 
+// maintainer is the state of MaintainMembers during one epoch.
 type maintainer struct {
 	*Manager
 	since   time.Time
@@ -89,7 +90,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 			m.node.Log.Warn("raftstore: a member has lost data; demoting it until it has caught up", "member", p.ID)
 		}
 		m.demoting[p.ID] = true
-		return true, m.changeUnlessChanged(c, srv, func() error {
+		return true, m.changeIfCurrent(c, srv, func() error {
 			err := m.node.Await(ctx, m.node.Raft.DemoteVoter(srv.ID, 0, m.node.ChangeLimit(ctx)))
 			m.demoting[p.ID] = err != nil
 			return err
@@ -105,7 +106,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	}
 	if h.Applied >= m.targets[p.ID] {
 		delete(m.targets, p.ID)
-		return true, m.changeUnlessChanged(c, srv, func() error {
+		return true, m.changeIfCurrent(c, srv, func() error {
 			m.node.Log.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)
 			return m.node.Await(ctx, m.node.Raft.AddVoter(srv.ID, srv.Address, 0, m.node.ChangeLimit(ctx)))
 		})
@@ -113,9 +114,9 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	return true, nil
 }
 
-// changeUnlessChanged runs change, unless the metadata c or the member's entry was, on which the decision was
-// based, has changed since.
-func (m *maintainer) changeUnlessChanged(c *format.Metadata, was raft.Server, change func() error) error {
+// changeIfCurrent runs change, unless the metadata c or the member's entry has changed since the
+// decision was made.
+func (m *maintainer) changeIfCurrent(c *format.Metadata, was raft.Server, change func() error) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	if now, _ := m.node.Server(string(was.ID)); now != was || m.cfg.Metadata() != c {
@@ -169,21 +170,27 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 	// if all of them vote, the cluster survives the loss of one from the first
 	// command on.
 	if n := len(m.node.Voters()); next.Founders > 0 &&
-		(n >= next.Founders && m.informed() || n > next.Founders/2 && time.Since(m.since) > foundersWait) {
+		(n >= next.Founders && m.votersAreUpToDate() || n > next.Founders/2 && time.Since(m.since) > foundersWait) {
 		next.Founders = 0
 	}
 	return &next, true
 }
 
-// informed reports whether every voter's log has the current configuration. raft rejects a candidate that is
+// votersAreUpToDate reports whether every voter's log has the current configuration. raft rejects a candidate that is
 // a non-voter in the recipient's configuration, so if the leader died now, a voter with an old one could
 // block the next election.
-func (m *maintainer) informed() bool {
-	last, informed := m.node.Raft.LastIndex(), 1
+func (m *maintainer) votersAreUpToDate() bool {
+	last, upToDate := m.node.Raft.LastIndex(), 1
 	for _, at := range m.monitor.Positions("") {
 		if at.Index >= last {
-			informed++
+			upToDate++
 		}
 	}
-	return informed >= len(m.node.Voters())
+	return upToDate >= len(m.node.Voters())
+}
+
+// ShouldVote reports whether a member gets a vote once it has caught up.
+func (m *Manager) ShouldVote(id string) bool {
+	c := m.cfg.Metadata()
+	return c != nil && c.Votes(id)
 }

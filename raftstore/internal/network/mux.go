@@ -20,7 +20,7 @@ import (
 const (
 	KindRaft     byte = 'R' // hashicorp/raft's network transport
 	KindRPC      byte = 'C' // calls between stores, net/rpc
-	KindLiveness byte = 'L' // hello, then echo; see liveness/monitor.go
+	KindLiveness byte = 'L' // hello, then echo; see liveness/hello.go
 )
 
 const (
@@ -44,15 +44,15 @@ type Mux struct {
 	ln        net.Listener
 	raftConns chan net.Conn
 	serve     map[byte]func(conn net.Conn, from string)
-	node      Handlers
+	handlers  Handlers
 
 	refused telemetry.RecentMessages // callers that were refused, with the reason
 
-	old sync.Map // address → time.Time until which its node is assumed to speak version 1
+	version1 sync.Map // address → time.Time until which its node is assumed to speak version 1
 
-	life           context.Context // canceled by cut; aborts hanging dials
-	end            context.CancelFunc
-	closed         <-chan struct{} // life.Done()
+	ctx            context.Context // canceled by Close; aborts hanging dials
+	cancel         context.CancelFunc
+	closed         <-chan struct{} // ctx.Done()
 	wg             sync.WaitGroup
 	mu             sync.Mutex
 	conns          map[net.Conn]string // the id of the node that opened each; "" if this node did, or not known yet
@@ -84,10 +84,10 @@ type Handlers struct {
 
 // NewMux takes over the listener. Call Handle, and then Start.
 func NewMux(cfg Config) *Mux {
-	life, end := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mux{
 		id: cfg.NodeID, Addr: cfg.AdvertiseAddr, connect: cfg.Dial, TLS: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
-		raftConns: make(chan net.Conn), life: life, end: end, closed: life.Done(),
+		raftConns: make(chan net.Conn), ctx: ctx, cancel: cancel, closed: ctx.Done(),
 		conns: map[net.Conn]string{}, raftConnCounts: map[string]int{},
 	}
 	if m.Addr == "" {
@@ -98,7 +98,7 @@ func NewMux(cfg Config) *Mux {
 
 // Handle sets the handlers, before any connection is opened.
 func (m *Mux) Handle(h Handlers) {
-	m.node = h
+	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness}
 }
 
@@ -173,18 +173,18 @@ func withoutPorts(err error) string {
 // ErrNoAnswer is what a caller gets from a node that speaks version 1.
 var ErrNoAnswer = errors.New("the connection ended without an answer")
 
-// oldFor is how long a node is assumed to speak version 1.
-const oldFor = 5 * time.Second
+// version1For is how long a node is assumed to speak version 1.
+const version1For = 5 * time.Second
 
 // Dial connects to addr for one purpose. target is the id of the node expected there.
 func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
-	until, old := m.old.Load(addr)
+	until, old := m.version1.Load(addr)
 	if !old || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
-		if cluster, _ := m.node.Self(); !errors.Is(err, ErrNoAnswer) || cluster != "" {
+		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoAnswer) || cluster != "" {
 			return conn, err
 		}
-		m.old.Store(addr, time.Now().Add(oldFor))
+		m.version1.Store(addr, time.Now().Add(version1For))
 	}
 	return m.dialVersion(ctx, 1, kind, addr, target)
 }
@@ -217,7 +217,13 @@ func (m *Mux) track(c net.Conn) bool {
 	return true
 }
 
-func (m *Mux) name(c net.Conn, from string) {
+func (m *Mux) untrack(c net.Conn) {
+	m.mu.Lock()
+	delete(m.conns, c)
+	m.mu.Unlock()
+}
+
+func (m *Mux) setCaller(c net.Conn, from string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, open := m.conns[c]; open {
@@ -226,11 +232,11 @@ func (m *Mux) name(c net.Conn, from string) {
 }
 
 // Disconnect closes the connections of callers that may no longer connect.
-func (m *Mux) Disconnect(stranger func(id string) bool) {
+func (m *Mux) Disconnect(removed func(id string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c, from := range m.conns {
-		if from != "" && stranger(from) {
+		if from != "" && removed(from) {
 			c.Close()
 		}
 	}
@@ -247,7 +253,7 @@ func (m *Mux) addUnidentified(c net.Conn) {
 	}
 }
 
-// removeUnidentified unregisters a connection passed to await.
+// removeUnidentified unregisters a connection passed to addUnidentified.
 func (m *Mux) removeUnidentified(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -261,25 +267,20 @@ func (m *Mux) Connections() int {
 	return len(m.conns)
 }
 
-func (m *Mux) untrack(c net.Conn) {
-	m.mu.Lock()
-	delete(m.conns, c)
-	m.mu.Unlock()
-}
-
 // Close closes the port and all connections at once.
 func (m *Mux) Close() {
 	m.mu.Lock()
 	conns := m.conns
 	m.conns = nil
 	m.mu.Unlock()
-	m.end()
+	m.cancel()
 	m.ln.Close()
 	for c := range conns {
 		c.Close()
 	}
 }
 
+// Wait waits, after Close, until the handlers of all connections have returned.
 func (m *Mux) Wait() { m.wg.Wait() }
 
 // muxConn signals when it is closed.

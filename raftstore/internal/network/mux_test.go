@@ -20,7 +20,7 @@ func FuzzPreamble(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		m := &Mux{id: "n1", serve: map[byte]func(net.Conn, string){'R': nil, 'C': func(net.Conn, string) {}},
-			node: Handlers{Self: func() (string, format.Position) { return "c", format.Position{} }, Authorize: func(Caller) error { return nil }}}
+			handlers: Handlers{Self: func() (string, format.Position) { return "c", format.Position{} }, Authorize: func(Caller) error { return nil }}}
 		a, b := net.Pipe()
 		go func() { a.Write(in); io.Copy(io.Discard, a) }()
 		b.SetDeadline(time.Now().Add(50 * time.Millisecond))

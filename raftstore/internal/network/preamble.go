@@ -53,7 +53,7 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	if err != nil {
 		return nil, 0, "", err
 	}
-	m.name(raw, from) // before the check, so that a node removed after it gets expelled
+	m.setCaller(raw, from) // before the check, so that a node removed after it is disconnected
 	c := Caller{Kind: head[0], Protocol: head[1], ID: from}
 	if c.Protocol > 1 {
 		if c.Cluster, err = readShort(conn); err != nil {
@@ -77,10 +77,10 @@ func (m *Mux) check(conn net.Conn, c Caller, target string) error {
 	if tc, ok := conn.(*tls.Conn); ok && !names(tc.ConnectionState().PeerCertificates[0], c.ID) {
 		return fmt.Errorf("%w: certificate does not name node %q", errs.ErrUntrusted, c.ID)
 	}
-	if own, _ := m.node.Self(); own != "" && c.Cluster != "" && own != c.Cluster {
+	if own, _ := m.handlers.Self(); own != "" && c.Cluster != "" && own != c.Cluster {
 		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, own, c.ID, c.Cluster)
 	}
-	return m.node.Authorize(c)
+	return m.handlers.Authorize(c)
 }
 
 // answer tells the caller whether it may connect.
@@ -110,7 +110,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	pre := append([]byte{kind, version, byte(len(m.id))}, m.id...)
 	pre = append(append(pre, byte(len(target))), target...)
 	if version > 1 {
-		cluster, log := m.node.Self()
+		cluster, log := m.handlers.Self()
 		pre = append(append(pre, byte(len(cluster))), cluster...)
 		pre = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pre, log.Term), log.Index)
 	}
@@ -120,7 +120,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	if version > 1 {
 		if err := readAnswer(conn); err != nil {
 			if errors.Is(err, errs.ErrRemoved) {
-				m.node.Removed()
+				m.handlers.Removed()
 			}
 			return nil, err
 		}

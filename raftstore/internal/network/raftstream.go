@@ -28,9 +28,9 @@ func (s raftStream) Close() error { return nil }
 func (s raftStream) Addr() net.Addr { return advertised(s.Mux.Addr) }
 
 func (s raftStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(s.life, timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	return s.Mux.Dial(ctx, KindRaft, string(addr), s.node.MemberAt(string(addr)))
+	return s.Mux.Dial(ctx, KindRaft, string(addr), s.handlers.MemberAt(string(addr)))
 }
 
 type advertised string

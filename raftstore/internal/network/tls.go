@@ -15,7 +15,7 @@ import (
 // TLSPaths is a raftstore.TLSConfig.
 type TLSPaths struct{ CertFile, KeyFile, CAFile string }
 
-// TLSFiles holds the parsed contents of those files.
+// TLSFiles holds the parsed contents of a node's certificate, key and CA files.
 type TLSFiles struct {
 	cfg TLSPaths
 	id  string // the node id that new certificates must name
@@ -26,7 +26,7 @@ type TLSFiles struct {
 	roots *x509.CertPool
 	err   error // see ReloadError
 
-	// Used by refresh.
+	// Used by Refresh.
 	files   filewatch.Files
 	refused error // why the new files can't be used, until that is reported
 }

@@ -34,8 +34,8 @@ type connection struct {
 }
 
 // NewClient returns a client without connections.
-func NewClient(node *raftnode.Node, port *network.Mux, heartbeat time.Duration) *Client {
-	return &Client{node: node, mux: port, grace: heartbeat / 4, byID: map[string]*connection{}}
+func NewClient(node *raftnode.Node, mux *network.Mux, heartbeat time.Duration) *Client {
+	return &Client{node: node, mux: mux, grace: heartbeat / 4, byID: map[string]*connection{}}
 }
 
 // Call calls a method on a peer, which stops working on it when ctx ends. It
@@ -172,6 +172,7 @@ func (p *connection) isClosed(c *Client) bool {
 	return p.closed
 }
 
+// Close closes all connections. Running and later calls fail.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,6 +37,7 @@ func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	return ep, term, l.changed
 }
 
+// Wake closes the channel that Watch returned. It also signals changes of the members or the metadata.
 func (l *Leadership) Wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +49,7 @@ func (l *Leadership) wakeLocked() {
 	l.changed = make(chan struct{})
 }
 
-// Begin ends the current epoch and starts a new one. After end, it returns nil.
+// Begin ends the current epoch and starts a new one. After End, it returns nil.
 func (l *Leadership) Begin() *Epoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,6 +64,7 @@ func (l *Leadership) Begin() *Epoch {
 	return ep
 }
 
+// Confirm makes ep visible to Watch, once an entry of its term has been applied.
 func (l *Leadership) Confirm(ep *Epoch, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,6 +72,7 @@ func (l *Leadership) Confirm(ep *Epoch, term uint64) {
 	l.wakeLocked()
 }
 
+// Stop ends the current epoch, if any, without waiting for its tasks.
 func (l *Leadership) Stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,6 +20,9 @@ type pending struct {
 	then   func(result any, err error)
 }
 
+// NotApplied is the result of each entry once the node has halted.
+type NotApplied struct{}
+
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate, or be such a callback itself.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
@@ -41,7 +44,13 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-// Commit appends one of this package's own entries to the log and returns what
+// CloseFutures makes AwaitFutures end, and returns a channel that is closed when it has. The gate must be idle.
+func (n *Node) CloseFutures() <-chan struct{} {
+	close(n.futures)
+	return n.answered
+}
+
+// Commit appends one of raftstore's own entries to the log and returns what
 // Apply returned for it.
 func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 	if !n.Gate.Enter() {
@@ -76,9 +85,6 @@ func (n *Node) ProposeError(err error) error {
 	return errs.Unknown(err)
 }
 
-// NotApplied is the result of each entry once the node has halted.
-type NotApplied struct{}
-
 // Await waits for a raft future, which completes as long as raft runs.
 func (n *Node) Await(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
@@ -101,15 +107,10 @@ func (n *Node) Await(ctx context.Context, f raft.Future) error {
 	}
 }
 
+// ChangeLimit returns how long a membership change may wait for raft to accept it.
 func (n *Node) ChangeLimit(ctx context.Context) time.Duration {
 	if d, ok := ctx.Deadline(); ok {
 		return max(time.Until(d), time.Millisecond)
 	}
 	return enqueueLimit
-}
-
-// CloseFutures makes AwaitFutures end, and returns a channel that is closed when it has. The gate must be idle.
-func (n *Node) CloseFutures() <-chan struct{} {
-	close(n.futures)
-	return n.answered
 }

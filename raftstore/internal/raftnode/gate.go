@@ -30,6 +30,7 @@ func (g *Gate) WhileOpen(ctx context.Context) (context.Context, context.CancelFu
 	return ctx, func() { stop(); cancel(nil) }
 }
 
+// Enter registers a call, which must end with Leave. It returns false if the gate is closed.
 func (g *Gate) Enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -41,13 +42,14 @@ func (g *Gate) Enter() bool {
 }
 
 // Reenter enters the gate even if it is closed, on behalf of a caller that is already inside but may leave
-// first. It needs a matching leave.
+// first. It needs a matching Leave.
 func (g *Gate) Reenter() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.n++
 }
 
+// Leave ends a call.
 func (g *Gate) Leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -56,7 +58,7 @@ func (g *Gate) Leave() {
 	}
 }
 
-// Close refuses new calls; idle is closed once the last one has left.
+// Close refuses new calls; Idle is closed once the last one has left.
 func (g *Gate) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

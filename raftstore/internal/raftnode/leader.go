@@ -28,6 +28,7 @@ func (n *Node) NotLeader() error {
 	return n.RedirectTo(leader)
 }
 
+// WaitChange waits for a channel from Leadership.Watch. It fails if ctx ends or the node closes first.
 func (n *Node) WaitChange(ctx context.Context, changed <-chan struct{}) error {
 	select {
 	case <-changed:

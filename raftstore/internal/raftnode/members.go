@@ -15,6 +15,7 @@ func (n *Node) Servers() []raft.Server {
 	return n.Raft.GetConfiguration().Configuration().Servers
 }
 
+// Server looks a member up in Servers.
 func (n *Node) Server(id string) (raft.Server, bool) {
 	for _, srv := range n.Servers() {
 		if string(srv.ID) == id {
@@ -24,6 +25,7 @@ func (n *Node) Server(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
+// Voters returns the members that have a vote.
 func (n *Node) Voters() (out []raft.Server) {
 	for _, srv := range n.Servers() {
 		if srv.Suffrage == raft.Voter {
@@ -33,11 +35,13 @@ func (n *Node) Voters() (out []raft.Server) {
 	return out
 }
 
+// IsVoter reports whether id is a member with a vote.
 func (n *Node) IsVoter(id string) bool {
 	srv, ok := n.Server(id)
 	return ok && srv.Suffrage == raft.Voter
 }
 
+// AddrOf returns a member's address, or "" if there is no such member.
 func (n *Node) AddrOf(id string) string {
 	srv, _ := n.Server(id)
 	return string(srv.Address)

@@ -61,6 +61,7 @@ func number(text string) uint64 {
 	return n
 }
 
+// Reconfigure changes some of raft's settings while it runs.
 func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
 	n.reconfiguring.Lock()
 	defer n.reconfiguring.Unlock()

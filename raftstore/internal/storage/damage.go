@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// damage returns a errs.DamagedError for unreadable data, unless the cause is a system error such as a full disk
+// damage returns an errs.DamagedError for unreadable data, unless the cause is a system error such as a full disk
 // or missing permissions: then the operator must not be advised to discard the data.
 func damage(path, what string, err error) error {
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {

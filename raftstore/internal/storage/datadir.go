@@ -26,6 +26,9 @@ const (
 	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
 )
 
+// RestoreFiles matches the temporary files of a restore.
+const RestoreFiles = "restore-*.tmp"
+
 // NodeInfo is what a node must know about itself before it reads its log.
 type NodeInfo struct {
 	Format int     `json:"format"`
@@ -54,6 +57,7 @@ const (
 	Member
 )
 
+// Status derives the node's status from the stored fields.
 func (m NodeInfo) Status() Status {
 	switch {
 	case !m.LostData:
@@ -79,61 +83,6 @@ type Dir struct {
 	updating sync.Mutex // held while node.json is written, so that readers don't wait for the disk
 	mu       sync.Mutex // guards meta once the node runs
 	meta     NodeInfo
-}
-
-// Update changes node.json. The change is durable when it returns.
-func (d *Dir) Update(change func(*NodeInfo)) error {
-	d.updating.Lock()
-	defer d.updating.Unlock()
-	was := d.Info()
-	next := was
-	if change(&next); next == was {
-		return nil
-	}
-	b, err := json.Marshal(next)
-	if err != nil {
-		return err
-	}
-	if err := writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b)); err != nil {
-		return fmt.Errorf("raftstore: %w", err)
-	}
-	d.mu.Lock()
-	d.meta = next
-	d.mu.Unlock()
-	return nil
-}
-
-// metaSum starts the last field of node.json: a checksum of everything before it.
-const metaSum = `,"sum":"`
-
-func withChecksum(object []byte) []byte {
-	object = object[:len(object)-1] // without the closing brace
-	return fmt.Appendf(object, "%s%08x\"}\n", metaSum, crc32.Checksum(object, format.Castagnoli))
-}
-
-// checkMetaSum detects damage that leaves valid JSON. Files without a checksum
-// come from earlier releases.
-func checkMetaSum(b []byte) error {
-	at := bytes.LastIndex(b, []byte(metaSum))
-	if at < 0 || bytes.Equal(withChecksum(append(b[:at:at], '}')), b) {
-		return nil
-	}
-	return errors.New("wrong checksum")
-}
-
-func (d *Dir) Info() NodeInfo {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.meta
-}
-
-// RecordDataLoss records that the node may have lost acknowledged data.
-func (d *Dir) RecordDataLoss(log *slog.Logger, why string) error {
-	if d.Info().Status() != Member {
-		return nil
-	}
-	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again", "why", why, "data_dir", d.Path)
-	return d.Update(func(m *NodeInfo) { m.LostData = true })
 }
 
 // OpenDir opens the directory of node id, or creates it. With id "", any
@@ -175,6 +124,73 @@ func lockDir(path string) (*os.File, error) {
 		return nil, fmt.Errorf("%w: %s", errs.ErrLocked, path)
 	}
 	return f, nil
+}
+
+// Close unlocks explicitly: a child process that is just being started holds a
+// copy of the descriptor until it calls exec, and would keep the lock.
+func (d *Dir) Close() {
+	_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
+	d.lock.Close()
+}
+
+// Info returns the current contents of node.json.
+func (d *Dir) Info() NodeInfo {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.meta
+}
+
+// HasCluster reports whether the node's cluster has an id. Only then do all members understand checksums and
+// entries with several commands.
+func (d *Dir) HasCluster() bool { return d.Info().Cluster != "" }
+
+// Update changes node.json. The change is durable when it returns.
+func (d *Dir) Update(change func(*NodeInfo)) error {
+	d.updating.Lock()
+	defer d.updating.Unlock()
+	was := d.Info()
+	next := was
+	if change(&next); next == was {
+		return nil
+	}
+	b, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if err := writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b)); err != nil {
+		return fmt.Errorf("raftstore: %w", err)
+	}
+	d.mu.Lock()
+	d.meta = next
+	d.mu.Unlock()
+	return nil
+}
+
+// metaSum starts the last field of node.json: a checksum of everything before it.
+const metaSum = `,"sum":"`
+
+func withChecksum(object []byte) []byte {
+	object = object[:len(object)-1] // without the closing brace
+	return fmt.Appendf(object, "%s%08x\"}\n", metaSum, crc32.Checksum(object, format.Castagnoli))
+}
+
+// checkMetaSum detects damage that leaves valid JSON. Files without a checksum
+// come from earlier releases.
+func checkMetaSum(b []byte) error {
+	at := bytes.LastIndex(b, []byte(metaSum))
+	if at < 0 || bytes.Equal(withChecksum(append(b[:at:at], '}')), b) {
+		return nil
+	}
+	return errors.New("wrong checksum")
+}
+
+// RecordDataLoss records that the node may have lost acknowledged data.
+func (d *Dir) RecordDataLoss(log *slog.Logger, why string) error {
+	if d.Info().Status() != Member {
+		return nil
+	}
+	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again", "why", why, "data_dir", d.Path)
+	return d.Update(func(m *NodeInfo) { m.LostData = true })
 }
 
 func (d *Dir) checkMeta(id string) error {
@@ -259,16 +275,6 @@ func (d *Dir) dropPartialSnapshots() error {
 	return nil
 }
 
-// Close unlocks explicitly: a child process that is just being started holds a
-// copy of the descriptor until it calls exec, and would keep the lock.
-func (d *Dir) Close() {
-	_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
-	d.lock.Close()
-}
-
-// RestoreFiles matches the temporary files of a restore.
-const RestoreFiles = "restore-*.tmp"
-
 // EmptyDir deletes a stopped node's data, and records that the node has lost it.
 func EmptyDir(path, id string) error {
 	lock, err := lockDir(path)
@@ -291,7 +297,3 @@ func EmptyDir(path, id string) error {
 		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
 	})
 }
-
-// HasCluster reports whether the node's cluster has an id. Only then do all members understand checksums and
-// entries with several commands.
-func (d *Dir) HasCluster() bool { return d.Info().Cluster != "" }

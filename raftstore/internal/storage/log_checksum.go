@@ -17,15 +17,18 @@ type ChecksumLog struct {
 	// checksums reports whether every member understands checksums. Older releases mistake
 	// an entry with extensions for a tick and skip its command.
 	checksums func() bool
-	// whole means that every entry in this log has a checksum.
-	whole bool
+	// required means that every entry in this log has a checksum.
+	required bool
 	// damaged stops the node and doesn't return, because raft would panic on an error. It is nil
 	// unless raft runs.
 	damaged func(error)
 }
 
+// FirstIndex returns an error where a damaged store would panic.
 func (s *ChecksumLog) FirstIndex() (uint64, error) { return s.end(s.LogStore.FirstIndex) }
-func (s *ChecksumLog) LastIndex() (uint64, error)  { return s.end(s.LogStore.LastIndex) }
+
+// LastIndex returns an error where a damaged store would panic.
+func (s *ChecksumLog) LastIndex() (uint64, error) { return s.end(s.LogStore.LastIndex) }
 
 func (s *ChecksumLog) end(read func() (uint64, error)) (index uint64, err error) {
 	if err = recoverFault(func() (err error) { index, err = read(); return err }); err != nil {
@@ -34,8 +37,10 @@ func (s *ChecksumLog) end(read func() (uint64, error)) (index uint64, err error)
 	return index, err
 }
 
+// StoreLog is StoreLogs for one entry.
 func (s *ChecksumLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs verifies the entries' checksums, and adds missing ones if all members understand them.
 func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		if err := format.VerifyChecksum(l); err != nil {
@@ -48,6 +53,7 @@ func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 	return recoverFault(func() error { return s.LogStore.StoreLogs(logs) })
 }
 
+// GetLog reads and verifies an entry. A gap in the log counts as damage.
 func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 	err := recoverFault(func() error { return s.LogStore.GetLog(index, l) })
 	switch {
@@ -58,7 +64,7 @@ func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 			return raft.ErrLogNotFound // unwrapped, because raft compares it with ==
 		}
 	case err != nil:
-	case l.Index != index || s.whole && len(l.Extensions) != format.ChecksumLen:
+	case l.Index != index || s.required && len(l.Extensions) != format.ChecksumLen:
 		err = errs.ErrChecksum
 	default:
 		err = format.VerifyChecksum(l)

@@ -79,7 +79,7 @@ func copyLog(to, from *ChecksumLog, log *slog.Logger) error {
 	if err != nil || last == 0 {
 		return err
 	}
-	said := time.Now()
+	logged := time.Now()
 	for at := first; at <= last; at += copyBatch {
 		var batch []*raft.Log
 		for i := at; i <= min(at+copyBatch-1, last); i++ {
@@ -93,8 +93,8 @@ func copyLog(to, from *ChecksumLog, log *slog.Logger) error {
 		if err := to.StoreLogs(batch); err != nil {
 			return err
 		}
-		if time.Since(said) > time.Second {
-			said = time.Now()
+		if time.Since(logged) > time.Second {
+			logged = time.Now()
 			log.Info("raftstore: copying the log into another store", "entry", at, "of", last)
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // written.
 type DeadlineLog struct {
 	raft.LogStore
-	hooks    Hook
+	hook     Hook
 	deadline time.Duration
 	appended func(time.Duration)
 	missed   func()
@@ -46,9 +46,9 @@ type DeadlineLog struct {
 
 type logRange struct{ first, last uint64 }
 
-// and returns a range that covers both. Failed appends all lie after raft's last
+// union returns a range that covers both. Failed appends all lie after raft's last
 // entry, so nothing that raft knows about is in between.
-func (r logRange) and(q logRange) logRange {
+func (r logRange) union(q logRange) logRange {
 	if r.first == 0 {
 		return q
 	}
@@ -69,36 +69,44 @@ type logWrite struct {
 }
 
 func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
-	w := &DeadlineLog{
-		LogStore: inner, hooks: cfg.Hook, deadline: cfg.DiskDeadline,
+	d := &DeadlineLog{
+		LogStore: inner, hook: cfg.Hook, deadline: cfg.DiskDeadline,
 		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
 		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closed: make(chan struct{}),
 	}
-	go w.run()
-	return w
+	go d.run()
+	return d
 }
 
-func (w *DeadlineLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
+// StoreLog is StoreLogs for one entry.
+func (d *DeadlineLog) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
-func (w *DeadlineLog) StoreLogs(logs []*raft.Log) error {
+// StoreLogs appends entries. It returns errs.ErrDiskStalled after a deadline that grows with their size.
+func (d *DeadlineLog) StoreLogs(logs []*raft.Log) error {
 	start, size := time.Now(), 0
 	for _, l := range logs {
 		size += len(l.Data)
 	}
-	err := w.do(w.deadline+TimeFor(size), &logWrite{
+	err := d.do(d.deadline+TimeFor(size), &logWrite{
 		op:    WriteOp{Kind: "append", Entries: len(logs)},
 		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
-		write: func() error { return w.LogStore.StoreLogs(logs) },
+		write: func() error { return d.LogStore.StoreLogs(logs) },
 	})
-	w.appended(time.Since(start))
+	d.appended(time.Since(start))
 	if err != nil {
-		w.lastError.Store(&err)
-		w.failed(err)
+		d.lastError.Store(&err)
+		d.failed(err)
 		return err
 	}
-	w.lastError.Store(nil)
+	d.lastError.Store(nil)
 	return nil
 }
+
+// minThroughput is the minimum disk throughput that timeouts allow for, in bytes per second.
+const minThroughput = 10 << 20
+
+// TimeFor returns the extra time allowed for storing n bytes.
+func TimeFor(n int) time.Duration { return time.Duration(n) * time.Second / minThroughput }
 
 // compactStep is how many entries are deleted at a time when raft compacts the
 // log, which it does concurrently with appends. Deleting everything a busy
@@ -107,165 +115,162 @@ func (w *DeadlineLog) StoreLogs(logs []*raft.Log) error {
 // step, because without its start the rest would not be one.
 const compactStep = 4096
 
-func (w *DeadlineLog) DeleteRange(first, last uint64) error {
-	oldest, err := w.FirstIndex()
-	newest, newestErr := w.LastIndex()
+// DeleteRange deletes entries, in several steps if that is a compaction.
+func (d *DeadlineLog) DeleteRange(first, last uint64) error {
+	oldest, err := d.FirstIndex()
+	newest, newestErr := d.LastIndex()
 	if err := errors.Join(err, newestErr); err != nil {
 		return err
 	}
 	if first <= oldest && last < newest {
 		for first = oldest; first+compactStep <= last; first += compactStep {
-			if err := w.deleteRange(first, first+compactStep-1); err != nil {
+			if err := d.deleteRange(first, first+compactStep-1); err != nil {
 				return err
 			}
 		}
 	}
-	return w.deleteRange(first, last)
+	return d.deleteRange(first, last)
 }
 
 // deleteRange has no deadline, because a truncation that raft believes failed
 // must not happen later after all. Only followers truncate on raft's main
 // goroutine, and with a hung disk they have nothing else to do.
-func (w *DeadlineLog) deleteRange(first, last uint64) error {
+func (d *DeadlineLog) deleteRange(first, last uint64) error {
 	j := &logWrite{
 		op:    WriteOp{Kind: "truncate"},
-		write: func() error { return w.LogStore.DeleteRange(first, last) },
+		write: func() error { return d.LogStore.DeleteRange(first, last) },
 		done:  make(chan error, 1),
 	}
-	w.slot <- struct{}{} // appends that are already waiting go first
-	w.jobs <- j
+	d.slot <- struct{}{} // appends that are already waiting go first
+	d.jobs <- j
 	err := <-j.done
-	<-w.slot
+	<-d.slot
 	return err
 }
 
-func (w *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
-	w.mu.RLock()
-	h := w.hidden
-	w.mu.RUnlock()
+// GetLog hides the entries of failed appends.
+func (d *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
+	d.mu.RLock()
+	h := d.hidden
+	d.mu.RUnlock()
 	if h.first != 0 && index >= h.first && index <= h.last {
 		return raft.ErrLogNotFound
 	}
-	return w.LogStore.GetLog(index, l)
+	return d.LogStore.GetLog(index, l)
 }
 
-func (w *DeadlineLog) LastIndex() (uint64, error) {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	last, err := w.LogStore.LastIndex()
-	if w.hidden.first != 0 {
-		last = min(last, w.hidden.first-1)
+// LastIndex ignores the entries of failed appends.
+func (d *DeadlineLog) LastIndex() (uint64, error) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	last, err := d.LogStore.LastIndex()
+	if d.hidden.first != 0 {
+		last = min(last, d.hidden.first-1)
 	}
 	return last, err
 }
 
-func (w *DeadlineLog) do(limit time.Duration, j *logWrite) error {
+func (d *DeadlineLog) do(limit time.Duration, j *logWrite) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	j.done = make(chan error, 1)
 	select {
-	case w.slot <- struct{}{}:
+	case d.slot <- struct{}{}:
 	case <-timer.C:
-		return w.stalled(j, limit)
+		return d.stalled(j, limit)
 	}
-	w.jobs <- j
+	d.jobs <- j
 	select {
 	case err := <-j.done:
-		<-w.slot
+		<-d.slot
 		return err
 	case <-timer.C:
-		if w.abandon(j) {
-			return w.stalled(j, limit)
+		if d.abandon(j) {
+			return d.stalled(j, limit)
 		}
 		err := <-j.done
-		<-w.slot
+		<-d.slot
 		return err
 	}
 }
 
 // abandon gives up on a write. It returns false if the write has finished.
-func (w *DeadlineLog) abandon(j *logWrite) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (d *DeadlineLog) abandon(j *logWrite) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if j.finished {
 		return false
 	}
 	j.abandoned = true
-	w.hidden = w.hidden.and(j.rng)
+	d.hidden = d.hidden.union(j.rng)
 	return true
 }
 
 // finish reports whether the caller is still waiting for the result.
-func (w *DeadlineLog) finish(j *logWrite, err error) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (d *DeadlineLog) finish(j *logWrite, err error) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	j.finished = true
 	if err != nil {
-		w.hidden = w.hidden.and(j.rng)
+		d.hidden = d.hidden.union(j.rng)
 	}
 	return !j.abandoned
 }
 
-func (w *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
-	w.missed()
+func (d *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
+	d.missed()
 	return fmt.Errorf("%w: %s of %d entries took longer than %s", errs.ErrDiskStalled, j.op.Kind, j.op.Entries, limit)
 }
 
 // run executes the writes one at a time.
-func (w *DeadlineLog) run() {
-	defer close(w.closed)
-	for j := range w.jobs {
-		err := w.eraseFailed(j)
+func (d *DeadlineLog) run() {
+	defer close(d.closed)
+	for j := range d.jobs {
+		err := d.eraseFailed(j)
 		ran := err == nil
 		if ran {
-			err = w.hooks.Run(j.op, j.write)
+			err = d.hook.Run(j.op, j.write)
 		}
-		waited := w.finish(j, err)
+		waited := d.finish(j, err)
 		if ran && (err != nil || !waited) {
-			w.erase = j.rng
+			d.erase = j.rng
 		}
 		if waited {
 			j.done <- err
 		} else {
-			<-w.slot
+			<-d.slot
 		}
 	}
 }
 
 // eraseFailed removes what a failed append may have left behind, before next runs.
-func (w *DeadlineLog) eraseFailed(next *logWrite) error {
-	r := w.erase
+func (d *DeadlineLog) eraseFailed(next *logWrite) error {
+	r := d.erase
 	if r.first == 0 {
 		return nil
 	}
-	err := w.hooks.Run(WriteOp{Kind: "truncate"}, func() error { return w.LogStore.DeleteRange(r.first, r.last) })
+	err := d.hook.Run(WriteOp{Kind: "truncate"}, func() error { return d.LogStore.DeleteRange(r.first, r.last) })
 	if err != nil {
 		return fmt.Errorf("erase a failed write: %w", err)
 	}
-	w.erase = logRange{}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.hidden = logRange{}
+	d.erase = logRange{}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.hidden = logRange{}
 	if next.abandoned { // it was abandoned meanwhile, but is about to be written
-		w.hidden = next.rng
+		d.hidden = next.rng
 	}
 	return nil
 }
 
 // close stops the writer after raft has shut down. It waits at most limit for a
 // hanging write, and returns false if the write goes on.
-func (w *DeadlineLog) close(limit time.Duration) bool {
-	close(w.jobs)
+func (d *DeadlineLog) close(limit time.Duration) bool {
+	close(d.jobs)
 	select {
-	case <-w.closed:
+	case <-d.closed:
 		return true
 	case <-time.After(limit):
 		return false
 	}
 }
-
-// slowest is the minimum disk throughput that timeouts allow for, in bytes per second.
-const slowest = 10 << 20
-
-// TimeFor returns the extra time allowed for storing n bytes.
-func TimeFor(n int) time.Duration { return time.Duration(n) * time.Second / slowest }

@@ -32,13 +32,14 @@ var logPaths = map[LogKind]string{WAL: "wal", Bolt: "log.db"}
 // and vote.
 type LogFiles struct {
 	Log       *ChecksumLog
-	Unchecked *encryptedLog // beneath log; nil in format 1
+	Unchecked *encryptedLog // beneath Log; nil in format 1
 	Votes     *Votes
-	closeLog  func() error // closes the log
+	closeLog  func() error
 	// sealed means that the log accepts no appends until it is copied; see walSegments.
 	sealed bool
 }
 
+// Close closes the log and the votes.
 func (s *LogFiles) Close() error { return errors.Join(s.closeLog(), s.Votes.close()) }
 
 // Check reads the whole log. raft does the same at startup, but panics on damage.
@@ -145,7 +146,7 @@ func (d *Dir) has(name string) bool {
 func (d *Dir) openLog(kind LogKind) (*LogFiles, error) {
 	path := filepath.Join(d.Path, logPaths[kind])
 	crypt := &encryptedLog{keys: d.Keys}
-	s := &ChecksumLog{LogStore: crypt, path: path, checksums: d.HasCluster, whole: true}
+	s := &ChecksumLog{LogStore: crypt, path: path, checksums: d.HasCluster, required: true}
 	if kind == Bolt {
 		bolt, err := openBolt(path)
 		if err != nil {

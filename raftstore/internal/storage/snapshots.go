@@ -34,10 +34,10 @@ import (
 // which waits for that many bytes.
 type SnapshotStore struct {
 	raft.SnapshotStore
-	dir   string
-	hooks Hook
-	keys  *crypt.Keyring
-	old   []string // snapshots that are not encrypted with the first key; set by check
+	dir  string
+	hook Hook
+	keys *crypt.Keyring
+	old  []string // snapshots that are not encrypted with the first key; set by check
 
 	// Outdated means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
 	Outdated atomic.Bool
@@ -47,6 +47,7 @@ type SnapshotStore struct {
 	log    *slog.Logger
 }
 
+// OpenSnapshots removes unfinished snapshots and verifies the others.
 func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	if err := d.dropPartialSnapshots(); err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// raft makes snapshots world-readable. Chmod fails if another user owns the directory; then its
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
-	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hooks: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
+	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
 	return s, errors.Join(s.check(), syncDir(d.Path))
 }
 
@@ -95,10 +96,11 @@ func (s *SnapshotStore) check() error {
 	return nil
 }
 
+// Create starts a snapshot, which is encrypted if the node has keys.
 func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration,
 	confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	var sink raft.SnapshotSink
-	err := s.hooks.Run(WriteOp{Kind: "snapshot"}, func() (err error) {
+	err := s.hook.Run(WriteOp{Kind: "snapshot"}, func() (err error) {
 		sink, err = s.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
 		return err
 	})
@@ -112,6 +114,7 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return &checkedSink{sink, s, state, filepath.Join(s.dir, sink.ID()+".tmp"), format.SnapshotChecker{}}, nil
 }
 
+// Open returns a snapshot's plaintext, with its position in the header.
 func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := s.open(id)
 	if err != nil {
@@ -193,7 +196,7 @@ func (s *SnapshotStore) remove(id string) error {
 	if err = errors.Join(err, syncDir(s.dir)); err != nil {
 		return err
 	}
-	return s.hooks.Run(WriteOp{Kind: "remove"}, func() error { return os.RemoveAll(path + ".tmp") })
+	return s.hook.Run(WriteOp{Kind: "remove"}, func() error { return os.RemoveAll(path + ".tmp") })
 }
 
 func (s *SnapshotStore) copy(id string) error {

@@ -115,14 +115,14 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	open := func(kind LogKind, sealed bool) *LogFiles {
+	open := func(kind LogKind, checksums bool) *LogFiles {
 		t.Helper()
 		s, err := d.OpenLogFiles(kind, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Log.damaged = func(err error) { t.Error(err) }
-		s.Log.checksums = func() bool { return sealed }
+		s.Log.checksums = func() bool { return checksums }
 		return s
 	}
 	s := open(WAL, false)

@@ -43,6 +43,7 @@ const (
 
 const maxCandidate = 1024
 
+// SetUint64 saves the current term. The term of a vote is only saved by the Set that follows.
 func (v *Votes) SetUint64(key []byte, val uint64) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -59,6 +60,7 @@ func (v *Votes) SetUint64(key []byte, val uint64) error {
 	return fmt.Errorf("raftstore: unknown key %q", key)
 }
 
+// Set saves the candidate of a vote together with its term.
 func (v *Votes) Set(key, val []byte) error {
 	if string(key) != keyCandidate || len(val) > maxCandidate {
 		return fmt.Errorf("raftstore: unknown key %q or %d bytes too long", key, len(val))
@@ -90,6 +92,7 @@ func (v *Votes) write(r voteRecord) error {
 	return nil
 }
 
+// GetUint64 returns the current term or the term of the last vote.
 func (v *Votes) GetUint64(key []byte) (uint64, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -103,6 +106,7 @@ func (v *Votes) GetUint64(key []byte) (uint64, error) {
 	return 0, raftboltdb.ErrKeyNotFound // raft compares its text
 }
 
+// Get returns the candidate of the last vote.
 func (v *Votes) Get(key []byte) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -24,12 +24,12 @@ type walLog struct {
 	segments walSegments
 }
 
-func openWALLog(path string, p *Retrier) (*walLog, error) {
+func openWALLog(path string, retrier *Retrier) (*walLog, error) {
 	made := os.Mkdir(path, 0o700)
 	if made != nil && !errors.Is(made, fs.ErrExist) {
 		return nil, fmt.Errorf("raftstore: %w", made)
 	}
-	w := &walLog{steps: walSteps{retrier: p}}
+	w := &walLog{steps: walSteps{retrier: retrier}}
 	w.segments.SegmentFiler = segment.NewFiler(path, walFiles{walfs.New(), &w.steps})
 	meta := &walMeta{steps: &w.steps}
 	err := recoverFault(func() (err error) {

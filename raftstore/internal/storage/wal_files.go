@@ -64,8 +64,8 @@ func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, unsure: resync{path: file.Name()}}
-	f.unsure.start(max(used, 1)) // even an empty file may not be in its directory for good
+	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, inherited: resync{path: file.Name()}}
+	f.inherited.start(max(used, 1)) // even an empty file may not be in its directory for good
 	return f, nil
 }
 
@@ -90,12 +90,12 @@ func endOfData(f io.ReaderAt) (end int64, err error) {
 // the two fail, and are repeated, together.
 type segmentFile struct {
 	types.WritableFile
-	file    *os.File
-	steps   *walSteps
-	unsure  resync // of what an earlier process wrote
-	size    int64  // preallocated by this process
-	used    int64  // the file has only zeros from this offset on
-	touched int64  // not even zeros have been written from this offset on
+	file      *os.File
+	steps     *walSteps
+	inherited resync // of what an earlier process wrote
+	size      int64  // preallocated by this process
+	used      int64  // the file has only zeros from this offset on
+	touched   int64  // not even zeros have been written from this offset on
 }
 
 func (f *segmentFile) Sync() error { return nil }
@@ -114,7 +114,7 @@ func (f *segmentFile) WriteAt(p []byte, offset int64) (n int, err error) {
 
 // append makes p the end of the file's data.
 func (f *segmentFile) append(p []byte, offset int64) error {
-	if err := f.unsure.finish(); err != nil {
+	if err := f.inherited.finish(); err != nil {
 		return err
 	}
 	if err := f.eraseFrom(offset); err != nil {

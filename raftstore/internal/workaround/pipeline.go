@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// AppendEntriesPipeline opens a pipeline that buffers its responses.
 func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
 	if err != nil {

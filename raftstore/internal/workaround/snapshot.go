@@ -19,6 +19,7 @@ func NewSnapshot(inner raft.FSMSnapshot) *Snapshot {
 	return &Snapshot{inner: inner, released: make(chan struct{})}
 }
 
+// Persist writes the snapshot. It fails if Overtake is called before it has finished.
 func (s *Snapshot) Persist(sink raft.SnapshotSink) error {
 	err := s.inner.Persist(sink)
 	if !s.finished.CompareAndSwap(false, true) && err == nil {
@@ -27,6 +28,7 @@ func (s *Snapshot) Persist(sink raft.SnapshotSink) error {
 	return err
 }
 
+// Release frees the state, and lets a waiting Overtake return.
 func (s *Snapshot) Release() {
 	s.inner.Release()
 	s.inner = nil // the caller still references s, which would keep the state in memory
@@ -37,7 +39,7 @@ var errOvertaken = errors.New("raftstore: another state was restored in the mean
 
 // Overtake works around https://github.com/hashicorp/raft/issues/248: once raft has persisted a snapshot, it
 // treats it as the latest, even if it has just restored a newer one. As the leader, it would then look for
-// log entries that are gone, and resend the same snapshot endlessly. So overtake makes an unfinished snapshot
+// log entries that are gone, and resend the same snapshot endlessly. So Overtake makes an unfinished snapshot
 // fail, or waits until raft has recorded a finished one. It returns the number of snapshots that fail, 0 or
 // 1.
 func (s *Snapshot) Overtake() uint64 {

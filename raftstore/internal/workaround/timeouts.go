@@ -10,9 +10,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
-// Commands may have any size up to Config.MaxCommandBytes. So timeouts grow with the amount of data, and
-// memory is limited in bytes rather than entries.
-
 // chunkedConn wraps a raft connection. raft sets one deadline for a whole call, regardless of its size;
 // chunkedConn applies the timeout to each chunk of the request instead, and then to the response.
 type chunkedConn struct {

@@ -28,6 +28,7 @@ func NewTransport(node *raftnode.Node, stream raft.StreamLayer, timeout time.Dur
 	return Transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC)}
 }
 
+// Consumer returns the messages that have passed through the Inbox.
 func (t Transport) Consumer() <-chan raft.RPC { return t.inbox }
 
 func (t Transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) {

@@ -38,6 +38,7 @@ var _ raft.MonotonicLogStore = (*Log)(nil)
 // could remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
 func (l *Log) IsMonotonic() bool { return true }
 
+// GetLog reads an entry. At the marker's index, it returns one that conflicts with the marker.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	if m := l.marker.Load(); m != nil && index == m.Index {
 		*entry = raft.Log{Index: index} // no entry has term 0
@@ -46,6 +47,7 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	return l.LogStore.GetLog(index, entry)
 }
 
+// DeleteRange deletes entries. Except for a compaction, it retries until the disk works or the node stops.
 func (l *Log) DeleteRange(first, last uint64) error {
 	write := func() error { return l.LogStore.DeleteRange(first, last) }
 	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
@@ -62,8 +64,10 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return err
 }
 
+// StoreLog is StoreLogs for one entry.
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
+// StoreLogs appends entries. After a truncation, it retries until the disk works or the node stops.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if entries[0] == l.marker.Load() {
 		return nil

@@ -27,8 +27,8 @@ type slogSink struct {
 	recent RecentMessages
 }
 
-// routine lists raft's warnings and errors that are expected at every start, stop and election, or that this
-// package reports itself: an unreachable member, and a leader that can't commit.
+// routine lists raft's warnings and errors that are expected at every start, stop and election, or that
+// raftstore reports itself: an unreachable member, and a leader that can't commit.
 var routine = map[string]bool{
 	"heartbeat timeout reached, starting election":     true,
 	"no known peers, aborting election":                true,
