@@ -95,7 +95,7 @@ func TestANodeThatLostItsDiskIsAdmittedByALaterMember(t *testing.T) {
 }
 
 // A disk is replaced by an old copy of itself, as when a virtual machine is restored.
-func TestANodeWithAnOldDiskHelpsElectNobody(t *testing.T) {
+func TestANodeWithAnOldDiskWaitsToBeAdmittedAgain(t *testing.T) {
 	c := newCluster(t, storetest.Options{TCP: true})
 	leader := c.Leader()
 	leader.Propose([]byte("early"))
@@ -172,7 +172,7 @@ func TestNobodyFoundsAClusterWhileANodeIsAway(t *testing.T) {
 	if err := a.WaitLeader(ctx); err == nil {
 		t.Fatal("a cluster was founded while a node may have had the data of one")
 	}
-	if why := b.Status().Waiting; !strings.Contains(why, "a") {
+	if why := b.Status().Waiting; !strings.Contains(why, "waiting for a to found") {
 		t.Errorf("it says %q", why)
 	}
 	if _, err := b.Propose(t.Context(), []byte("x")); !errors.Is(err, raftstore.ErrNoLeader) || !strings.Contains(err.Error(), b.Status().Waiting) {

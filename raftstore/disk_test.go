@@ -156,8 +156,14 @@ func TestHandoverToASlowNodeIsRefused(t *testing.T) {
 		slow.Disk.Hang()
 		l.Propose([]byte("missed"))
 		for range 3 {
-			if err := l.Store().Transfer(c.Ctx(), slow.ID); !errors.Is(err, raftstore.ErrNotTransferred) {
-				t.Errorf("to the slow node: %v", err)
+			refused := make(chan error, 1)
+			go func() { refused <- l.Store().Transfer(c.Ctx(), slow.ID) }()
+			time.Sleep(raftstore.WAN.Election / 2)
+			if _, err := l.Store().Propose(c.Ctx(), []byte("meanwhile")); err != nil {
+				t.Errorf("Propose during the attempt returned %v, want success", err)
+			}
+			if err := <-refused; !errors.Is(err, raftstore.ErrNotTransferred) {
+				t.Errorf("Transfer to the slow node returned %v, want ErrNotTransferred", err)
 			}
 			l.Propose([]byte("still served"))
 		}

@@ -20,10 +20,24 @@ func diverged(t *testing.T, seed uint64) (*world, *simLeader) {
 
 func TestAFollowerCatchesUpIfItsDiskFailsWhileEntriesAreReplaced(t *testing.T) {
 	for seed := range uint64(2) { // one for each log store
+		for _, faults := range [][]diskFault{{failsAfter}, {works, failsBefore}} { // the deletion, or the append after it
+			w, leader := diverged(t, seed)
+			w.plan(faults...)
+			w.sendEntries(leader, 2, 1, 2)
+			w.catchUp()
+		}
+	}
+}
+
+func TestASnapshotLeavesNoReplacedEntriesInTheLog(t *testing.T) {
+	for seed := range uint64(2) {
 		w, leader := diverged(t, seed)
-		w.plan(works, failsBefore)
-		w.sendEntries(leader, 2, 1, 2)
-		w.catchUp()
+		w.cfg.TrailingLogs = 100
+		w.restart()
+		leader.write(false)
+		w.commit(4)
+		w.must(w.sendSnapshot(leader, 4), "the snapshot was refused")
+		w.check()
 	}
 }
 

@@ -43,7 +43,8 @@ func TestALeaderKeepsItsTermWhileItWrites(t *testing.T) {
 		c.NextLeader(old).Propose([]byte("kept"))
 		for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 			if now := old.Store().Status().Term; now != term {
-				t.Fatalf("it began to write in term %d, and now it is %d", term, now)
+				t.Errorf("it began to write in term %d, and now it is %d", term, now)
+				break
 			}
 		}
 		close(goOn)

@@ -219,11 +219,15 @@ func TestAReceivedSnapshotOvertakesAnother(t *testing.T) {
 		c.NextLeader(slow).Propose([]byte("more"))
 		return c.Nodes[0].Store().Status().SnapshotAt > slow.Store().Status().LastIndex+2
 	})
+	oldEnd := slow.Store().Status().LastIndex
 	c.Network.Heal()
-	c.Until("the later snapshot", func() bool { return slow.Store().Status().Restores > 0 })
+	c.Until("the later snapshot", func() bool { return slow.Store().Status().SnapshotAt > oldEnd })
 	close(goOn)
 	if err := <-saved; err != nil {
 		t.Errorf("save: %v", err)
+	}
+	if at := slow.Store().Status().SnapshotAt; at <= oldEnd {
+		t.Fatalf("the latest snapshot is at index %d, want one beyond %d", at, oldEnd)
 	}
 	slow.Lead()
 	n := c.Add()
@@ -327,7 +331,7 @@ func TestOpenRefusesAnUnusableDirectoryOrAddress(t *testing.T) {
 	}
 }
 
-func TestAClosedStoreReturnsErrClosed(t *testing.T) {
+func TestProposeRefusesATooLargeCommandOrAnEndedContext(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	s := c.Leader().Store()
 	if _, err := s.Propose(t.Context(), bytes.Repeat([]byte("x"), 2<<20)); !errors.Is(err, raftstore.ErrTooLarge) {
@@ -338,6 +342,10 @@ func TestAClosedStoreReturnsErrClosed(t *testing.T) {
 	if _, err := s.Propose(ended, nil); !errors.Is(err, context.Canceled) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
 		t.Errorf("ended context: %v", err)
 	}
+}
+
+func TestAClosedStoreReturnsErrClosed(t *testing.T) {
+	s := newCluster(t, storetest.Options{Nodes: 1, Tune: wan}).Leader().Store()
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func number(t *testing.T, text string) (n int) {
 
 // The next entry is handed to raft while the callers of its commands may already be
 // giving up.
-func TestCloseAnswersWaitingCommands(t *testing.T) {
+func TestCrashAnswersWaitingCommands(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	l := c.Leader()
 	for range 30 {

@@ -12,7 +12,7 @@ import (
 )
 
 // What fails again and again is logged once per cause.
-func TestADeadMemberAndStrangersAreLoggedOnce(t *testing.T) {
+func TestADeadMemberAndRefusedConnectionsAreLoggedOnce(t *testing.T) {
 	var log logbuffer.Buffer
 	c := newCluster(t, storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) {
 		if cfg.NodeID == "n1" {

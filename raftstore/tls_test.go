@@ -29,7 +29,7 @@ func TestAClusterWorksWithMutualTLS(t *testing.T) {
 	c.Same()
 }
 
-func TestUntrustedCallersAreRefused(t *testing.T) {
+func TestANodeWithoutATrustedCertificateCannotJoin(t *testing.T) {
 	ca, dir := storetest.NewAuthority(t), t.TempDir()
 	var files *raftstore.TLSConfig // of the node being added
 	c := newCluster(t, storetest.Options{Nodes: 1, TCP: true, Tune: func(cfg *raftstore.Config) {

@@ -28,7 +28,7 @@ func TestAnEmptyVotesFileCountsAsDataLoss(t *testing.T) {
 }
 
 // Whatever happens to the file with the vote, the node starts, or says what is damaged.
-func TestFlippedBitsInTheVotesAreDetected(t *testing.T) {
+func TestFlippedBitsInTheVotesCauseNoErrorButDamagedError(t *testing.T) {
 	c := newCluster(t, storetest.Options{Nodes: 1})
 	n := c.Leader()
 	n.Stop()

@@ -22,9 +22,9 @@ func (l *failingLog) StoreLogs(logs []*raft.Log) error {
 	return l.InmemStore.StoreLogs(logs)
 }
 
-type countingFSM struct{ raft.MockFSM }
+type stubFSM struct{ raft.MockFSM }
 
-func (*countingFSM) Restore(io.ReadCloser) error { return nil }
+func (*stubFSM) Restore(io.ReadCloser) error { return nil }
 
 // A follower has replaced the end of its log when its disk is full, so entries are missing that raft
 // believes to be there. Messages about older entries must not commit them.
@@ -40,7 +40,7 @@ func TestAFollowerCommitsOnlyWhatTheLeaderConfirms(t *testing.T) {
 		Servers: []raft.Server{{ID: "follower", Address: addr}, {ID: "leader", Address: "leader"}}})}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := raft.NewRaft(conf, &countingFSM{}, log, log, raft.NewInmemSnapshotStore(), follower)
+	r, err := raft.NewRaft(conf, &stubFSM{}, log, log, raft.NewInmemSnapshotStore(), follower)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,19 +72,5 @@ func TestAFollowerCommitsOnlyWhatTheLeaderConfirms(t *testing.T) {
 	log.full = false
 	if !send(2, 3, 5, 12) || r.CommitIndex() != 5 {
 		t.Errorf("committed up to %d, but only 5 is confirmed", r.CommitIndex())
-	}
-}
-
-func TestMessagesOfTheLogAreBounded(t *testing.T) {
-	for _, c := range []struct{ entries, size, want int }{
-		{0, 0, 0}, {512, 100, 512}, {1, 2 * appendBytes, 1}, {5, 2 * appendBytes, 1}, {16, appendBytes / 8, 8},
-	} {
-		q := &raft.AppendEntriesRequest{}
-		for range c.entries {
-			q.Entries = append(q.Entries, &raft.Log{Data: make([]byte, c.size)})
-		}
-		if limitAppend(q); len(q.Entries) != c.want {
-			t.Errorf("%d entries of %d bytes: %d in one message, want %d", c.entries, c.size, len(q.Entries), c.want)
-		}
 	}
 }

@@ -1,0 +1,100 @@
+package workaround
+
+import (
+	"log/slog"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+)
+
+// loopback is a raft.StreamLayer whose dials lead back to itself.
+type loopback chan net.Conn
+
+func (l loopback) Addr() net.Addr { return &net.TCPAddr{} }
+func (l loopback) Close() error   { close(l); return nil }
+
+func (l loopback) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l loopback) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	client, server := net.Pipe()
+	l <- server
+	return client, nil
+}
+
+// connectTo returns a transport and a pipeline to a follower, which reports whether it accepts each message.
+func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Transport, raft.AppendPipeline) {
+	t.Helper()
+	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
+	trans := NewTransport(node, make(loopback), time.Minute, 0, func(string, format.Position) {})
+	t.Cleanup(func() { trans.CloseStreams(); trans.Close() })
+	go func() {
+		for {
+			select {
+			case rpc := <-trans.NetworkTransport.Consumer():
+				rpc.Respond(&raft.AppendEntriesResponse{Success: follower(rpc.Command.(*raft.AppendEntriesRequest))}, nil)
+			case <-t.Context().Done():
+				return
+			}
+		}
+	}()
+	pipe, err := trans.AppendEntriesPipeline("follower", "follower")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { pipe.Close() })
+	return trans, pipe
+}
+
+// raft reads no more responses after a rejection, but may still send requests.
+func TestAPipelineDoesNotBlockOnUnreadResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, pipe := connectTo(t, func(*raft.AppendEntriesRequest) bool { return false })
+		defer time.AfterFunc(time.Hour, func() { pipe.Close() }).Stop()
+		for i := range 4 {
+			if _, err := pipe.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); err != nil {
+				t.Fatalf("request %d blocked until it failed with %q, want it to be sent", i+1, err)
+			}
+		}
+	})
+}
+
+func TestLargeAppendsAreSplit(t *testing.T) {
+	type message struct{ after, entries, commit uint64 }
+	var got []message
+	trans, pipe := connectTo(t, func(q *raft.AppendEntriesRequest) bool {
+		got = append(got, message{q.PrevLogEntry, uint64(len(q.Entries)), q.LeaderCommitIndex})
+		return true
+	})
+	q := &raft.AppendEntriesRequest{LeaderCommitIndex: 9}
+	for i, size := range []int{appendBytes - 1, 1, 1, appendBytes + 1} {
+		q.Entries = append(q.Entries, &raft.Log{Index: uint64(i + 1), Term: 1, Data: make([]byte, size)})
+	}
+	want := []message{{0, 2, 2}, {2, 1, 3}, {3, 1, 4}}
+	if err := trans.AppendEntries("follower", "follower", q, &raft.AppendEntriesResponse{}); err != nil || !slices.Equal(got, want) {
+		t.Errorf("a call sent %+v (%v), want %+v", got, err, want)
+	}
+
+	got = nil
+	sent, err := pipe.AppendEntries(q, &raft.AppendEntriesResponse{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sent.Error(); err != nil || !slices.Equal(got, want[:1]) {
+		t.Errorf("the pipeline sent %+v (%v), want %+v", got, err, want[:1])
+	}
+	if len(q.Entries) != 2 {
+		t.Errorf("raft was told that the pipeline sent %d entries, want 2", len(q.Entries))
+	}
+}
