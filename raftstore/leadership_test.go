@@ -55,6 +55,7 @@ func TestRunWhileLeaderFollowsLeadership(t *testing.T) {
 	}
 	// A leader whose task fails hands over.
 	l := c.Leader()
+	c.Until("the leader's task", func() bool { return running(l) }) // or it would fail, and hand over, too early
 	taskOf(l).refuse.Store(true)
 	f := c.Others(l)[0]
 	if err := l.Store().Transfer(c.Ctx(), f.ID); err != nil {
