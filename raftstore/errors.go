@@ -154,4 +154,5 @@ type exportedError struct {
 	exported error
 }
 
-func (e *exportedError) Unwrap() []error { return []error{e.exported, e.error} }
+func (e *exportedError) Unwrap() error      { return e.error }
+func (e *exportedError) As(target any) bool { return errors.As(e.exported, target) }

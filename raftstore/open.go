@@ -125,7 +125,7 @@ func (s *Store) openNetwork() (err error) {
 	s.mux = network.NewMux(network.Config{
 		NodeID: s.cfg.NodeID, Listener: ln, AdvertiseAddr: s.cfg.AdvertiseAddr, Dial: s.cfg.Transport.Dial, TLS: files, Logger: s.cfg.Logger,
 	})
-	s.node.Addr = s.mux.Addr
+	s.node.Addr, s.cfg.AdvertiseAddr = s.mux.Addr, s.mux.Addr
 	if s.cfg.TLS == nil && !onlyLocal(s.cfg) {
 		s.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", s.cfg.BindAddr)
 	}

@@ -38,12 +38,15 @@ type Store struct {
 
 // AppliedIndex returns the index of the last log entry applied to the machine.
 func (s *Store) AppliedIndex() uint64 {
+	if s.applier == nil {
+		return 0
+	}
 	return s.applier.applied.get()
 }
 
 // Address returns the address that other nodes dial to reach this one.
-func (s *Store) Address() string { return s.node.Addr }
+func (s *Store) Address() string { return s.cfg.AdvertiseAddr }
 
 // IsLeader reports whether this node believes that it leads. Only VerifyLeader
 // can confirm it.
-func (s *Store) IsLeader() bool { return s.node.IsLeader() }
+func (s *Store) IsLeader() bool { return s.node != nil && s.node.IsLeader() }

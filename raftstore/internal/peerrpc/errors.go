@@ -52,7 +52,7 @@ func SetError(r *wire.Reply, err error) {
 	}
 	r.Code = codeFailed
 	for c, e := range codeErrors {
-		if errors.Is(err, e) {
+		if errors.Is(err, e) && (r.Code == codeFailed || c < r.Code) { // of several, the lowest code wins
 			r.Code = c
 		}
 	}
