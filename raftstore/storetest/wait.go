@@ -99,7 +99,8 @@ func (c *Cluster[T]) Same() {
 		states, metas, errs := make([]bytes.Buffer, len(running)), make([]raftstore.ArchiveMeta, len(running)), make([]error, len(running))
 		var wg sync.WaitGroup
 		for i, n := range running {
-			wg.Go(func() { metas[i], errs[i] = n.snapshot(ctx, &states[i]) })
+			keyFile := n.Config().EncryptionKeyFile // calls Options.Tune, which need not be safe for concurrent use
+			wg.Go(func() { metas[i], errs[i] = n.snapshot(ctx, keyFile, &states[i]) })
 		}
 		wg.Wait()
 		for i, n := range running {
@@ -118,10 +119,10 @@ func (c *Cluster[T]) Same() {
 	})
 }
 
-func (n *Node[T]) snapshot(ctx context.Context, state *bytes.Buffer) (raftstore.ArchiveMeta, error) {
+func (n *Node[T]) snapshot(ctx context.Context, keyFile string, state *bytes.Buffer) (raftstore.ArchiveMeta, error) {
 	var archive bytes.Buffer
 	if err := n.Store().SaveSnapshot(ctx, &archive); err != nil {
 		return raftstore.ArchiveMeta{}, err
 	}
-	return raftstore.ReadArchive(&archive, state, "", n.Config().EncryptionKeyFile)
+	return raftstore.ReadArchive(&archive, state, "", keyFile)
 }
