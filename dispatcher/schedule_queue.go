@@ -10,7 +10,11 @@ import (
 
 // scheduleQueue orders schedules by the time at which the leader must look at them next.
 type scheduleQueue struct {
-	byTime *btree.BTreeG[queuedSchedule]
+	byTime interface { // a btree.BTreeG, which every importer would compile again if it were named here
+		Set(queuedSchedule) (queuedSchedule, bool)
+		Delete(queuedSchedule) (queuedSchedule, bool)
+		Min() (queuedSchedule, bool)
+	}
 	byName map[string]int64
 }
 

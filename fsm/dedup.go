@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"github.com/tidwall/btree"
-
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
@@ -149,8 +147,8 @@ func (t *txn) indexRequest(q *request) {
 	}
 }
 
-func (t *trees) windows() [2]*btree.Map[uint64, *request] {
-	return [...]*btree.Map[uint64, *request]{t.reqOrder, t.keyed}
+func (t *trees) windows() [2]orderedMap[uint64, *request] {
+	return [...]orderedMap[uint64, *request]{t.reqOrder, t.keyed}
 }
 
 // forgetRequests deletes the oldest requests beyond the limit, at most forgetAtOnce per window. Later

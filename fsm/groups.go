@@ -116,7 +116,7 @@ func (v *View) Groups(visit func(first *Driver, size int) bool) {
 
 // UnpausedGroups is like Groups, but skips each paused queue in one step.
 func (v *View) UnpausedGroups(visit func(first *Driver, size int) bool) {
-	it := v.records.groups.Iter()
+	it := asSet(v.records.groups).Iter()
 	defer it.Release()
 	for more := it.First(); more; {
 		g := it.Item()

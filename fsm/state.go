@@ -45,33 +45,33 @@ func DefaultPolicy() *Policy {
 // trees holds the records and their indexes. The trees are copy-on-write:
 // copying one is O(1), and a write copies only the path that it touches.
 type trees struct {
-	bySeq    *btree.Map[uint64, *Driver]  // all drivers, in order of acceptance
-	foreign  *btree.Map[string, *Driver]  // drivers whose id doesn't end with Seq, by id
-	waiting  *btree.BTreeG[*Driver]       // QUEUED, in launch order
-	retrying *btree.BTreeG[*Driver]       // RETRYING, by due time
-	active   *btree.Map[string, *Driver]  // LAUNCHING, RUNNING, KILLING
-	finished *btree.Map[uint64, *Driver]  // terminal, by FinishSeq, without those in kept and endedRuns
-	kept     *btree.Map[uint64, *Driver]  // terminal with their own retention time, by FinishSeq
-	reqOrder *btree.Map[uint64, *request] // oldest first
-	keyed    *btree.Map[uint64, *request] // requests with a client-supplied key, oldest first
-	nodes    *btree.Map[string, *Node]
-	tokens   *btree.Map[string, *Token] // by hash
+	bySeq    orderedMap[uint64, *Driver]  // all drivers, in order of acceptance
+	foreign  orderedMap[string, *Driver]  // drivers whose id doesn't end with Seq, by id
+	waiting  orderedSet[*Driver]          // QUEUED, in launch order
+	retrying orderedSet[*Driver]          // RETRYING, by due time
+	active   orderedMap[string, *Driver]  // LAUNCHING, RUNNING, KILLING
+	finished orderedMap[uint64, *Driver]  // terminal, by FinishSeq, without those in kept and endedRuns
+	kept     orderedMap[uint64, *Driver]  // terminal with their own retention time, by FinishSeq
+	reqOrder orderedMap[uint64, *request] // oldest first
+	keyed    orderedMap[uint64, *request] // requests with a client-supplied key, oldest first
+	nodes    orderedMap[string, *Node]
+	tokens   orderedMap[string, *Token] // by hash
 
-	schedules *btree.Map[string, *Schedule] // by name
-	endedRuns *btree.Map[uint64, *Driver]   // terminal runs of schedules, by FinishSeq
+	schedules orderedMap[string, *Schedule] // by name
+	endedRuns orderedMap[uint64, *Driver]   // terminal runs of schedules, by FinishSeq
 
-	deadlines *btree.BTreeG[*Driver]     // drivers that have a deadline, earliest first
-	quotas    *btree.Map[string, *Quota] // see quotaKey
+	deadlines orderedSet[*Driver]        // drivers that have a deadline, earliest first
+	quotas    orderedMap[string, *Quota] // see quotaKey
 
-	usage   *btree.BTreeG[accountUsage] // of the accounts that hold anything
-	groups  *btree.BTreeG[group]        // of the drivers in waiting
-	grouped *btree.BTreeG[*Driver]      // like waiting, but by group first
-	blocked *btree.BTreeG[*Schedule]    // those with Blocked, by the group of their runs and then by time
+	usage   orderedSet[accountUsage] // of the accounts that hold anything
+	groups  orderedSet[group]        // of the drivers in waiting
+	grouped orderedSet[*Driver]      // like waiting, but by group first
+	blocked orderedSet[*Schedule]    // those with Blocked, by the group of their runs and then by time
 
-	apps      *btree.Map[string, *App]      // by id
-	executors *btree.Map[string, *Executor] // by application and number
-	live      *btree.Map[string, *Executor] // not terminal
-	ended     *btree.Map[string, *Executor] // terminal, by application and EndSeq
+	apps      orderedMap[string, *App]      // by id
+	executors orderedMap[string, *Executor] // by application and number
+	live      orderedMap[string, *Executor] // not terminal
+	ended     orderedMap[string, *Executor] // terminal, by application and EndSeq
 
 	backlog *backlog // nil until Apply needs it; it is changed in place, so a copy has none
 }
@@ -115,13 +115,13 @@ func newTrees() trees {
 
 func (t *trees) copy() trees {
 	return trees{
-		bySeq: t.bySeq.IsoCopy(), foreign: t.foreign.IsoCopy(), waiting: t.waiting.IsoCopy(),
-		retrying: t.retrying.IsoCopy(), active: t.active.IsoCopy(), finished: t.finished.IsoCopy(),
-		reqOrder: t.reqOrder.IsoCopy(), keyed: t.keyed.IsoCopy(), nodes: t.nodes.IsoCopy(), tokens: t.tokens.IsoCopy(),
-		schedules: t.schedules.IsoCopy(), blocked: t.blocked.IsoCopy(), endedRuns: t.endedRuns.IsoCopy(),
-		kept: t.kept.IsoCopy(), deadlines: t.deadlines.IsoCopy(), quotas: t.quotas.IsoCopy(),
-		usage: t.usage.IsoCopy(), groups: t.groups.IsoCopy(), grouped: t.grouped.IsoCopy(),
-		apps: t.apps.IsoCopy(), executors: t.executors.IsoCopy(), live: t.live.IsoCopy(), ended: t.ended.IsoCopy(),
+		bySeq: asMap(t.bySeq).IsoCopy(), foreign: asMap(t.foreign).IsoCopy(), waiting: asSet(t.waiting).IsoCopy(),
+		retrying: asSet(t.retrying).IsoCopy(), active: asMap(t.active).IsoCopy(), finished: asMap(t.finished).IsoCopy(),
+		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(), nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
+		schedules: asMap(t.schedules).IsoCopy(), blocked: asSet(t.blocked).IsoCopy(), endedRuns: asMap(t.endedRuns).IsoCopy(),
+		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: asMap(t.quotas).IsoCopy(),
+		usage: asSet(t.usage).IsoCopy(), groups: asSet(t.groups).IsoCopy(), grouped: asSet(t.grouped).IsoCopy(),
+		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(), live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
 	}
 }
 

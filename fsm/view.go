@@ -44,7 +44,7 @@ func (v *View) Active(visit func(*Driver) bool) {
 
 // Finished visits the terminal drivers, latest first.
 func (v *View) Finished(visit func(*Driver) bool) {
-	all := []btree.MapIter[uint64, *Driver]{v.records.finished.Iter(), v.records.kept.Iter(), v.records.endedRuns.Iter()}
+	all := []btree.MapIter[uint64, *Driver]{asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter()}
 	all = slices.DeleteFunc(all, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
 	for i := range all {
 		all[i].Last()
