@@ -31,10 +31,11 @@ ARCHS       ?= amd64 arm64
 IN_EXAMPLES := cd examples/library && go list -deps -test ./... >/dev/null && export GOWORK='$(CURDIR)/tools/examples.work'
 
 # Go compiles every dependency again for each set of flags. So all targets, and the programs that tests build, use those
-# of a release. Tools are started with `go run`, because `go tool` ignores them.
+# of a release. Tools are started with `go run`, because `go tool` ignores them. GOGC makes the compiler and the linker
+# faster; it goes through -toolexec, so that it doesn't reach the tests.
 USERFLAGS   := $(shell go env GOFLAGS)
 RACE        := $(filter -race,$(USERFLAGS) $(GOTESTFLAGS))
-export GOFLAGS     := -trimpath -gcflags=all=-dwarf=false $(if $(RACE),-race,'-pgo=$(PGO)') $(USERFLAGS)
+export GOFLAGS     := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400' $(if $(RACE),-race,'-pgo=$(PGO)') $(USERFLAGS)
 export CGO_ENABLED := $(if $(RACE),1,0)
 # By default, a program with the race detector sleeps for a second before it exits.
 export GORACE      ?= atexit_sleep_ms=0
