@@ -7,7 +7,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: spec.proto
+// source: github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb/spec.proto
 
 package specpb
 
@@ -36,7 +36,7 @@ type KeyValue struct {
 
 func (x *KeyValue) Reset() {
 	*x = KeyValue{}
-	mi := &file_spec_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +48,7 @@ func (x *KeyValue) String() string {
 func (*KeyValue) ProtoMessage() {}
 
 func (x *KeyValue) ProtoReflect() protoreflect.Message {
-	mi := &file_spec_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +61,7 @@ func (x *KeyValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyValue.ProtoReflect.Descriptor instead.
 func (*KeyValue) Descriptor() ([]byte, []int) {
-	return file_spec_proto_rawDescGZIP(), []int{0}
+	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *KeyValue) GetKey() string {
@@ -102,7 +102,7 @@ type Spec struct {
 
 func (x *Spec) Reset() {
 	*x = Spec{}
-	mi := &file_spec_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +114,7 @@ func (x *Spec) String() string {
 func (*Spec) ProtoMessage() {}
 
 func (x *Spec) ProtoReflect() protoreflect.Message {
-	mi := &file_spec_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +127,7 @@ func (x *Spec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spec.ProtoReflect.Descriptor instead.
 func (*Spec) Descriptor() ([]byte, []int) {
-	return file_spec_proto_rawDescGZIP(), []int{1}
+	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Spec) GetName() string {
@@ -242,12 +242,11 @@ func (x *Spec) GetConstraints() string {
 	return ""
 }
 
-var File_spec_proto protoreflect.FileDescriptor
+var File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto protoreflect.FileDescriptor
 
-const file_spec_proto_rawDesc = "" +
+const file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc = "" +
 	"\n" +
-	"\n" +
-	"spec.proto\x12\x14hadispatcher.spec.v1\"2\n" +
+	"Cgithub.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb/spec.proto\x12\x14hadispatcher.spec.v1\"2\n" +
 	"\bKeyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\x96\x04\n" +
@@ -275,23 +274,23 @@ const file_spec_proto_rawDesc = "" +
 	"\vconstraints\x18\x10 \x01(\tR\vconstraintsB:Z8github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpbb\x06proto3"
 
 var (
-	file_spec_proto_rawDescOnce sync.Once
-	file_spec_proto_rawDescData []byte
+	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescOnce sync.Once
+	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData []byte
 )
 
-func file_spec_proto_rawDescGZIP() []byte {
-	file_spec_proto_rawDescOnce.Do(func() {
-		file_spec_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_spec_proto_rawDesc), len(file_spec_proto_rawDesc)))
+func file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescGZIP() []byte {
+	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescOnce.Do(func() {
+		file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc)))
 	})
-	return file_spec_proto_rawDescData
+	return file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDescData
 }
 
-var file_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
-var file_spec_proto_goTypes = []any{
+var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes = []any{
 	(*KeyValue)(nil), // 0: hadispatcher.spec.v1.KeyValue
 	(*Spec)(nil),     // 1: hadispatcher.spec.v1.Spec
 }
-var file_spec_proto_depIdxs = []int32{
+var file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs = []int32{
 	0, // 0: hadispatcher.spec.v1.Spec.environment:type_name -> hadispatcher.spec.v1.KeyValue
 	0, // 1: hadispatcher.spec.v1.Spec.properties:type_name -> hadispatcher.spec.v1.KeyValue
 	2, // [2:2] is the sub-list for method output_type
@@ -301,26 +300,26 @@ var file_spec_proto_depIdxs = []int32{
 	0, // [0:2] is the sub-list for field type_name
 }
 
-func init() { file_spec_proto_init() }
-func file_spec_proto_init() {
-	if File_spec_proto != nil {
+func init() { file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_init() }
+func file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_init() {
+	if File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto != nil {
 		return
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spec_proto_rawDesc), len(file_spec_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_spec_proto_goTypes,
-		DependencyIndexes: file_spec_proto_depIdxs,
-		MessageInfos:      file_spec_proto_msgTypes,
+		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes,
+		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs,
+		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_msgTypes,
 	}.Build()
-	File_spec_proto = out.File
-	file_spec_proto_goTypes = nil
-	file_spec_proto_depIdxs = nil
+	File_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto = out.File
+	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_goTypes = nil
+	file_github_com_ha_dispatcher_ha_dispatcher_dispatcher_specpb_spec_proto_depIdxs = nil
 }

@@ -7,7 +7,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: fsm.proto
+// source: github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto
 
 package fsmpb
 
@@ -48,7 +48,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_fsm_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -60,7 +60,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[0]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -73,7 +73,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{0}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Command) GetNumber() uint32 {
@@ -142,7 +142,7 @@ type KeyValue struct {
 
 func (x *KeyValue) Reset() {
 	*x = KeyValue{}
-	mi := &file_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -154,7 +154,7 @@ func (x *KeyValue) String() string {
 func (*KeyValue) ProtoMessage() {}
 
 func (x *KeyValue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -167,7 +167,7 @@ func (x *KeyValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyValue.ProtoReflect.Descriptor instead.
 func (*KeyValue) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{1}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *KeyValue) GetKey() string {
@@ -214,7 +214,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +226,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +239,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{2}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SubmitDriver) GetIdPrefix() string {
@@ -387,7 +387,7 @@ type TimeLimits struct {
 
 func (x *TimeLimits) Reset() {
 	*x = TimeLimits{}
-	mi := &file_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +399,7 @@ func (x *TimeLimits) String() string {
 func (*TimeLimits) ProtoMessage() {}
 
 func (x *TimeLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +412,7 @@ func (x *TimeLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimits.ProtoReflect.Descriptor instead.
 func (*TimeLimits) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{3}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TimeLimits) GetRunMs() int64 {
@@ -447,7 +447,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -459,7 +459,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -472,7 +472,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{4}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ExpireDrivers) GetDriverIds() []string {
@@ -493,7 +493,7 @@ type SetQuota struct {
 
 func (x *SetQuota) Reset() {
 	*x = SetQuota{}
-	mi := &file_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +505,7 @@ func (x *SetQuota) String() string {
 func (*SetQuota) ProtoMessage() {}
 
 func (x *SetQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +518,7 @@ func (x *SetQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuota.ProtoReflect.Descriptor instead.
 func (*SetQuota) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{5}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SetQuota) GetQuota() *Quota {
@@ -549,7 +549,7 @@ type QuotaFields struct {
 
 func (x *QuotaFields) Reset() {
 	*x = QuotaFields{}
-	mi := &file_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +561,7 @@ func (x *QuotaFields) String() string {
 func (*QuotaFields) ProtoMessage() {}
 
 func (x *QuotaFields) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +574,7 @@ func (x *QuotaFields) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaFields.ProtoReflect.Descriptor instead.
 func (*QuotaFields) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{6}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QuotaFields) GetRunning() bool {
@@ -631,7 +631,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +643,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +656,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{7}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Quota) GetQueue() string {
@@ -740,7 +740,7 @@ type ImportDrivers struct {
 
 func (x *ImportDrivers) Reset() {
 	*x = ImportDrivers{}
-	mi := &file_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +752,7 @@ func (x *ImportDrivers) String() string {
 func (*ImportDrivers) ProtoMessage() {}
 
 func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +765,7 @@ func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDrivers.ProtoReflect.Descriptor instead.
 func (*ImportDrivers) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{8}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ImportDrivers) GetDrivers() []*ImportDriver {
@@ -799,7 +799,7 @@ type ImportDriver struct {
 
 func (x *ImportDriver) Reset() {
 	*x = ImportDriver{}
-	mi := &file_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +811,7 @@ func (x *ImportDriver) String() string {
 func (*ImportDriver) ProtoMessage() {}
 
 func (x *ImportDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +824,7 @@ func (x *ImportDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDriver.ProtoReflect.Descriptor instead.
 func (*ImportDriver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{9}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ImportDriver) GetFrameworkId() string {
@@ -929,7 +929,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +941,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +954,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{10}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KillDriver) GetDriverId() string {
@@ -988,7 +988,7 @@ type LaunchDrivers struct {
 
 func (x *LaunchDrivers) Reset() {
 	*x = LaunchDrivers{}
-	mi := &file_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1000,7 @@ func (x *LaunchDrivers) String() string {
 func (*LaunchDrivers) ProtoMessage() {}
 
 func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1013,7 @@ func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchDrivers.ProtoReflect.Descriptor instead.
 func (*LaunchDrivers) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{11}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LaunchDrivers) GetLaunches() []*Launch {
@@ -1038,7 +1038,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1050,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1063,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{12}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Launch) GetDriverId() string {
@@ -1126,7 +1126,7 @@ type ConfirmLaunches struct {
 
 func (x *ConfirmLaunches) Reset() {
 	*x = ConfirmLaunches{}
-	mi := &file_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1138,7 @@ func (x *ConfirmLaunches) String() string {
 func (*ConfirmLaunches) ProtoMessage() {}
 
 func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1151,7 @@ func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmLaunches.ProtoReflect.Descriptor instead.
 func (*ConfirmLaunches) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{13}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConfirmLaunches) GetLaunches() []*Launch {
@@ -1172,7 +1172,7 @@ type RejectDriver struct {
 
 func (x *RejectDriver) Reset() {
 	*x = RejectDriver{}
-	mi := &file_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1184,7 @@ func (x *RejectDriver) String() string {
 func (*RejectDriver) ProtoMessage() {}
 
 func (x *RejectDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1197,7 @@ func (x *RejectDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDriver.ProtoReflect.Descriptor instead.
 func (*RejectDriver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{14}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RejectDriver) GetDriverId() string {
@@ -1223,7 +1223,7 @@ type RecordStatuses struct {
 
 func (x *RecordStatuses) Reset() {
 	*x = RecordStatuses{}
-	mi := &file_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1235,7 @@ func (x *RecordStatuses) String() string {
 func (*RecordStatuses) ProtoMessage() {}
 
 func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1248,7 @@ func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStatuses.ProtoReflect.Descriptor instead.
 func (*RecordStatuses) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{15}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecordStatuses) GetStatuses() []*Status {
@@ -1281,7 +1281,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1293,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1306,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{16}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Status) GetTaskId() string {
@@ -1411,7 +1411,7 @@ type RecordFailure struct {
 
 func (x *RecordFailure) Reset() {
 	*x = RecordFailure{}
-	mi := &file_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1423,7 @@ func (x *RecordFailure) String() string {
 func (*RecordFailure) ProtoMessage() {}
 
 func (x *RecordFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1436,7 @@ func (x *RecordFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFailure.ProtoReflect.Descriptor instead.
 func (*RecordFailure) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{17}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecordFailure) GetTaskId() string {
@@ -1464,7 +1464,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1476,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1489,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{18}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Failure) GetReason() string {
@@ -1524,7 +1524,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1536,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1549,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{19}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Policy) GetMaxDrivers() int32 {
@@ -1632,7 +1632,7 @@ type QueuePriority struct {
 
 func (x *QueuePriority) Reset() {
 	*x = QueuePriority{}
-	mi := &file_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1644,7 @@ func (x *QueuePriority) String() string {
 func (*QueuePriority) ProtoMessage() {}
 
 func (x *QueuePriority) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1657,7 @@ func (x *QueuePriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePriority.ProtoReflect.Descriptor instead.
 func (*QueuePriority) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{20}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *QueuePriority) GetQueue() string {
@@ -1686,7 +1686,7 @@ type FrameworkEvent struct {
 
 func (x *FrameworkEvent) Reset() {
 	*x = FrameworkEvent{}
-	mi := &file_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1698,7 @@ func (x *FrameworkEvent) String() string {
 func (*FrameworkEvent) ProtoMessage() {}
 
 func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1711,7 @@ func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrameworkEvent.ProtoReflect.Descriptor instead.
 func (*FrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{21}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FrameworkEvent) GetEvent() string {
@@ -1751,7 +1751,7 @@ type UpsertNode struct {
 
 func (x *UpsertNode) Reset() {
 	*x = UpsertNode{}
-	mi := &file_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1763,7 @@ func (x *UpsertNode) String() string {
 func (*UpsertNode) ProtoMessage() {}
 
 func (x *UpsertNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1776,7 @@ func (x *UpsertNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpsertNode.ProtoReflect.Descriptor instead.
 func (*UpsertNode) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{22}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UpsertNode) GetNode() *Node {
@@ -1795,7 +1795,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1807,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1820,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{23}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveNode) GetId() string {
@@ -1847,7 +1847,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +1859,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +1872,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{24}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Node) GetId() string {
@@ -1951,7 +1951,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +1963,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +1976,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{25}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2018,7 +2018,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2030,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2043,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{26}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -2071,7 +2071,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2083,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,7 +2096,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{27}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -2129,7 +2129,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2141,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2154,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{28}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Token) GetName() string {
@@ -2218,7 +2218,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2230,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2243,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{29}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetSchedule) GetSchedule() *Schedule {
@@ -2281,7 +2281,7 @@ type PauseSchedule struct {
 
 func (x *PauseSchedule) Reset() {
 	*x = PauseSchedule{}
-	mi := &file_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2293,7 @@ func (x *PauseSchedule) String() string {
 func (*PauseSchedule) ProtoMessage() {}
 
 func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2306,7 @@ func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSchedule.ProtoReflect.Descriptor instead.
 func (*PauseSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{30}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PauseSchedule) GetName() string {
@@ -2355,7 +2355,7 @@ type DeleteSchedule struct {
 
 func (x *DeleteSchedule) Reset() {
 	*x = DeleteSchedule{}
-	mi := &file_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2367,7 @@ func (x *DeleteSchedule) String() string {
 func (*DeleteSchedule) ProtoMessage() {}
 
 func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2380,7 @@ func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSchedule.ProtoReflect.Descriptor instead.
 func (*DeleteSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{31}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSchedule) GetName() string {
@@ -2422,7 +2422,7 @@ type AdvanceSchedule struct {
 
 func (x *AdvanceSchedule) Reset() {
 	*x = AdvanceSchedule{}
-	mi := &file_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2434,7 @@ func (x *AdvanceSchedule) String() string {
 func (*AdvanceSchedule) ProtoMessage() {}
 
 func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2447,7 @@ func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceSchedule.ProtoReflect.Descriptor instead.
 func (*AdvanceSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{32}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AdvanceSchedule) GetName() string {
@@ -2520,7 +2520,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2532,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2545,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{33}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RunSchedule) GetName() string {
@@ -2629,7 +2629,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2641,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2654,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{34}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Schedule) GetName() string {
@@ -2914,7 +2914,7 @@ type FormerTimes struct {
 
 func (x *FormerTimes) Reset() {
 	*x = FormerTimes{}
-	mi := &file_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +2926,7 @@ func (x *FormerTimes) String() string {
 func (*FormerTimes) ProtoMessage() {}
 
 func (x *FormerTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +2939,7 @@ func (x *FormerTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerTimes.ProtoReflect.Descriptor instead.
 func (*FormerTimes) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{35}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FormerTimes) GetCron() string {
@@ -2980,7 +2980,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +2992,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3005,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{36}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Backfill) GetUser() string {
@@ -3075,7 +3075,7 @@ type CancelBackfill struct {
 
 func (x *CancelBackfill) Reset() {
 	*x = CancelBackfill{}
-	mi := &file_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3087,7 @@ func (x *CancelBackfill) String() string {
 func (*CancelBackfill) ProtoMessage() {}
 
 func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3100,7 @@ func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBackfill.ProtoReflect.Descriptor instead.
 func (*CancelBackfill) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{37}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelBackfill) GetName() string {
@@ -3129,7 +3129,7 @@ type GiveSchedule struct {
 
 func (x *GiveSchedule) Reset() {
 	*x = GiveSchedule{}
-	mi := &file_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3141,7 @@ func (x *GiveSchedule) String() string {
 func (*GiveSchedule) ProtoMessage() {}
 
 func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3154,7 @@ func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveSchedule.ProtoReflect.Descriptor instead.
 func (*GiveSchedule) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{38}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GiveSchedule) GetName() string {
@@ -3189,7 +3189,7 @@ type RecordEvent struct {
 
 func (x *RecordEvent) Reset() {
 	*x = RecordEvent{}
-	mi := &file_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3201,7 @@ func (x *RecordEvent) String() string {
 func (*RecordEvent) ProtoMessage() {}
 
 func (x *RecordEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3214,7 @@ func (x *RecordEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvent.ProtoReflect.Descriptor instead.
 func (*RecordEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{39}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordEvent) GetEvent() *ClusterEvent {
@@ -3242,7 +3242,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3254,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3267,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{40}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ClusterEvent) GetWhat() string {
@@ -3351,7 +3351,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3363,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3376,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{41}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -3453,7 +3453,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3465,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3478,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{42}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -3512,7 +3512,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3524,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3537,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{43}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -3564,7 +3564,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3576,7 +3576,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3589,7 +3589,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{44}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -3629,7 +3629,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3641,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3654,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{45}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -3816,7 +3816,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +3828,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +3841,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{46}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Driver) GetId() string {
@@ -4164,7 +4164,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4176,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4189,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{47}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -4244,7 +4244,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4256,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4269,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{48}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Header) GetMagic() string {
@@ -4441,7 +4441,7 @@ type Framework struct {
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4453,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4466,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{49}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Framework) GetState() string {
@@ -4542,7 +4542,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4554,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4567,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{50}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -4763,7 +4763,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4775,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4788,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{51}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Request) GetId() []byte {
@@ -4879,7 +4879,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +4891,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +4904,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{52}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -4981,7 +4981,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4993,7 +4993,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5006,7 +5006,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{53}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -5076,7 +5076,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5088,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5101,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{54}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -5128,7 +5128,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5140,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5153,7 +5153,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{55}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -5186,7 +5186,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5198,7 +5198,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5211,7 +5211,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{56}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -5258,7 +5258,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5270,7 +5270,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5283,7 +5283,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{57}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -5304,7 +5304,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5316,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5329,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{58}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -5365,7 +5365,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5377,7 +5377,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5390,7 +5390,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{59}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -5476,7 +5476,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5488,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5501,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{60}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -5539,7 +5539,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5551,7 +5551,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5564,7 +5564,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{61}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -5605,7 +5605,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5617,7 +5617,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5630,7 +5630,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{62}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -5659,7 +5659,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5671,7 +5671,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5684,7 +5684,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{63}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -5723,7 +5723,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5735,7 +5735,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5748,7 +5748,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{64}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -5805,7 +5805,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5817,7 +5817,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5830,7 +5830,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{65}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -5857,7 +5857,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +5869,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +5882,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{66}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -5910,7 +5910,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5922,7 +5922,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5935,7 +5935,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{67}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -5970,7 +5970,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5982,7 +5982,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5995,7 +5995,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{68}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -6064,7 +6064,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +6076,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +6089,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{69}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -6111,7 +6111,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6123,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6136,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{70}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -6178,7 +6178,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6190,7 +6190,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6203,7 +6203,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{71}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -6280,7 +6280,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6292,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6305,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{72}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Agent) GetId() string {
@@ -6361,7 +6361,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6373,7 +6373,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6386,7 +6386,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{73}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *App) GetId() string {
@@ -6618,7 +6618,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6630,7 +6630,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6643,7 +6643,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{74}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -6685,7 +6685,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6697,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6710,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{75}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -6808,7 +6808,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6820,7 +6820,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6833,7 +6833,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_fsm_proto_rawDescGZIP(), []int{76}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Executor) GetAppId() string {
@@ -6997,11 +6997,11 @@ func (x *Executor) GetMaintenanceMs() int64 {
 	return 0
 }
 
-var File_fsm_proto protoreflect.FileDescriptor
+var File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto protoreflect.FileDescriptor
 
-const file_fsm_proto_rawDesc = "" +
+const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\n" +
-	"\tfsm.proto\x12\x13hadispatcher.fsm.v1\"\xe8\x01\n" +
+	":github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto\x12\x13hadispatcher.fsm.v1\"\xe8\x01\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1d\n" +
 	"\n" +
@@ -7663,19 +7663,19 @@ const file_fsm_proto_rawDesc = "" +
 	"\x0emaintenance_ms\x18# \x01(\x03R\rmaintenanceMsB2Z0github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpbb\x06proto3"
 
 var (
-	file_fsm_proto_rawDescOnce sync.Once
-	file_fsm_proto_rawDescData []byte
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescOnce sync.Once
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData []byte
 )
 
-func file_fsm_proto_rawDescGZIP() []byte {
-	file_fsm_proto_rawDescOnce.Do(func() {
-		file_fsm_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_fsm_proto_rawDesc), len(file_fsm_proto_rawDesc)))
+func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP() []byte {
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescOnce.Do(func() {
+		file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)))
 	})
-	return file_fsm_proto_rawDescData
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
-var file_fsm_proto_goTypes = []any{
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
 	(*KeyValue)(nil),               // 1: hadispatcher.fsm.v1.KeyValue
 	(*SubmitDriver)(nil),           // 2: hadispatcher.fsm.v1.SubmitDriver
@@ -7754,7 +7754,7 @@ var file_fsm_proto_goTypes = []any{
 	(*AgentExecutor)(nil),          // 75: hadispatcher.fsm.v1.AgentExecutor
 	(*Executor)(nil),               // 76: hadispatcher.fsm.v1.Executor
 }
-var file_fsm_proto_depIdxs = []int32{
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	3,  // 0: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
 	7,  // 1: hadispatcher.fsm.v1.SetQuota.quota:type_name -> hadispatcher.fsm.v1.Quota
 	6,  // 2: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
@@ -7821,12 +7821,12 @@ var file_fsm_proto_depIdxs = []int32{
 	0,  // [0:59] is the sub-list for field type_name
 }
 
-func init() { file_fsm_proto_init() }
-func file_fsm_proto_init() {
-	if File_fsm_proto != nil {
+func init() { file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() }
+func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
+	if File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto != nil {
 		return
 	}
-	file_fsm_proto_msgTypes[50].OneofWrappers = []any{
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -7842,17 +7842,17 @@ func file_fsm_proto_init() {
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_proto_rawDesc), len(file_fsm_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_fsm_proto_goTypes,
-		DependencyIndexes: file_fsm_proto_depIdxs,
-		MessageInfos:      file_fsm_proto_msgTypes,
+		GoTypes:           file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes,
+		DependencyIndexes: file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs,
+		MessageInfos:      file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes,
 	}.Build()
-	File_fsm_proto = out.File
-	file_fsm_proto_goTypes = nil
-	file_fsm_proto_depIdxs = nil
+	File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto = out.File
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = nil
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = nil
 }
