@@ -1,19 +1,9 @@
 // Package fsm contains the lifecycles of drivers, executors and frameworks, and the replicated
-// state that follows them. Programs declare lifecycles of their own in the same way.
+// state that follows them. For lifecycles of your own, use package [lifecycle].
 //
 // A driver goes QUEUED → LAUNCHING → RUNNING → one of FINISHED, FAILED, KILLED, LOST and ERROR.
-// The lifecycles are tables for looplab/fsm; docs/lifecycles.md is generated from them. An event
+// The lifecycles are transition tables; docs/lifecycles.md is generated from them. An event
 // that is not valid in the current state is refused with a result. It never causes a panic.
-//
-// # Your own lifecycle
-//
-// [Declare] and [MustDeclare] build a [Table] from transitions between states of your own type,
-// such as strings or integers. They reject ambiguous transitions and unreachable states. Keep the
-// table in a package-level variable and the state in each record. [Table.Next] is deterministic,
-// so the apply function of a replicated machine can call it. [Table.Mermaid] draws the diagram.
-//
-// The table is part of your program, not of the log. If a later version answers the same event in
-// the same state differently, old entries replay differently, so add a new event instead.
 //
 // # Commands
 //

@@ -4,7 +4,7 @@ import "slices"
 
 // Lifecycle is one of this package's own tables, with strings for its states and
 // events; see [Lifecycles]. It is safe for concurrent use. For a lifecycle of your
-// own, use [Declare].
+// own, use package lifecycle.
 type Lifecycle struct {
 	table  Table[string, string]
 	states []string
@@ -23,12 +23,14 @@ func Lifecycles() []*Lifecycle {
 // newLifecycle converts t, whose states are given in their natural order.
 func newLifecycle[S ~string](t *Table[S, string], states ...S) *Lifecycle {
 	var transitions []Transition[string, string]
-	for _, a := range t.arrows {
-		transitions = append(transitions, Transition[string, string]{
-			From: []string{string(t.states[a.from])}, On: t.events[a.on], To: string(t.states[a.to]),
-		})
+	for _, event := range t.Events() {
+		for _, from := range t.States() {
+			if to, err := t.Next(from, event); err == nil {
+				transitions = append(transitions, Transition[string, string]{From: []string{string(from)}, On: event, To: string(to)})
+			}
+		}
 	}
-	l := &Lifecycle{table: *MustDeclare(t.name, string(t.initial), transitions)}
+	l := &Lifecycle{table: *MustDeclare(t.Name(), string(t.Initial()), transitions)}
 	for _, state := range states {
 		l.states = append(l.states, string(state))
 	}

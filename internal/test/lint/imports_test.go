@@ -25,6 +25,7 @@ const (
 // everything except cmd.
 var layers = map[string][]string{
 	"fsm":                         {},
+	"fsm/lifecycle":               {},
 	"fsm/replica":                 {"fsm", "raftstore"},
 	"raftstore":                   {},
 	"raftstore/storetest":         {"raftstore", "internal/util/certs", "internal/util/port"},
@@ -100,7 +101,7 @@ var doors = []struct {
 }{
 	{raft, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{bolt, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
-	{looplab, []string{"fsm"}, "lifecycles are defined in fsm"},
+	{looplab, []string{"fsm/lifecycle"}, "lifecycle.Machine makes it safe to use in apply"},
 	{zookeeper, []string{"internal/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
 	{"testing", []string{"internal/testcluster", "internal/test/diskfault"}, "it registers flags in every program that imports it"},
 }

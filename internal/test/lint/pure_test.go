@@ -17,12 +17,14 @@ import (
 const core = Module + "/fsm"
 
 func TestReplicatedCoreIsPure(t *testing.T) {
-	found, err := Impurities(t.Context(), core)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, line := range found {
-		t.Errorf("fsm/%s", line)
+	for _, path := range []string{core, core + "/lifecycle"} {
+		found, err := Impurities(t.Context(), path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range found {
+			t.Errorf("%s/%s", strings.TrimPrefix(path, Module+"/"), line)
+		}
 	}
 }
 

@@ -1,14 +1,11 @@
-package fsm
+package lifecycle
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
-
-	looplab "github.com/looplab/fsm"
 )
 
 // Declare returns the lifecycle that begins in the state initial and has these
@@ -70,7 +67,11 @@ func (t *Table[S, E]) build(transitions []Transition[S, E]) error {
 	if err := errors.Join(append(mistakes, t.checkAmbiguity(), t.checkReachability())...); err != nil {
 		return err
 	}
-	return t.compile()
+	t.next = make(map[step[S, E]]arrow, len(t.arrows))
+	for _, a := range t.arrows {
+		t.next[step[S, E]{t.states[a.from], t.events[a.on]}] = a
+	}
+	return nil
 }
 
 // numbering numbers distinct values, starting at 0.
@@ -132,31 +133,6 @@ func (t *Table[S, E]) checkReachability() error {
 	}
 	if len(unreachable) > 0 {
 		return fmt.Errorf("these states are unreachable from %q: %s", names[0], strings.Join(unreachable, ", "))
-	}
-	return nil
-}
-
-// compile runs each transition once on a looplab machine and keeps the outcome,
-// so that Next needs no lock. The machine knows states and events by their
-// numbers, because different values may print the same.
-func (t *Table[S, E]) compile() error {
-	events := make(looplab.Events, len(t.arrows))
-	for i, a := range t.arrows {
-		events[i] = looplab.EventDesc{Name: strconv.Itoa(a.on), Src: []string{strconv.Itoa(a.from)}, Dst: strconv.Itoa(a.to)}
-	}
-	machine := looplab.NewFSM("0", events, nil)
-	t.next = make(map[step[S, E]]S, len(t.arrows))
-	for i, a := range t.arrows {
-		machine.SetState(events[i].Src[0])
-		var stays looplab.NoTransitionError
-		if err := machine.Event(context.Background(), events[i].Name); err != nil && !errors.As(err, &stays) {
-			return err
-		}
-		to, err := strconv.Atoi(machine.Current())
-		if err != nil {
-			return err
-		}
-		t.next[step[S, E]{t.states[a.from], t.events[a.on]}] = t.states[to]
 	}
 	return nil
 }

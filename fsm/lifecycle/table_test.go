@@ -1,4 +1,4 @@
-package fsm_test
+package lifecycle_test
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 )
 
 type (
@@ -20,7 +20,7 @@ type (
 
 func (vague) String() string { return "?" }
 
-type doorTransitions = []fsm.Transition[door, action]
+type doorTransitions = []lifecycle.Transition[door, action]
 
 func doors() doorTransitions {
 	return doorTransitions{
@@ -30,29 +30,29 @@ func doors() doorTransitions {
 	}
 }
 
-func wantNext[S, E comparable](t *testing.T, table *fsm.Table[S, E], state S, event E, want S) {
+func wantNext[S, E comparable](t *testing.T, table *lifecycle.Table[S, E], state S, event E, want S) {
 	t.Helper()
 	if got, err := table.Next(state, event); err != nil || got != want {
 		t.Errorf("%#v in %#v leads to %#v (%v), want %#v", event, state, got, err, want)
 	}
 }
 
-func wantRefusal[S, E comparable](t *testing.T, table *fsm.Table[S, E], state S, event E, want fsm.IllegalTransition) {
+func wantRefusal[S, E comparable](t *testing.T, table *lifecycle.Table[S, E], state S, event E, want lifecycle.IllegalTransition) {
 	t.Helper()
 	got, err := table.Next(state, event)
-	var illegal *fsm.IllegalTransition
-	if got != state || !errors.As(err, &illegal) || *illegal != want {
+	var illegal *lifecycle.IllegalTransition
+	if got != state || !errors.As(err, &illegal) || *illegal != want || !errors.Is(err, lifecycle.ErrIllegalTransition) {
 		t.Errorf("%#v in %#v leads to %#v (%v), want the refusal %v", event, state, got, err, &want)
 	}
 }
 
 func TestTableOfStringsAllowsOnlyDeclaredTransitions(t *testing.T) {
-	table := fsm.MustDeclare("door", "closed", doors())
+	table := lifecycle.MustDeclare("door", "closed", doors())
 	wantNext(t, table, "closed", "open", "open")
 	wantNext(t, table, "open", "close", "closed")
 	wantNext(t, table, "closed", "close", "closed")
 	for _, pair := range [][2]string{{"open", "open"}, {"gone", "open"}, {"ajar", "open"}, {"open", "slam"}, {"", ""}} {
-		wantRefusal(t, table, door(pair[0]), action(pair[1]), fsm.IllegalTransition{Lifecycle: "door", State: pair[0], Event: pair[1]})
+		wantRefusal(t, table, door(pair[0]), action(pair[1]), lifecycle.IllegalTransition{Lifecycle: "door", State: pair[0], Event: pair[1]})
 	}
 	if table.Name() != "door" || table.Initial() != "closed" ||
 		!slices.Equal(table.States(), []door{"closed", "open", "gone"}) || !slices.Equal(table.Events(), []action{"open", "close", "wall up"}) {
@@ -62,30 +62,30 @@ func TestTableOfStringsAllowsOnlyDeclaredTransitions(t *testing.T) {
 }
 
 func TestTableOfIntegersAllowsOnlyDeclaredTransitions(t *testing.T) {
-	table := fsm.MustDeclare("lift", 0, []fsm.Transition[level, int]{{From: []level{0}, On: 0, To: -1}, {From: []level{-1}, On: 1, To: 0}})
+	table := lifecycle.MustDeclare("lift", 0, []lifecycle.Transition[level, int]{{From: []level{0}, On: 0, To: -1}, {From: []level{-1}, On: 1, To: 0}})
 	wantNext(t, table, 0, 0, -1)
 	wantNext(t, table, -1, 1, 0)
-	wantRefusal(t, table, -1, 0, fsm.IllegalTransition{Lifecycle: "lift", State: "-1", Event: "0"})
+	wantRefusal(t, table, -1, 0, lifecycle.IllegalTransition{Lifecycle: "lift", State: "-1", Event: "0"})
 }
 
 func TestTableKeepsApartValuesThatPrintTheSame(t *testing.T) {
-	table := fsm.MustDeclare("fog", 0, []fsm.Transition[vague, vague]{
+	table := lifecycle.MustDeclare("fog", 0, []lifecycle.Transition[vague, vague]{
 		{From: []vague{0}, On: 0, To: 1}, {From: []vague{0}, On: 1, To: 2}, {From: []vague{1}, On: 0, To: 0},
 	})
 	wantNext(t, table, 0, 0, 1)
 	wantNext(t, table, 0, 1, 2)
 	wantNext(t, table, 1, 0, 0)
-	wantRefusal(t, table, 2, 0, fsm.IllegalTransition{Lifecycle: "fog", State: "?", Event: "?"})
+	wantRefusal(t, table, 2, 0, lifecycle.IllegalTransition{Lifecycle: "fog", State: "?", Event: "?"})
 
-	_, err := fsm.Declare("fog", 0, []fsm.Transition[vague, vague]{{From: []vague{0, 7}, On: 0, To: 1}})
+	_, err := lifecycle.Declare("fog", 0, []lifecycle.Transition[vague, vague]{{From: []vague{0, 7}, On: 0, To: 1}})
 	if err == nil || !strings.Contains(err.Error(), `"? (0x7)"`) {
 		t.Errorf("the error does not say which state is unreachable: %v", err)
 	}
 }
 
 func TestDeclareNamesEveryMistake(t *testing.T) {
-	with := func(more ...fsm.Transition[door, action]) doorTransitions { return append(doors(), more...) }
-	ambiguous := fsm.Transition[door, action]{From: []door{"closed"}, On: "open", To: "gone"}
+	with := func(more ...lifecycle.Transition[door, action]) doorTransitions { return append(doors(), more...) }
+	ambiguous := lifecycle.Transition[door, action]{From: []door{"closed"}, On: "open", To: "gone"}
 	island := doorTransitions{{From: []door{"a"}, On: "go", To: "b"}, {From: []door{"b"}, On: "go", To: "a"}}
 	for name, c := range map[string]struct {
 		initial     door
@@ -93,15 +93,15 @@ func TestDeclareNamesEveryMistake(t *testing.T) {
 		want        []string
 	}{
 		"no transitions":  {"closed", nil, []string{"no transitions"}},
-		"no From":         {"closed", with(fsm.Transition[door, action]{On: "kick", To: "open"}), []string{`transition 4 (on "kick" to "open") has no From`}},
+		"no From":         {"closed", with(lifecycle.Transition[door, action]{On: "kick", To: "open"}), []string{`transition 4 (on "kick" to "open") has no From`}},
 		"ambiguous":       {"closed", with(ambiguous), []string{`event "open" in state "closed" is ambiguous: it leads to "open" and to "gone"`}},
-		"misspelled From": {"closed", with(fsm.Transition[door, action]{From: []door{"opne"}, On: "kick", To: "gone"}), []string{`unreachable from "closed": "opne"`}},
+		"misspelled From": {"closed", with(lifecycle.Transition[door, action]{From: []door{"opne"}, On: "kick", To: "gone"}), []string{`unreachable from "closed": "opne"`}},
 		"island":          {"closed", with(island...), []string{`unreachable from "closed": "a", "b"`}},
 		"wrong initial":   {"shut", doors(), []string{`unreachable from "shut": "closed", "open", "gone"`}},
 		"several":         {"closed", with(append(island, ambiguous)...), []string{"ambiguous", "unreachable"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			table, err := fsm.Declare("door", c.initial, c.transitions)
+			table, err := lifecycle.Declare("door", c.initial, c.transitions)
 			if table != nil || err == nil {
 				t.Fatalf("Declare = %v, %v, want only an error", table, err)
 			}
@@ -115,13 +115,13 @@ func TestDeclareNamesEveryMistake(t *testing.T) {
 					t.Errorf("MustDeclare panics with %v, want %v", got, err)
 				}
 			}()
-			fsm.MustDeclare("door", c.initial, c.transitions)
+			lifecycle.MustDeclare("door", c.initial, c.transitions)
 		})
 	}
 }
 
 func TestDeclareAcceptsARepeatedTransition(t *testing.T) {
-	once, twice := fsm.MustDeclare("door", "closed", doors()), fsm.MustDeclare("door", "closed", append(doors(), doors()...))
+	once, twice := lifecycle.MustDeclare("door", "closed", doors()), lifecycle.MustDeclare("door", "closed", append(doors(), doors()...))
 	if once.Mermaid() != twice.Mermaid() {
 		t.Errorf("got the diagram\n%s\nwant\n%s", twice.Mermaid(), once.Mermaid())
 	}
@@ -129,20 +129,20 @@ func TestDeclareAcceptsARepeatedTransition(t *testing.T) {
 
 func TestTableRefusesValuesThatCannotBeCompared(t *testing.T) {
 	for _, bad := range []any{[]int{1}, math.NaN(), struct{ any }{map[int]int{}}} {
-		for _, transition := range []fsm.Transition[any, any]{{From: []any{bad}}, {From: []any{nil}, On: bad}, {From: []any{nil}, To: bad}} {
-			if _, err := fsm.Declare("any", nil, []fsm.Transition[any, any]{transition}); err == nil || !strings.Contains(err.Error(), "cannot be compared") {
+		for _, transition := range []lifecycle.Transition[any, any]{{From: []any{bad}}, {From: []any{nil}, On: bad}, {From: []any{nil}, To: bad}} {
+			if _, err := lifecycle.Declare("any", nil, []lifecycle.Transition[any, any]{transition}); err == nil || !strings.Contains(err.Error(), "cannot be compared") {
 				t.Errorf("%v: %v, want an error that it cannot be compared", transition, err)
 			}
 		}
 	}
-	table := fsm.MustDeclare[any]("any", nil, []fsm.Transition[any, any]{{From: []any{nil}, On: 1, To: "1"}})
+	table := lifecycle.MustDeclare[any]("any", nil, []lifecycle.Transition[any, any]{{From: []any{nil}, On: 1, To: "1"}})
 	wantNext(t, table, nil, 1, "1")
-	wantRefusal[any, any](t, table, nil, []int{1}, fsm.IllegalTransition{Lifecycle: "any", State: "<nil>", Event: "[1]"})
+	wantRefusal[any, any](t, table, nil, []int{1}, lifecycle.IllegalTransition{Lifecycle: "any", State: "<nil>", Event: "[1]"})
 }
 
 func TestTableSharesNothingWithItsCaller(t *testing.T) {
 	transitions := doors()
-	table := fsm.MustDeclare("door", "closed", transitions)
+	table := lifecycle.MustDeclare("door", "closed", transitions)
 	diagram := table.Mermaid()
 	transitions[0].From[0], transitions[0].To, table.States()[0], table.Events()[0] = "x", "x", "x", "x"
 	wantNext(t, table, "closed", "open", "open")
@@ -152,24 +152,21 @@ func TestTableSharesNothingWithItsCaller(t *testing.T) {
 }
 
 func TestTableThatWasNotDeclaredRefusesEverything(t *testing.T) {
-	var table fsm.Table[door, action]
-	wantRefusal(t, &table, "open", "close", fsm.IllegalTransition{State: "open", Event: "close"})
+	var table lifecycle.Table[door, action]
+	wantRefusal(t, &table, "open", "close", lifecycle.IllegalTransition{State: "open", Event: "close"})
 	if got := table.Mermaid(); got != "stateDiagram-v2\n" {
 		t.Errorf("diagram %q, want %q", got, "stateDiagram-v2\n")
 	}
 }
 
-func TestTablesAndLifecyclesAreSafeForConcurrentUse(t *testing.T) {
-	table, driver := fsm.MustDeclare("door", "closed", doors()), fsm.Lifecycles()[0]
+func TestTableIsSafeForConcurrentUse(t *testing.T) {
+	table := lifecycle.MustDeclare("door", "closed", doors())
 	var all sync.WaitGroup
-	for from, want := range map[string]string{"QUEUED": "KILLED", "RUNNING": "KILLING", "FAILED": "FAILED"} {
+	for event, want := range map[action]door{"open": "open", "close": "closed", "wall up": "gone"} {
 		all.Go(func() {
 			for range 200 {
-				wantNext(t, table, "closed", "open", "open")
-				_, _ = table.Mermaid(), driver.Mermaid()
-				if got, _ := driver.Next(from, fsm.EventKill); got != want {
-					t.Errorf("kill in %s leads to %s, want %s", from, got, want)
-				}
+				wantNext(t, table, "closed", event, want)
+				_ = table.Mermaid()
 			}
 		})
 	}
@@ -177,14 +174,14 @@ func TestTablesAndLifecyclesAreSafeForConcurrentUse(t *testing.T) {
 }
 
 func TestTableNextDoesNotAllocate(t *testing.T) {
-	table := fsm.MustDeclare("door", "closed", doors())
+	table := lifecycle.MustDeclare("door", "closed", doors())
 	if n := testing.AllocsPerRun(100, func() { table.Next("closed", "open") }); n != 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
 func TestDiagramEscapesNames(t *testing.T) {
-	table := fsm.MustDeclare("odd", "in progress", doorTransitions{
+	table := lifecycle.MustDeclare("odd", "in progress", doorTransitions{
 		{From: []door{"in progress"}, On: "time-out: 5s; #1", To: "s1"},
 		{From: []door{"s1"}, On: "prüfen", To: "geprüft"},
 		{From: []door{"s1"}, On: "", To: "Note"},
@@ -210,7 +207,7 @@ func TestDiagramEscapesNames(t *testing.T) {
 }
 
 func TestDiagramKeepsApartValuesThatPrintTheSame(t *testing.T) {
-	table := fsm.MustDeclare[any]("twins", level(1), []fsm.Transition[any, vague]{
+	table := lifecycle.MustDeclare[any]("twins", level(1), []lifecycle.Transition[any, vague]{
 		{From: []any{level(1)}, On: 0, To: 1}, {From: []any{level(1)}, On: 1, To: 1},
 	})
 	got := table.Mermaid()

@@ -1,6 +1,7 @@
-package fsm
+package lifecycle
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -26,7 +27,7 @@ type Table[S, E comparable] struct {
 	initial S
 	states  []S
 	events  []E
-	next    map[step[S, E]]S
+	next    map[step[S, E]]arrow
 	arrows  []arrow // the entries of next, in the order of their declaration
 	// mayHoldInterface means that a state or event could make a map lookup panic.
 	mayHoldInterface bool
@@ -41,6 +42,10 @@ type step[S, E comparable] struct {
 // arrow is a transition from one state, as indexes into a table's states and events.
 type arrow struct{ from, on, to int }
 
+// ErrIllegalTransition is wrapped by every [IllegalTransition]. Unlike that type,
+// it can be recognized on any node, with errors.Is on the error of raftstore's Do.
+var ErrIllegalTransition = errors.New("lifecycle: illegal transition") // nodes match it by this text, so never change it
+
 // IllegalTransition is the error for an event that isn't valid in the current
 // state. It is the same on every node and changes nothing.
 type IllegalTransition struct {
@@ -50,6 +55,9 @@ type IllegalTransition struct {
 func (e *IllegalTransition) Error() string {
 	return fmt.Sprintf("%s: event %q does not apply in state %s", e.Lifecycle, e.Event, e.State)
 }
+
+// Unwrap returns [ErrIllegalTransition].
+func (*IllegalTransition) Unwrap() error { return ErrIllegalTransition }
 
 // Name returns the name of the lifecycle.
 func (t *Table[S, E]) Name() string { return t.name }
@@ -67,13 +75,21 @@ func (t *Table[S, E]) Events() []E { return slices.Clone(t.events) }
 // Next returns the state after event. If the table has no such transition, it
 // returns state unchanged and an *IllegalTransition.
 func (t *Table[S, E]) Next(state S, event E) (S, error) {
+	a, err := t.find(state, event)
+	if err != nil {
+		return state, err
+	}
+	return t.states[a.to], nil
+}
+
+func (t *Table[S, E]) find(state S, event E) (arrow, error) {
 	key := step[S, E]{state, event}
 	if !t.mayHoldInterface || equalsItself(key) {
-		if next, ok := t.next[key]; ok {
-			return next, nil
+		if a, ok := t.next[key]; ok {
+			return a, nil
 		}
 	}
-	return state, &IllegalTransition{Lifecycle: t.name, State: fmt.Sprint(state), Event: fmt.Sprint(event)}
+	return arrow{}, &IllegalTransition{Lifecycle: t.name, State: fmt.Sprint(state), Event: fmt.Sprint(event)}
 }
 
 // equalsItself is false for NaN, and for an interface that holds a slice, a map
