@@ -67,7 +67,7 @@ func (b *builder) writePlugin(f sparkForm) string {
 	if b.bootstraps() {
 		write = bootstrap.Download{
 			Jar: b.conf.Bootstrap, Directory: dir, File: file, SparkSubmit: f.executable,
-			URLs: b.pluginSources(), Hashes: b.p.PluginHashes, Patience: bootstrap.Patience,
+			URLs: b.pluginSources(), Hashes: b.p.PluginHashes, RetryFor: bootstrap.RetryFor,
 		}.Command()
 	} else {
 		write = mesosutil.WriteFile(b.conf.Plugin, file)

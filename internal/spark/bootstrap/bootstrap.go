@@ -14,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Patience is how long the bootstrap keeps trying.
-const Patience = time.Minute
+// RetryFor is how long the bootstrap keeps trying.
+const RetryFor = time.Minute
 
 const (
 	mainClass = "io.github.hadispatcher.spark.bootstrap.Fetch"
@@ -44,7 +44,7 @@ type Download struct {
 	SparkSubmit string // used to find Java
 	URLs        []string
 	Hashes      []string // SHA-256 of each acceptable jar, in hex
-	Patience    time.Duration
+	RetryFor    time.Duration
 }
 
 // Command returns a shell command that downloads the plug-in, and exits if that fails.
@@ -52,7 +52,7 @@ func (d Download) Command() string {
 	jar := d.Directory + "/" + jarName
 	words := []string{
 		"bash -c", runJava, "bootstrap", d.SparkSubmit, "-cp", jar, mainClass,
-		d.File, strconv.Itoa(int(d.Patience.Seconds())), mesosutil.ShellWord(strings.Join(d.Hashes, ",")),
+		d.File, strconv.Itoa(int(d.RetryFor.Seconds())), mesosutil.ShellWord(strings.Join(d.Hashes, ",")),
 	}
 	for _, url := range d.URLs {
 		words = append(words, mesosutil.ShellWord(url))

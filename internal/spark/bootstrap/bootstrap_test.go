@@ -129,7 +129,7 @@ func TestThePluginIsDownloadedWithRealJava(t *testing.T) {
 	dead.Close()
 	for rule, tc := range map[string]struct {
 		urls     []string
-		patience time.Duration
+		retryFor time.Duration
 		says     string
 		fails    bool
 	}{
@@ -141,7 +141,7 @@ func TestThePluginIsDownloadedWithRealJava(t *testing.T) {
 		t.Run(rule, func(t *testing.T) {
 			dir := t.TempDir()
 			stderr, failed := run(t, bootstrap.Download{
-				SparkSubmit: spark.SubmitPath(), URLs: tc.urls, Hashes: []string{hash(nil), hash(sparkplugin.Jar)}, Patience: tc.patience,
+				SparkSubmit: spark.SubmitPath(), URLs: tc.urls, Hashes: []string{hash(nil), hash(sparkplugin.Jar)}, RetryFor: tc.retryFor,
 			}, dir, "JAVA_HOME="+spark.JavaHome())
 			got, err := os.ReadFile(filepath.Join(dir, "plugin.jar"))
 			if failed != tc.fails || failed != (err != nil) || !failed && !bytes.Equal(got, sparkplugin.Jar) || !strings.Contains(stderr, tc.says) {

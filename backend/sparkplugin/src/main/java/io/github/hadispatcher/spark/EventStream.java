@@ -36,7 +36,7 @@ final class EventStream extends Thread {
   private final Listener listener;
   private String position; // the last id; null: start with a snapshot
   private int pause = FIRST_PAUSE_MILLIS;
-  private final long patienceMillis; // for nodes that do not know the application
+  private final long failoverMillis; // how long to retry while no node knows the application
   private int lacking; // responses in a row that the application is unknown
   private long lackingSince; // System.nanoTime() of the first
 
@@ -46,7 +46,7 @@ final class EventStream extends Thread {
     this.nodes = nodes;
     this.path = application.path + "/events";
     this.listener = listener;
-    this.patienceMillis = application.failoverMillis();
+    this.failoverMillis = application.failoverMillis();
   }
 
   @Override
@@ -62,7 +62,7 @@ final class EventStream extends Thread {
         // A backup may still bring it back.
         lackingSince = lacking++ == 0 ? System.nanoTime() : lackingSince;
         if (lacking >= nodes.count()
-            && System.nanoTime() - lackingSince >= TimeUnit.MILLISECONDS.toNanos(patienceMillis)) {
+            && System.nanoTime() - lackingSince >= TimeUnit.MILLISECONDS.toNanos(failoverMillis)) {
           listener.forgotten(e.getMessage());
           return;
         }

@@ -40,15 +40,15 @@ final class ShuffleServices extends ExternalBlockStoreClient {
   ShuffleServices(SparkConf conf, SecurityManager security, String applicationId) {
     super(transport(conf), security, security.isAuthenticationEnabled(), REPLY_MILLIS);
     port = conf.getInt("spark.shuffle.service.port", 7337);
-    long patience =
+    long timeoutMillis =
         conf.getTimeAsMs(
             "spark.storage.blockManagerHeartbeatTimeoutMs",
             conf.getTimeAsSeconds("spark.network.timeout", "120s") + "s");
     intervalMillis =
-        Math.min(conf.getTimeAsMs("spark.executor.heartbeatInterval", "10s"), patience / 4);
+        Math.min(conf.getTimeAsMs("spark.executor.heartbeatInterval", "10s"), timeoutMillis / 4);
     byte[] id = applicationId.getBytes(StandardCharsets.UTF_8);
     registration = ByteBuffer.allocate(1 + Integer.BYTES + id.length + Long.BYTES);
-    registration.put(REGISTER_DRIVER).putInt(id.length).put(id).putLong(patience).flip();
+    registration.put(REGISTER_DRIVER).putInt(id.length).put(id).putLong(timeoutMillis).flip();
     heartbeat = ByteBuffer.allocate(1 + Integer.BYTES + id.length);
     heartbeat.put(HEARTBEAT).putInt(id.length).put(id).flip();
     init(applicationId);

@@ -1,6 +1,6 @@
 package io.github.hadispatcher.spark;
 
-import static io.github.hadispatcher.spark.StubNode.PATIENCE_MILLIS;
+import static io.github.hadispatcher.spark.StubNode.TIMEOUT_MILLIS;
 import static io.github.hadispatcher.spark.StubNode.json;
 import static io.github.hadispatcher.spark.StubNode.nodes;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -46,12 +46,12 @@ class EventStreamTest implements EventStream.Listener {
     return "id: " + id + "\ndata: {'event':'" + name + "'}\n\n";
   }
 
-  /** Reads the events of an application that has no patience with nodes that do not know it. */
+  /** Reads the events of an application that gives up at once if the nodes do not know it. */
   private void read() throws InterruptedException {
     Nodes nodes = nodes(first, second);
     EventStream stream = new EventStream(nodes, new Application(nodes, (ObjectNode) json("{'id':'a'}")), this);
     stream.start();
-    stream.join(PATIENCE_MILLIS);
+    stream.join(TIMEOUT_MILLIS);
     assertFalse(stream.isAlive());
   }
 

@@ -1,6 +1,6 @@
 package io.github.hadispatcher.spark;
 
-import static io.github.hadispatcher.spark.StubNode.PATIENCE_MILLIS;
+import static io.github.hadispatcher.spark.StubNode.TIMEOUT_MILLIS;
 import static io.github.hadispatcher.spark.StubNode.json;
 import static io.github.hadispatcher.spark.StubNode.nodes;
 import static org.junit.jupiter.api.Assertions.assertEquals;
@@ -93,7 +93,7 @@ class NodesTest {
   void allAttemptsOfARequestHaveOneKeyAndTheNextRequestHasAnother() throws Exception {
     first.answer("", OK);
     second.answer(BUSY);
-    send(PATIENCE_MILLIS);
+    send(TIMEOUT_MILLIS);
     String key = first.next().headers.getFirst("Idempotency-Key");
     assertEquals(key, second.next().headers.getFirst("Idempotency-Key"));
     assertEquals(key, first.next().headers.getFirst("Idempotency-Key"));
@@ -113,9 +113,9 @@ class NodesTest {
   @Test
   void aRefusalIsNotRepeated() {
     first.answer("400 {'message':'no name'}", "409 {'message':'in use'}", "401 {}");
-    assertEquals("no name", assertThrows(RefusedException.class, () -> send(PATIENCE_MILLIS)).getMessage());
-    assertThrows(RefusedException.Conflict.class, () -> send(PATIENCE_MILLIS));
-    assertTrue(assertThrows(RefusedException.class, () -> send(PATIENCE_MILLIS)).getMessage().contains("tokenFile"));
+    assertEquals("no name", assertThrows(RefusedException.class, () -> send(TIMEOUT_MILLIS)).getMessage());
+    assertThrows(RefusedException.Conflict.class, () -> send(TIMEOUT_MILLIS));
+    assertTrue(assertThrows(RefusedException.class, () -> send(TIMEOUT_MILLIS)).getMessage().contains("tokenFile"));
     assertEquals(3, first.requests.size());
     assertEquals(0, second.requests.size());
   }
@@ -124,8 +124,8 @@ class NodesTest {
   void anApplicationIsOnlyUnknownIfEveryNodeSaysSo() throws IOException {
     first.answer("404 {}");
     second.answer(BUSY, OK, "404 {}");
-    assertTrue(send(PATIENCE_MILLIS).has("ok"));
-    assertThrows(RefusedException.class, () -> send(PATIENCE_MILLIS));
+    assertTrue(send(TIMEOUT_MILLIS).has("ok"));
+    assertThrows(RefusedException.class, () -> send(TIMEOUT_MILLIS));
   }
 
   @Test
@@ -166,11 +166,11 @@ class NodesTest {
   @Test
   void eachStreamComesFromAnotherNode() throws IOException {
     for (int i = 0; i < 2; i++) {
-      nodes.stream("/events", null, (int) PATIENCE_MILLIS).close();
+      nodes.stream("/events", null, (int) TIMEOUT_MILLIS).close();
     }
     assertEquals(Arrays.asList(1, 1), Arrays.asList(first.requests.size(), second.requests.size()));
     for (int i = 0; i < 2; i++) {
-      nodes.connect("/tasks", "body", (int) PATIENCE_MILLIS).close();
+      nodes.connect("/tasks", "body", (int) TIMEOUT_MILLIS).close();
     }
     assertEquals(Arrays.asList(2, 2), Arrays.asList(first.requests.size(), second.requests.size()));
   }

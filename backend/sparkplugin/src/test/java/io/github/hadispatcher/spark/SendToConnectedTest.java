@@ -16,7 +16,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
 class SendToConnectedTest {
-  private static final int PATIENCE_MILLIS = 60_000;
+  private static final int TIMEOUT_MILLIS = 60_000;
 
   private final AtomicInteger requests = new AtomicInteger();
   private HttpServer leader;
@@ -28,7 +28,7 @@ class SendToConnectedTest {
     leader.createContext("/tasks", exchange -> respond(exchange, 200));
     leader.start();
     nodes = Nodes.of("http://127.0.0.1:" + leader.getAddress().getPort(), new SparkConf(false));
-    nodes.connect("/tasks", "", PATIENCE_MILLIS).close();
+    nodes.connect("/tasks", "", TIMEOUT_MILLIS).close();
   }
 
   @AfterEach
@@ -46,14 +46,14 @@ class SendToConnectedTest {
   @Test
   void aBusyLeaderIsAskedAgain() throws IOException {
     leader.createContext("/answer", exchange -> respond(exchange, requests.incrementAndGet() < 3 ? 503 : 200));
-    assertEquals(7, nodes.sendToConnected("/answer", new byte[100_000], PATIENCE_MILLIS).asInt());
+    assertEquals(7, nodes.sendToConnected("/answer", new byte[100_000], TIMEOUT_MILLIS).asInt());
     assertEquals(3, requests.get());
   }
 
   @Test
   void aRefusalIsFinal() {
     leader.createContext("/answer", exchange -> respond(exchange, requests.incrementAndGet() == 1 ? 409 : 200));
-    assertThrows(RefusedException.Conflict.class, () -> nodes.sendToConnected("/answer", "", PATIENCE_MILLIS));
+    assertThrows(RefusedException.Conflict.class, () -> nodes.sendToConnected("/answer", "", TIMEOUT_MILLIS));
   }
 
   @Test

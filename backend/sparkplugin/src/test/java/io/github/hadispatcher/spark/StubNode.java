@@ -22,7 +22,7 @@ import org.apache.spark.SparkConf;
 /** A node on loopback that records requests, and answers as a test tells it to. */
 final class StubNode implements AutoCloseable {
   /** How long tests wait for something that must happen. */
-  static final long PATIENCE_MILLIS = 60_000;
+  static final long TIMEOUT_MILLIS = 60_000;
 
   /** An application that Mesos has accepted. */
   static final String RUNNING = "{'state':'RUNNING','applicationId':'fw','failoverTimeoutMs':3600000,'totals':[{'total':2}]}";
@@ -87,7 +87,7 @@ final class StubNode implements AutoCloseable {
   }
 
   static <T> T next(BlockingQueue<T> queue) throws InterruptedException {
-    T next = queue.poll(PATIENCE_MILLIS, TimeUnit.MILLISECONDS);
+    T next = queue.poll(TIMEOUT_MILLIS, TimeUnit.MILLISECONDS);
     assertNotNull(next, "nothing came");
     return next;
   }
