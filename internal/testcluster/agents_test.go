@@ -30,14 +30,14 @@ func TestAgentsAreListedWithoutALeaderAndWithoutMesos(t *testing.T) {
 				var list api.AgentList
 				status, body, err := n.Get(ctx, "/v1/agents", false)
 				if err != nil || status != 200 {
-					return fmt.Errorf("%d %s %w", status, body, err)
+					return fmt.Errorf("got status %d, body %s, error %w, want 200", status, body, err)
 				}
 				if err := json.Unmarshal([]byte(body), &list); err != nil || list.States[api.AgentActive] != 2 || list.Excluded != 2 || runs(&list) != "1 driver, 2 executors" || wrong(&list) {
-					return fmt.Errorf("%s %w", body, err)
+					return fmt.Errorf("got %s, error %w, want 2 active, excluded agents with 1 driver and 2 executors", body, err)
 				}
 				status, page, err := n.Get(ctx, "/agents", true)
 				if err != nil || status != 200 || !strings.Contains(page, id) || !strings.Contains(page, "app?executor=1&amp;id=app") {
-					return fmt.Errorf("%d %s %w", status, page, err)
+					return fmt.Errorf("got status %d, page %s, error %w, want 200 with the driver and executor 1", status, page, err)
 				}
 				return nil
 			})

@@ -23,7 +23,7 @@ func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
 			c.Try("the logs at "+n.ID, func(ctx context.Context) error {
 				got, body, err := n.Get(ctx, "/v1/drivers/"+id+"/logs", false)
 				if err != nil || got != status || !strings.Contains(body, text) {
-					return fmt.Errorf("%d %s %w", got, body, err)
+					return fmt.Errorf("unexpected response: status %d, body %s, error %w", got, body, err)
 				}
 				return nil
 			})
@@ -51,7 +51,7 @@ func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
 				h.Try("the output at "+n.ID, func(ctx context.Context) error {
 					status, body, err := n.Get(ctx, "/v1/apps/app/executors/0/logs", web)
 					if err != nil || status != 200 || body != fmt.Sprintln(pid) {
-						return fmt.Errorf("%d %q %w", status, body, err)
+						return fmt.Errorf("unexpected response: status %d, body %q, error %w", status, body, err)
 					}
 					return nil
 				})

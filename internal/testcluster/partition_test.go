@@ -13,14 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-func impatient(d *dispatcher.Config, _ *raftstore.Config) { d.SubmitWait = time.Second }
+func shortSubmitWait(d *dispatcher.Config, _ *raftstore.Config) { d.SubmitWait = time.Second }
 
 // A leader that is cut off from the other nodes, but
 // not from Mesos and its clients, accepts nothing, stops acting, and does not
 // regain its subscription.
 func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
-		opts.Tune = impatient
+		opts.Tune = shortSubmitWait
 		c := testcluster.New(t, opts)
 		old := c.Ready()
 		id := c.Submit(old, testcluster.Submission{Key: "before"})
