@@ -257,7 +257,7 @@ paths:
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: once
           in: query
-          description: Skip the driver if it has been resubmitted already, even by a concurrent request. It has no effect until all nodes run 0.4.0 or later.
+          description: Skip the driver if it has been resubmitted already, even by a concurrent request.
           schema: {type: boolean, default: false}
       responses:
         "200":
@@ -2122,8 +2122,8 @@ components:
           type: boolean
           description: |
             A redacted secret is never stored: a value that is exactly as GET shows it keeps the stored secret, and any
-            other is refused. This field doesn't change that. Send it with redacted secrets so that nodes before 0.4.0,
-            which would store them, refuse the request.
+            other is refused. This field doesn't change that. Send it with redacted secrets, so that a node that cannot
+            keep them refuses the request.
     ScheduleUpdate:
       type: object
       additionalProperties: false
@@ -2416,7 +2416,7 @@ components:
       additionalProperties: false
       required: [leader, term, commitIndex, appliedIndex, nodes, framework]
       properties:
-        id: {type: string, description: A random cluster ID. Omitted while any node runs a release that does not support cluster IDs.}
+        id: {type: string, description: A random cluster ID. Omitted until the cluster has one.}
         leader: {type: string, description: "The leader's ID, or empty if no leader is known."}
         term: {type: integer, format: int64}
         commitIndex: {type: integer, format: int64}
@@ -2656,7 +2656,7 @@ components:
           type: string
           description: >-
             Authenticates the application's driver. Omitted if the application was already registered with a different
-            `Idempotency-Key`, or was registered while a node ran an older release.
+            `Idempotency-Key`, or has no secret.
     ProfileTotal:
       type: object
       additionalProperties: false
