@@ -81,7 +81,7 @@ func (x *exchange) change(do func(context.Context, Admin, *api.ClusterChange) er
 		x.failAdmin(err)
 		return
 	}
-	x.cluster()
+	x.replyCluster()
 }
 
 func (x *exchange) readChange(wanted []string) (*api.ClusterChange, *failure) {
@@ -161,7 +161,7 @@ func (x *exchange) restoreSnapshot() {
 		x.failAdmin(err)
 		return
 	}
-	x.cluster()
+	x.replyCluster()
 }
 
 // maxArchive is the maximum size of an archive to restore, in bytes.

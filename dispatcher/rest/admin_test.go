@@ -122,3 +122,18 @@ func TestTheJournalListsClusterEvents(t *testing.T) {
 		t.Errorf("got %v, want that n2 is unhealthy, then that n1 was elected in term 2", events)
 	}
 }
+
+func TestABusyNodeReportsTheClusterChangesThatItHasMade(t *testing.T) {
+	for _, path := range []string{"/v1/cluster/restore", "/v1/cluster/transfer"} {
+		cfg := testConfig()
+		cfg.Limits.MaxInFlight = 1
+		n := &adminNode{node: newNode()}
+		s := newServer(t, cfg, n)
+		if !s.inFlight.tryAcquire(requester{}, 1) {
+			t.Fatal("the only slot is taken, want it free")
+		}
+		if w := do(s, http.MethodPost, path, ""); w.Code != http.StatusOK || len(n.asked) != 1 || len(n.told) != 1 {
+			t.Errorf("%s: got status %d, changes %q, journal %q, want 200 and one of each", path, w.Code, n.asked, n.told)
+		}
+	}
+}

@@ -145,6 +145,12 @@ func (x *exchange) cluster() {
 		x.fail(f)
 		return
 	}
+	x.replyCluster()
+}
+
+// replyCluster describes the cluster. It needs no admission, because a change that has been made must not be
+// reported as refused.
+func (x *exchange) replyCluster() {
 	c, err := x.s.service.Cluster(x.r.Context())
 	if err != nil {
 		x.failWith(err)
