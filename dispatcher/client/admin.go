@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -89,23 +90,41 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	return c.transferSnapshot(ctx, http.MethodPost, "/v1/cluster/restore", r, io.Discard)
 }
 
-// transferSnapshot calls the leader, because only it can restore.
+// transferSnapshot calls the leader, because only it can restore. During an election, it keeps looking for
+// the leader for Config.RetryFor.
 func (c *Client) transferSnapshot(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
-	cluster, err := c.Cluster(ctx)
-	if err != nil {
-		return err
-	}
-	for _, n := range cluster.Nodes {
-		if n.ID != cluster.Leader || n.REST == "" {
-			continue
+	body, repeatable := replay(in)
+	for s := c.search(); ; {
+		cluster, err := c.Cluster(ctx)
+		if err != nil {
+			return err
 		}
-		if c.proxied() {
-			c.prefer(ctx, n.ID)
+		leader := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.ID == cluster.Leader && n.REST != "" })
+		switch {
+		case leader < 0:
+			err = errors.New(cmp.Or(cluster.Problem, "no leader is known"))
+		case c.proxied():
+			c.prefer(ctx, cluster.Leader)
 			return c.transferByProxy(ctx, method, path, in, out)
+		default:
+			err = c.transfer(ctx, cluster.Nodes[leader].REST, method, path, body(), out)
+			if !repeatable || !retryableTransfer(method, err) || c.misdirected(err) {
+				return err
+			}
 		}
-		return c.transfer(ctx, n.REST, method, path, in, out)
+		if !s.pause(ctx) {
+			return unavailable(ctx, err)
+		}
 	}
-	return fmt.Errorf("%w: %s", ErrUnavailable, cmp.Or(cluster.Problem, "no leader is known"))
+}
+
+// retryableTransfer reports whether a transfer failed without any effect, and another node might succeed.
+func retryableTransfer(method string, err error) bool {
+	if refused, ok := errors.AsType[*APIError](err); ok {
+		// An older node that is busy may restore an archive and still respond that it has not.
+		return refused.Status == http.StatusServiceUnavailable && method == http.MethodGet
+	}
+	return errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
 }
 
 // prefer starts the next request at the server that leads to this node, if there is one.
@@ -129,7 +148,7 @@ func (c *Client) transferByProxy(ctx context.Context, method, path string, in io
 		case answered && refused.lostByProxy() && in != nil:
 			return withOutcome(err, true)
 		case answered && refused.lostByProxy(), answered && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted:
-		case errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown):
+		case retryableTransfer(method, err):
 		default:
 			return err
 		}

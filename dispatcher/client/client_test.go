@@ -210,8 +210,8 @@ func TestAnUnknownOutcomeIsNotForgottenWhenTheNextServerIsDown(t *testing.T) {
 
 func TestARestoreWithoutAnAnswerMayHaveBeenExecuted(t *testing.T) {
 	for rest, unknown := range map[string]bool{serve(t, hangUp).URL: true, "http://" + port.Addr(t): false} {
-		node := serve(t, reply{200, `{"leader":"n1","nodes":[{"id":"n1","rest":"` + rest + `"}]}`})
-		err := connect(t, Config{Servers: []string{node.URL}}).RestoreSnapshot(t.Context(), strings.NewReader("archive"))
+		node := serve(t, ledBy(rest))
+		err := connect(t, Config{Servers: []string{node.URL}, RetryFor: -1}).RestoreSnapshot(t.Context(), strings.NewReader("archive"))
 		if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) != unknown {
 			t.Errorf("got %v, want ErrUnavailable (with ErrOutcomeUnknown: %t)", err, unknown)
 		}

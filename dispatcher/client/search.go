@@ -69,10 +69,22 @@ func (s *search) next(ctx context.Context, err error) error {
 	if err := s.permanentError(round); err != nil {
 		return err
 	}
-	if ctx.Err() == nil && time.Since(s.since) <= s.c.cfg.RetryFor && s.backoff.Wait(ctx) {
+	if s.pause(ctx) {
 		return nil
 	}
-	err = fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(round...))
+	return unavailable(ctx, errors.Join(round...))
+}
+
+// pause waits before the next round. It returns false if ctx has ended or Config.RetryFor has passed.
+func (s *search) pause(ctx context.Context) bool {
+	return ctx.Err() == nil && time.Since(s.since) <= s.c.cfg.RetryFor && s.backoff.Wait(ctx)
+}
+
+// unavailable returns the error of a call that gives up after err.
+func unavailable(ctx context.Context, err error) error {
+	if !errors.Is(err, ErrUnavailable) {
+		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
 	if ctx.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, ctx.Err())
 	}

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/port"
+)
+
+var (
+	electing = reply{200, `{"nodes":[{"id":"n1"}]}`}
+	archive  = reply{200, "archive"}
+)
+
+// ledBy is the description of a cluster whose leader has this URL.
+func ledBy(url string) reply {
+	return reply{200, `{"leader":"n1","nodes":[{"id":"n1","rest":"` + url + `"}]}`}
+}
+
+func TestSavingASnapshotWaitsForTheNextLeader(t *testing.T) {
+	for name, first := range map[string]reply{
+		"no leader":              electing,
+		"leader stepped down":    ledBy(serve(t, noLeader).URL),
+		"leader lost its quorum": ledBy(serve(t, unknown).URL),
+		"leader is dead":         ledBy("http://" + port.Addr(t)),
+		"leader dies":            ledBy(serve(t, hangUp).URL),
+	} {
+		node := serve(t, first, ledBy(serve(t, archive).URL))
+		var got strings.Builder
+		if err := connect(t, Config{Servers: []string{node.URL}}).SaveSnapshot(t.Context(), &got); err != nil || got.String() != archive.body {
+			t.Errorf("%s: got %q, error %v, want %q", name, got.String(), err, archive.body)
+		}
+	}
+}
+
+func TestSavingASnapshotGivesUpIfNoLeaderIsElected(t *testing.T) {
+	for _, cluster := range []reply{electing, ledBy(serve(t, noLeader).URL)} {
+		c := connect(t, Config{Servers: []string{serve(t, cluster).URL}, RetryFor: time.Millisecond})
+		if err := c.SaveSnapshot(t.Context(), io.Discard); !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "no leader") {
+			t.Errorf("got error %v, want ErrUnavailable because there is no leader", err)
+		}
+	}
+}
+
+func TestARestoreIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
+	for name, c := range map[string]struct {
+		first  reply
+		stream bool // the archive can be read only once
+		want   error
+	}{
+		"leader is dead":          {first: ledBy("http://" + port.Addr(t))},
+		"stream without a leader": {first: electing, stream: true},
+		"stream to a dead leader": {first: ledBy("http://" + port.Addr(t)), stream: true, want: ErrUnavailable},
+		"outcome unknown":         {first: ledBy(serve(t, unknown).URL), want: ErrOutcomeUnknown},
+		"no response":             {first: ledBy(serve(t, hangUp).URL), want: ErrOutcomeUnknown},
+		"bad archive":             {first: ledBy(serve(t, reply{409, `{"message":"damaged"}`}).URL), want: ErrConflict},
+	} {
+		next := serve(t, reply{200, "{}"})
+		in := io.Reader(strings.NewReader(archive.body))
+		if c.stream {
+			in = io.MultiReader(in)
+		}
+		err := connect(t, Config{Servers: []string{serve(t, c.first, ledBy(next.URL)).URL}}).RestoreSnapshot(t.Context(), in)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s: got error %v, want %v", name, err, c.want)
+		}
+		if got := next.requests(); err == nil && (len(got) != 1 || got[0].body != archive.body) {
+			t.Errorf("%s: the next leader got %v, want the whole archive once", name, got)
+		}
+	}
+}
+
+func TestARestoreThatReachedTheLeaderIsNotRepeated(t *testing.T) {
+	leader := serve(t, noLeader, reply{200, "{}"})
+	err := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}}).RestoreSnapshot(t.Context(), strings.NewReader(archive.body))
+	if sent := len(leader.requests()); err == nil || sent != 1 {
+		t.Errorf("got %d requests, error %v, want one and its refusal", sent, err)
+	}
+}
