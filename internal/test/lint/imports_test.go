@@ -191,6 +191,17 @@ func within(imported, dependency string) bool {
 	return Within(imported, dependency)
 }
 
+func TestLifecyclesNeedOnlyLooplab(t *testing.T) {
+	for _, p := range ours(t) {
+		for _, dependency := range p.Deps {
+			host, _, _ := strings.Cut(dependency, "/")
+			if p.Short() == "fsm/lifecycle" && strings.Contains(host, ".") && dependency != looplab {
+				t.Errorf("%s depends on %s, want only the standard library and %s", p.Short(), dependency, looplab)
+			}
+		}
+	}
+}
+
 func TestMesosGoIsWrapped(t *testing.T) {
 	full := []string{"mesosutil", "internal/mesos/localmesos", "internal/test/realmesos"}
 	none := []string{"fsm", "raftstore", "shuffle"}
