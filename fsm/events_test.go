@@ -65,7 +65,7 @@ func missingEvent(number Number, before *View, s *State) error {
 			known[c.Driver.Seq] = c.Driver
 		}
 	}
-	for _, d := range s.records.bySeq.Values() {
+	for _, d := range s.records.bySeq.Scan {
 		was := known[d.Seq]
 		delete(known, d.Seq)
 		if was == d {

@@ -23,7 +23,7 @@ func TestReplicatedCoreIsPure(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, line := range found {
-			t.Errorf("%s/%s", strings.TrimPrefix(path, Module+"/"), line)
+			t.Errorf("impure code in %s/%s", strings.TrimPrefix(path, Module+"/"), line)
 		}
 	}
 }
