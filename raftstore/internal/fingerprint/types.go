@@ -1,0 +1,79 @@
+package fingerprint
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// class says how the values of a type are compared.
+type class int
+
+const (
+	plain   class = iota // by their parts
+	instant              // time.Time
+	text                 // by their text, which is known to be canonical
+	opaque               // not at all
+)
+
+type typeInfo struct {
+	class  class
+	fields []field // those that JSON stores
+}
+
+type field struct {
+	index int
+	hash  uint64 // of its name in JSON
+}
+
+var infos sync.Map // reflect.Type → *typeInfo
+
+func infoOf(t reflect.Type) *typeInfo {
+	if info, ok := infos.Load(t); ok {
+		return info.(*typeInfo)
+	}
+	info := &typeInfo{class: classOf(t)}
+	if t.Kind() == reflect.Struct {
+		for f := range t.Fields() {
+			if tag := f.Tag.Get("json"); tag != "-" && (f.IsExported() || isInlined(f)) {
+				name, _, _ := strings.Cut(tag, ",")
+				info.fields = append(info.fields, field{f.Index[0], xxhash.Sum64String(cmp.Or(name, f.Name))})
+			}
+		}
+	}
+	infos.Store(t, info)
+	return info
+}
+
+func isInlined(f reflect.StructField) bool {
+	t := f.Type
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return f.Anonymous && t.Kind() == reflect.Struct && classOf(t) == plain
+}
+
+func classOf(t reflect.Type) class {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		return instant
+	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):
+		return text
+	case t == reflect.TypeFor[error](), t == reflect.TypeFor[json.Number](), // "" is restored as "0"
+		implements[json.Marshaler](t), implements[json.Unmarshaler](t),
+		implements[encoding.TextMarshaler](t), implements[encoding.TextUnmarshaler](t):
+		return opaque
+	}
+	return plain
+}
+
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
