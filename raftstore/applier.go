@@ -20,16 +20,17 @@ import (
 // applier is the thin layer between raft and the Machine. It tracks the applied
 // position and handles the entries that are not for the machine.
 type applier struct {
-	machine Machine
-	typed   typedExtras // nil unless the machine belongs to a Replicated
-	hooks   Hooks
-	applied position
+	machine   Machine
+	typed     typedExtras // nil unless the machine belongs to a Replicated
+	rebuilder *rebuilder  // nil without Config.BackgroundSnapshots
+	hooks     Hooks
+	applied   position
 	// appliedTerm is the term of the applied entry. It is set after the index.
 	appliedTerm position
 	tally       tally
 	onConfig    func() // a membership change was committed
 	restored    atomic.Uint64
-	// disturbed counts the snapshots that failed because of a restore.
+	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
 	disturbed atomic.Uint64
 	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
 	metadata   atomic.Pointer[format.Metadata]
@@ -48,6 +49,9 @@ type applier struct {
 	// restoreErr is the machine's error from the latest failed attempt to restore a snapshot.
 	restoreErr error
 	parts      atomic.Pointer[parts] // nil unless a restore is under way; only changed by Apply and Restore
+
+	applying atomic.Bool           // Apply is running
+	stall    atomic.Pointer[stall] // nil unless it has been for long
 
 	inUse     chan struct{} // holds a value while the machine is being used
 	capturing sync.Mutex
@@ -86,6 +90,8 @@ func (a *applier) whyHalted() error {
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
 func (a *applier) Apply(l *raft.Log) any {
+	a.applying.Store(true)
+	defer a.applying.Store(false)
 	a.exclusive()
 	defer a.release()
 	if a.whyHalted() != nil {
@@ -121,6 +127,9 @@ func (a *applier) Apply(l *raft.Log) any {
 
 // advance records the entry that the state has reached.
 func (a *applier) advance(term, index uint64) {
+	if a.typed != nil {
+		a.typed.Reached(index)
+	}
 	a.applied.set(index)
 	a.appliedTerm.set(term)
 	a.serveCaptures()
@@ -173,14 +182,25 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 		a.disturbed.Add(1)
 		return nil, errors.New("raftstore: a restore is under way, and the log must keep its parts")
 	}
+	s, err := a.snapshotState()
+	if err != nil {
+		return nil, err
+	}
+	a.snapshot = workaround.NewSnapshot(&machineSnapshot{s: s, metadata: a.metadata.Load(), stopping: a.stopping})
+	return a.snapshot, nil
+}
+
+func (a *applier) snapshotState() (Snapshot, error) {
+	if a.rebuilder != nil && !a.rebuilder.failed.Swap(false) {
+		return a.rebuilder.snapshot(), nil
+	}
 	s, err := a.machine.Snapshot()
 	if err != nil {
 		a.snapshotErr.Store(&err)
 		return nil, err
 	}
 	a.snapshotErr.Store(nil)
-	a.snapshot = workaround.NewSnapshot(&machineSnapshot{s: s, metadata: a.metadata.Load(), stopping: a.stopping})
-	return a.snapshot, nil
+	return s, nil
 }
 
 // snapshotCause returns the machine's own error if that is the cause of err. raft keeps only its text.

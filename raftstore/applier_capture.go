@@ -8,6 +8,7 @@ import (
 // capture is a request for the state exactly at a log index.
 type capture struct {
 	index uint64
+	take  func() (Snapshot, error)
 	done  chan struct{} // closed when the rest is set
 
 	state Snapshot // nil if the node has passed the index
@@ -18,14 +19,21 @@ type capture struct {
 func (a *applier) exclusive() { a.inUse <- struct{}{} }
 func (a *applier) release()   { <-a.inUse }
 
-// captureAt waits until the machine, which must be Deterministic, reaches an index. It returns the state there, or
-// nil if the machine has passed it.
-func (a *applier) captureAt(ctx context.Context, index uint64) (Snapshot, error) {
-	c := &capture{index: index, done: make(chan struct{})}
+// acquire is like exclusive, but gives up when ctx ends.
+func (a *applier) acquire(ctx context.Context) error {
 	select {
 	case a.inUse <- struct{}{}:
+		return nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
+	}
+}
+
+// captureAt waits until the machine reaches an index, and calls take there. It returns nil if the machine has passed it.
+func (a *applier) captureAt(ctx context.Context, index uint64, take func() (Snapshot, error)) (Snapshot, error) {
+	c := &capture{index: index, take: take, done: make(chan struct{})}
+	if err := a.acquire(ctx); err != nil {
+		return nil, err
 	}
 	a.capturing.Lock()
 	a.captures = append(a.captures, c)
@@ -56,7 +64,7 @@ func (a *applier) serveCaptures() {
 			return false
 		}
 		if c.err = a.whyHalted(); c.err == nil && applied == c.index {
-			c.state, c.err = a.machine.(Deterministic).DeterministicSnapshot()
+			c.state, c.err = c.take()
 		}
 		close(c.done)
 		return true

@@ -18,6 +18,18 @@ func (p *position) get() uint64 { return p.value.Load() }
 
 func (p *position) set(v uint64) {
 	p.value.Store(v)
+	p.notify()
+}
+
+// raise is like set for concurrent callers, of whom the highest wins.
+func (p *position) raise(v uint64) {
+	for old := p.get(); old < v && !p.value.CompareAndSwap(old, v); {
+		old = p.get()
+	}
+	p.notify()
+}
+
+func (p *position) notify() {
 	if p.waiters.Load() == 0 {
 		return
 	}

@@ -69,12 +69,16 @@ func (s *Store) compact() {
 		if size := t.bytes.Load() - bytes; size > 0 {
 			trailing = min(trailing, maxTrailing*(t.entries.Load()-entries)/size)
 		}
+		e, c, b := t.entries.Load(), t.commands.Load(), t.bytes.Load() // later ones may not be in the snapshot
 		err := s.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 		if err == nil {
 			err = s.node.Raft.Snapshot().Error() // raft logs failures
 		}
+		if r := s.applier.rebuilder; r != nil && r.failed.Load() {
+			err = s.node.Raft.Snapshot().Error()
+		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
-			entries, commands, bytes = t.entries.Load(), t.commands.Load(), t.bytes.Load()
+			entries, commands, bytes = e, c, b
 		}
 	}
 }

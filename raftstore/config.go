@@ -88,6 +88,16 @@ type Config struct {
 	MachineName string
 	// Conversions let Replicate read the commands and states of your program's earlier releases.
 	Conversions []Conversion
+	// Init prepares the state of a Replicated and rebuilds its caches; see InitWith. Optional.
+	Init Initializer
+	// BackgroundSnapshots keeps the snapshots of a Replicated from holding up commands. The node builds each one in
+	// a second copy of the state, from the previous snapshot and the log. So apply and Init are called again, and
+	// concurrently, and must have no side effects. The nodes then also compare their states regularly.
+	BackgroundSnapshots bool
+	// KeyRetention and MaxKeys limit how long the keys of DoWithKey are remembered, in log time, and how many.
+	// Use the same values on all nodes. Default 24 hours and 100,000.
+	KeyRetention time.Duration
+	MaxKeys      int
 
 	// Able returns nil if this node could do what the leader does besides the log,
 	// such as reaching another system; see Store.HandOver. nil means always able.
@@ -119,7 +129,8 @@ type Config struct {
 	TrailingLogs uint64
 	// SnapshotRetain is how many snapshots are kept. Default 2.
 	SnapshotRetain int
-	// VerifyInterval is the time between the leader's calls of Store.Verify, if the machine is Deterministic.
+	// VerifyInterval is the time between the leader's calls of Store.Verify, if the machine is Deterministic, or a
+	// Replicated with BackgroundSnapshots.
 	// For a large state, it grows to 20 times the duration of a call. Default 1 minute; negative means never.
 	VerifyInterval time.Duration
 	// CommitTimeout is how soon followers learn that the latest entries are
@@ -161,6 +172,9 @@ type Hooks struct {
 	// AfterApply runs on the Apply goroutine after each command of a Replicated. check returns
 	// an error if a snapshot of the state would now be refused.
 	AfterApply func(e Entry, check func() error)
+	// Inspect runs right after each call of the apply function of a Replicated, with a pointer to the state, which
+	// is still locked. It doesn't run for the copies of BackgroundSnapshots.
+	Inspect func(index uint64, command, state, result any, err error)
 }
 
 func (c Config) withDefaults() Config {
@@ -171,6 +185,8 @@ func (c Config) withDefaults() Config {
 	c.MaxCommandBytes = cmp.Or(c.MaxCommandBytes, 1<<20)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 30*time.Second)
 	c.VerifyInterval = cmp.Or(c.VerifyInterval, time.Minute)
+	c.KeyRetention = cmp.Or(c.KeyRetention, 24*time.Hour)
+	c.MaxKeys = cmp.Or(c.MaxKeys, 100_000)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 8192)
 	c.SnapshotRetain = cmp.Or(c.SnapshotRetain, 2)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 10*time.Millisecond)
@@ -218,6 +234,9 @@ func (c Config) validate() error {
 	}
 	if c.MaxCommandBytes < 0 || c.MaxCommandBytes > maxFrame {
 		return fmt.Errorf("raftstore: MaxCommandBytes %d: at most %d", c.MaxCommandBytes, maxFrame)
+	}
+	if c.KeyRetention < 0 || c.MaxKeys < 0 {
+		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
 	}
 	return c.validatePeers()
 }

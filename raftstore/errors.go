@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 )
 
 // The errors of this package, for errors.Is. Each comment says whether the
@@ -81,10 +82,18 @@ var (
 	// it; the text names that part. Not executed.
 	ErrDataLoss = errs.ErrDataLoss
 
-	// ErrResultLost: the command was executed, but its result can't be stored as JSON; the text names
-	// the part. ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
+	// ErrResultLost: the command was executed, but its result can't be stored as JSON or is no longer kept, or
+	// it set a timer too early; the text says which.
+	// ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
 	// was not executed.
 	ErrResultLost = errors.New("raftstore: the command was executed, but its result is lost")
+
+	// ErrInvalidKey: an idempotency key is malformed, or was used for a different command. Not executed.
+	ErrInvalidKey = errors.New("raftstore: invalid idempotency key")
+
+	// ErrTooFarBehind: the node no longer has the commands that Watch should yield next. Read the state
+	// again with ReadWithIndex.
+	ErrTooFarBehind = feed.ErrTooFarBehind
 
 	// ErrUntrusted: the peer's certificate is not from our CA or doesn't name the
 	// node it claims to be.

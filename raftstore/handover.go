@@ -58,6 +58,9 @@ func (v *service) Able(q *wire.Request, r *wire.Reply) error {
 }
 
 func (s *Store) able(ctx context.Context) error {
+	if why := s.applyProblem(); why != "" {
+		return errors.New(why)
+	}
 	if s.cfg.Able == nil {
 		return nil
 	}

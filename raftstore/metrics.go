@@ -19,6 +19,7 @@ type metrics struct {
 	terms       prometheus.Counter
 	takeovers   prometheus.Counter
 	differs     *prometheus.GaugeVec
+	mismatches  *prometheus.CounterVec
 	verified    prometheus.Gauge
 	unregister  func()
 }
@@ -50,6 +51,8 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 		takeovers:   counter("crash_takeovers_total", "Elections started because the leader's process was proven dead."),
 		differs: prometheus.NewGaugeVec(prometheus.GaugeOpts(name("state_differs",
 			"1 for a member whose state was found to differ from that of the others.")), []string{"member"}),
+		mismatches: prometheus.NewCounterVec(prometheus.CounterOpts(name("result_mismatches_total",
+			"Log entries of a Replicated that had another outcome on this member; for the node itself, in a replay.")), []string{"member"}),
 		verified: prometheus.NewGauge(prometheus.GaugeOpts(name("verified_timestamp_seconds",
 			"When the states of all members were last compared; 0 if not since this node started."))),
 		unregister: func() {},
@@ -58,7 +61,7 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	if cfg.Registerer == nil {
 		return m, nil
 	}
-	all := []prometheus.Collector{m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.verified,
+	all := []prometheus.Collector{m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
 		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
 			if st := s.leader.stall.Load(); st != nil {

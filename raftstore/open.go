@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -97,6 +98,12 @@ func newStore(cfg Config, m Machine) *Store {
 		s.node.Leadership.Wake()
 	})
 	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.fail
+	if s.applier.typed != nil {
+		s.applier.typed.attach(s)
+		if cfg.BackgroundSnapshots {
+			s.applier.rebuilder = &rebuilder{s: s, turn: semaphore.NewWeighted(1)}
+		}
+	}
 	s.applier.onMetadata = func(c *format.Metadata) {
 		if err := s.membership.Adopt(c); err != nil {
 			s.stop(err)
@@ -237,6 +244,7 @@ func (s *Store) start() {
 	s.node.Background.Go(s.compact)
 	s.node.Background.Go(s.verifyRegularly)
 	s.node.Background.Go(s.watchCommits)
+	s.node.Background.Go(s.watchApply)
 	s.node.Background.Go(func() { s.watchLeadership(events) })
 	s.node.Background.Go(s.liveness.Run)
 	if s.mux.TLS != nil {

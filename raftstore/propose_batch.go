@@ -49,7 +49,7 @@ func (s *Store) proposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrTooOld, err)
 	}
 	// A new leader knows the log time only once it has applied its predecessor's entries.
-	if s.membership.Bootstrapping() || s.applier.typed != nil && s.applier.typed.keepsTime() {
+	if s.membership.Bootstrapping() || s.applier.typed != nil && s.applier.typed.NeedsTime(data) {
 		if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -23,13 +24,18 @@ type Replicated[S, C, R any] struct {
 	machine *replicatedMachine[S, C, R]
 	writer  string // identifies this Replicated in the log
 	numbers typed.Numbers
-	latest  atomic.Uint64 // a log index at or after every command that Do has completed
+	feed    feed.Feed
+	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
+	// It is 0 until the node has heard from a leader.
+	latest  position
+	serving atomic.Pointer[context.Context] // ends when the node closes or is removed
 }
 
 // Replicate opens a node whose state is a value of type S, initially its zero value. apply executes a
 // command, on every node and in the same order. It must be deterministic: no clock, randomness, I/O or
 // map order may influence the state or the result. For the time, see Timed. If it returns an error, it
-// should leave the state as it was.
+// should leave the state as it was. The nodes compare checksums of their results, and warn in their Logger and a
+// metric if these differ. Store.Verify compares their states.
 //
 // A panic in apply ends the process. The command is in the log by then, so it ends the other
 // nodes too, and every later start. No data is lost: start a release in which apply handles that
@@ -44,8 +50,7 @@ type Replicated[S, C, R any] struct {
 //   - A node whose types can't hold a stored command or state stops; see Store.Failed. Convert
 //     and Dropped are for types that change between releases.
 //
-// A snapshot encodes and checks the whole state while no command is applied. For a state of more than
-// a few megabytes, write a Machine instead, and use Open.
+// For a state of more than a few megabytes, set Config.BackgroundSnapshots.
 func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (R, error)) (*Replicated[S, C, R], error) {
 	if apply == nil {
 		return nil, errors.New("raftstore: Replicate needs an apply function")
@@ -53,13 +58,25 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	if err := checkTypes(reflect.TypeFor[S](), reflect.TypeFor[C](), reflect.TypeFor[R](), cfg.Conversions); err != nil {
 		return nil, err
 	}
-	own := cfg.withDefaults()
-	own.Logger = own.Logger.With("node", cfg.NodeID)
-	r := &Replicated[S, C, R]{machine: newReplicatedMachine(own, apply), writer: rand.Text()}
-	var err error
-	r.Store, err = Open(ctx, cfg, r.machine)
+	program, err := programOf(cfg, apply)
 	if err != nil {
 		return nil, err
+	}
+	if program.Timers != nil && cfg.Version < firstFeatureVersion {
+		return nil, fmt.Errorf("raftstore: a state with Timers needs a Config.Version of at least %d", firstFeatureVersion)
+	}
+	own := cfg.withDefaults()
+	own.Logger = own.Logger.With("node", cfg.NodeID)
+	r := &Replicated[S, C, R]{writer: rand.Text(), latest: position{changed: make(chan struct{})}}
+	r.machine = newReplicatedMachine(own, program, &r.feed)
+	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
+		return nil, err
+	}
+	r.serve()
+	r.node.Background.Go(r.catchUp)
+	r.node.Background.Go(r.compareResults)
+	if program.Timers != nil {
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.fireTimers) }) // only fails when the node stops
 	}
 	return r, nil
 }
@@ -71,12 +88,11 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 		}
 	}
 	for i, c := range conversions {
-		if c.typed.To != state && c.typed.To != command {
+		if c.init == nil && c.typed.To != state && c.typed.To != command {
 			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.To, state, command)
 		}
 	}
-	_, err := usesTimed(command)
-	return err
+	return nil
 }
 
 // CommandError is returned by Do if the apply function returned an error. errors.Is matches that
@@ -112,30 +128,49 @@ func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnk
 // ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
+	return r.do(ctx, command, nil)
+}
+
+func (r *Replicated[S, C, R]) do(ctx context.Context, command C, key *typed.Key) (R, error) {
 	var result R
 	data, err := r.machine.Commands.EncodeMessage(command)
 	if err != nil {
 		return result, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
 	notes := r.machine.Commands.Notes(&command)
-	a, repeated, err := r.send(ctx, data, notes)
+	a, repeated, err := r.send(ctx, data, notes, key)
 	if err == nil && a.Forgotten && !repeated {
 		// This node was too far behind to prove that the command is new. Now it knows a later index.
-		a, _, err = r.send(ctx, data, notes)
+		a, _, err = r.send(ctx, data, notes, key)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return result, r.explain(ctx, err)
-	case a.Forgotten:
-		return result, errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
-	case a.Lost != "":
-		return result, lostResult(a.Lost)
-	case a.Error != nil && a.Causes != nil:
-		return result, &CommandError{*a.Error, &a.Causes}
-	case a.Error != nil:
-		return result, &CommandError{Text: *a.Error}
 	}
-	if err := json.Unmarshal(a.Result, &result); err != nil {
+	return decodeResult[R](a.Result, errorOf(a))
+}
+
+func errorOf(a typed.Answer) error {
+	switch {
+	case a.Forgotten:
+		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
+	case a.Reused:
+		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
+	case a.Lost != "":
+		return lostResult(a.Lost)
+	case a.Error != nil && a.Causes != nil:
+		return &CommandError{*a.Error, new(a.Causes)}
+	case a.Error != nil:
+		return &CommandError{Text: *a.Error}
+	}
+	return nil
+}
+
+// decodeResult decodes the result of a command, unless it has failed.
+func decodeResult[R any](data []byte, failure error) (result R, err error) {
+	if failure != nil {
+		return result, failure
+	}
+	if err := json.Unmarshal(data, &result); err != nil {
 		return result, lostResult(err.Error())
 	}
 	return result, nil
@@ -143,11 +178,14 @@ func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 
 // send proposes a command under a new number, and retries until it gets a result. repeated reports whether an
 // earlier attempt may be in the log too.
-func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes) (a typed.Answer, repeated bool, err error) {
-	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.Load())}
+func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes, key *typed.Key) (a typed.Answer, repeated bool, err error) {
+	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
 	head.Number, head.Answered = r.numbers.Next()
 	defer r.numbers.End(head.Number)
 	entry := typed.EncodeEntry(head, notes, command)
+	if key != nil {
+		entry = key.Wrap(entry)
+	}
 	var out []byte
 	err = Retry(ctx, r.Store, func() (err error) {
 		out, err = r.Propose(ctx, entry)
@@ -167,9 +205,7 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 			return err
 		})
 	}
-	for latest := r.latest.Load(); latest < a.Index && !r.latest.CompareAndSwap(latest, a.Index); {
-		latest = r.latest.Load()
-	}
+	r.latest.raise(a.Index)
 	return a, repeated, nil
 }
 
@@ -191,37 +227,6 @@ func (r *Replicated[S, C, R]) explain(ctx context.Context, err error) error {
 		if cause != nil && !errors.Is(err, cause) {
 			err = fmt.Errorf("%w: %w", err, cause)
 		}
-	}
-	return err
-}
-
-// Read calls read with the state, which contains everything that was acknowledged on any node
-// before. It waits for a leader as Do does. read must neither change nor keep the state, and must
-// not call Do, Read or Wait.
-func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
-	err := Retry(ctx, r.Store, func() error { _, err := r.Linearize(ctx); return err })
-	if err != nil {
-		return r.explain(ctx, err)
-	}
-	r.machine.View(read)
-	return nil
-}
-
-// Wait returns when the state on this node fulfills a condition. It calls fulfilled as soon as the
-// state contains every command that Do has completed on this node, and again after changes. fulfilled
-// must neither change nor keep the state, and must not call Do, Read or Wait. Errors: ErrClosed, the
-// ctx error.
-func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
-	err := r.applier.applied.wait(ctx, r.latest.Load(), r.node.Closing)
-	for err == nil {
-		yes, changed := r.machine.Check(fulfilled)
-		if yes {
-			return nil
-		}
-		err = r.node.WaitChange(ctx, changed)
-	}
-	if failure := r.Err(); failure != nil {
-		return fmt.Errorf("%w: %w", err, failure)
 	}
 	return err
 }

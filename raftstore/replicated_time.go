@@ -50,28 +50,29 @@ func usesTimed(t reflect.Type) (bool, error) {
 	if reachesTimed(t) {
 		return true, nil
 	}
-	if containsTimed(t, map[reflect.Type]bool{}) {
+	if containsType(t, func(t reflect.Type) bool { return t == reflect.TypeFor[Timed]() }, map[reflect.Type]bool{}) {
 		return false, fmt.Errorf("raftstore: %v would never get the log time: the command must be a struct that itself embeds raftstore.Timed, not a pointer to it", t)
 	}
 	return false, nil
 }
 
-func containsTimed(t reflect.Type, seen map[reflect.Type]bool) bool {
+// containsType reports whether t or a type within it matches.
+func containsType(t reflect.Type, matches func(reflect.Type) bool, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
 	}
 	seen[t] = true
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return containsTimed(t.Elem(), seen)
+		return containsType(t.Elem(), matches, seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if containsTimed(f.Type, seen) {
+			if containsType(f.Type, matches, seen) {
 				return true
 			}
 		}
 	}
-	return t == reflect.TypeFor[Timed]()
+	return matches(t)
 }
 
 // reachesTimed reports whether t is Timed, or embeds it without a pointer in between.

@@ -1,6 +1,9 @@
 package raftstore
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -17,7 +20,10 @@ type Dropped struct{ dropped }
 type dropped = roundtrip.Dropped
 
 // Conversion reads a format of an earlier release; see Convert.
-type Conversion struct{ typed typed.Conversion }
+type Conversion struct {
+	typed typed.Conversion
+	init  any // the argument of InitWith
+}
 
 // Convert returns a conversion for Config.Conversions. New is the state or command type of the
 // Replicated, and Old is what that type was in an earlier release.
@@ -27,5 +33,27 @@ type Conversion struct{ typed typed.Conversion }
 // New, so a field whose meaning changes needs a new name. convert must be deterministic, and apply
 // must do with the new command what it did with the old.
 func Convert[Old, New any](convert func(Old) New) Conversion {
-	return Conversion{typed.Convert(convert)}
+	return Conversion{typed: typed.Convert(convert)}
+}
+
+// firstFeatureVersion is the lowest Config.Version with timers and keys. A lower one has never been raised, so it
+// would not keep out the nodes that lack them.
+const firstFeatureVersion = 2
+
+// checkFeature returns ErrTooOld unless all members of a Replicated have a feature.
+func (s *Store) checkFeature(f typed.Feature) error {
+	switch lowest := s.MinVersion(); {
+	case s.applier.typed.InUse(f): // also during later upgrades
+		return nil
+	case s.cfg.Version < firstFeatureVersion:
+		return fmt.Errorf("%w: %s need a Config.Version of at least %d", ErrTooOld, f, firstFeatureVersion)
+	case lowest < s.cfg.Version:
+		return fmt.Errorf("%w: %s can be used once all members run version %d, but the lowest is %d", ErrTooOld, f, s.cfg.Version, lowest)
+	}
+	for _, srv := range s.node.Servers() {
+		if m, _ := s.liveness.Member(string(srv.ID)); m.Hello.ID != "" && !slices.Contains(m.Hello.Features, string(f)) {
+			return fmt.Errorf("%w: %s does not support %s; upgrade it, and raise Config.Version so that it cannot be rolled back", ErrTooOld, srv.ID, f)
+		}
+	}
+	return nil
 }

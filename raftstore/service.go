@@ -127,7 +127,7 @@ func (s *Store) hello(to string) liveness.Hello {
 		h.Members = append(h.Members, string(srv.ID))
 	}
 	if s.applier.typed != nil {
-		h.LogTimeMs = s.applier.typed.logClock().knownMs()
+		h.LogTimeMs, h.Features = s.applier.typed.logClock().knownMs(), s.applier.typed.Features()
 	}
 	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
 	return h

@@ -7,10 +7,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
-// stall describes why, and since when, a leader can't commit its entries.
+// stall describes why, and since when, a node can't commit or apply its entries.
 type stall struct {
 	since time.Time
 	why   string
@@ -56,4 +57,44 @@ func (s *Store) whyNotCommitted(index uint64) string {
 	var l raft.Log
 	_ = s.storage.Log.GetLog(index, &l) // on error, only the reported size is wrong
 	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
+}
+
+// watchApply detects when a command is not applied. If a reader is the cause, the other nodes are not affected, so a
+// leader hands over. It counts ticks instead of time, so that a pause of the whole process raises no alarm.
+func (s *Store) watchApply() {
+	const limit = int(liveness.SilentAfter / liveness.EchoEvery)
+	a := s.applier
+	last, ticks, since := uint64(0), 0, time.Now()
+	for ctx := s.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
+		reading := a.typed != nil && a.typed.Reading()
+		blocked := a.applying.Load() || reading && a.applied.get() < s.node.Raft.CommitIndex()
+		if progress := a.tally.commands.Load() + a.applied.get(); !blocked || progress != last {
+			last, ticks, since = progress, 0, time.Now()
+			if a.stall.Swap(nil) != nil {
+				s.log.Info("raftstore: commands are applied again")
+			}
+			continue
+		}
+		if ticks++; ticks < limit {
+			continue
+		}
+		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.applied.get())}
+		if reading {
+			current.why = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
+		}
+		if a.stall.Swap(&current) == nil {
+			s.log.Error("raftstore: this node is not applying commands", "why", current.why)
+		}
+		if reading && s.IsLeader() && s.HandOver(ctx) == nil {
+			s.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
+		}
+	}
+}
+
+// applyProblem describes a stall that watchApply has found, or returns "".
+func (s *Store) applyProblem() string {
+	if st := s.applier.stall.Load(); st != nil {
+		return fmt.Sprintf("it has applied no command since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
+	}
+	return ""
 }

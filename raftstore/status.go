@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -127,13 +128,13 @@ func (s *Store) LeaderID() string {
 	return string(id)
 }
 
-// problem returns why this node can't write its log, commit what it has written or
+// problem returns why this node can't write its log, commit or apply what it has written, or
 // take a snapshot, or "".
 func (s *Store) problem() string {
 	if st := s.leader.stall.Load(); st != nil {
 		return fmt.Sprintf("it leads, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
 	}
-	if why := s.storage.Problem(); why != "" {
+	if why := cmp.Or(s.storage.Problem(), s.applyProblem()); why != "" {
 		return why
 	}
 	if err := s.applier.snapshotErr.Load(); err != nil {

@@ -57,13 +57,19 @@ var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement 
 // commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
 // or have another Config.Version are skipped.
 //
+// For a Replicated, it compares the program's own value, except for types with their own JSON methods, and does
+// hold up commands while it reads that value once.
+//
 // A difference is not an error, and stops no node. It is in the result, and all nodes report it in
 // Member.Differs, their Logger and a metric, until a later comparison finds that member in a majority. A leader
 // that differs from a majority hands over, so that its snapshots do not spread its state.
 // To repair a member, stop it, call Repair, and start it again.
 //
-// Errors: errors.ErrUnsupported unless the machine is Deterministic, and those of Linearize.
-func (s *Store) Verify(ctx context.Context) (Verification, error) {
+// Errors: errors.ErrUnsupported unless the machine is Deterministic or a Replicated, and those of Linearize.
+func (s *Store) Verify(ctx context.Context) (Verification, error) { return s.verify(ctx, false) }
+
+// verify implements Verify. A routine comparison of a large Replicated uses copies instead of the live states.
+func (s *Store) verify(ctx context.Context, routine bool) (Verification, error) {
 	if _, ok := s.applier.machine.(Deterministic); !ok {
 		return Verification{}, errNotDeterministic
 	}
@@ -79,7 +85,7 @@ func (s *Store) Verify(ctx context.Context) (Verification, error) {
 		if err != nil && ctx.Err() == nil {
 			return Verification{}, err
 		}
-		v, err := s.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead})
+		v, err := s.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
 		switch {
 		case err == nil:
 			v.judge()
@@ -100,13 +106,13 @@ var (
 )
 
 // compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
-func (s *Store) compareAt(ctx context.Context, at format.Position) (Verification, error) {
+func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	members := s.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.cfg.Version}
+	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.cfg.Version, Routine: routine}
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
@@ -172,17 +178,22 @@ func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 }
 
 func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
-	if _, ok := s.applier.machine.(Deterministic); !ok || q.Version != s.cfg.Version {
+	machine, ok := s.applier.machine.(Deterministic)
+	if !ok || q.Version != s.cfg.Version {
 		return nil, errOtherRelease
 	}
 	ctx, cancel := s.node.Gate.WhileOpen(ctx)
 	defer cancel()
+	take := machine.DeterministicSnapshot
+	if b := s.applier.rebuilder; b != nil && q.Routine {
+		take = func() (Snapshot, error) { return b.checksum(ctx), nil }
+	}
 	reaching, cancel := context.WithTimeout(ctx, reachLimit)
 	defer cancel()
 	var state Snapshot
 	err := s.applier.appliedTerm.wait(reaching, q.Term, s.node.Closing) // as in Linearize
 	if err == nil {
-		state, err = s.applier.captureAt(reaching, q.Index)
+		state, err = s.applier.captureAt(reaching, q.Index, take)
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -238,13 +249,17 @@ func (s *Store) verifyRegularly() {
 		var last time.Time
 		var took time.Duration
 		for retry.Sleep(ctx, min(s.cfg.VerifyInterval, time.Second)) {
+			routine := !s.findings.anyDiffers() // only the live states can show that a difference is gone
+			if routine && s.applier.typed != nil && !s.cfg.BackgroundSnapshots {
+				continue
+			}
 			interval := s.cfg.VerifyInterval
 			if !s.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
 				interval = min(interval, recheckEvery)
 			}
 			if began := time.Now(); began.Sub(last) >= max(interval, verifyRest*took) {
 				round, cancel := context.WithTimeout(ctx, verifyLimit)
-				_, _ = s.Verify(round) // a metric shows if it keeps failing
+				_, _ = s.verify(round, routine) // a metric shows if it keeps failing
 				cancel()
 				last, took = time.Now(), time.Since(began)
 			}

@@ -98,6 +98,12 @@ func (f *findings) of(id string) string {
 	return f.problems[id]
 }
 
+func (f *findings) anyDiffers() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.problems) > 0
+}
+
 func (f *findings) allAgree() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

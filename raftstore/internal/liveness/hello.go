@@ -37,8 +37,9 @@ type Hello struct {
 	CallerLog format.Position `json:"remembers,omitzero"` // the latest known log position of the calling node
 	Members   []string        `json:"members,omitempty"`
 	Leads     bool            `json:"leads,omitempty"`
-	ClockMs   int64           `json:"clock,omitempty"`   // Unix time
-	LogTimeMs int64           `json:"logTime,omitempty"` // of a Replicated; the log lacks the time since its latest command
+	ClockMs   int64           `json:"clock,omitempty"`    // Unix time
+	LogTimeMs int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
+	Features  []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
 }
 
 const maxHello = 4096

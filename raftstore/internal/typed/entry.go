@@ -20,12 +20,22 @@ type EntryHead struct {
 	Answered uint64 `json:"answered"` // the writer no longer needs results for lower numbers
 	Since    uint64 `json:"since"`    // every attempt has a higher index than this
 	Shape    string `json:"shape"`    // see roundtrip.Notes
-	TimeMs   int64  `json:"time"`     // the log time, if the leader has added it
+	stamp
+}
+
+// stamp is what the leader adds to an entry.
+type stamp struct {
+	TimeMs int64 `json:"time"`             // the log time
+	Timers bool  `json:"timers,omitempty"` // all members have FeatureTimers
 }
 
 type logEntry[C any] struct {
 	EntryHead
 	Command C `json:"command"`
+
+	// These are from its envelope.
+	key  *Key
+	fire int
 }
 
 // rawEntry is an entry whose command may have been encoded from another release's type.
@@ -64,6 +74,7 @@ type Answer struct {
 	Causes    []string        `json:"causes,omitempty"`    // the texts of the errors that Error wraps
 	Lost      string          `json:"lost,omitempty"`      // why the result of an executed command is missing or wrong
 	Forgotten bool            `json:"forgotten,omitempty"` // the outcome of an earlier attempt is no longer known
+	Reused    bool            `json:"reused,omitempty"`    // the key belongs to another command
 	Index     uint64          `json:"index,omitempty"`     // log index of the entry; not stored
 }
 
@@ -97,6 +108,8 @@ type bookkeeping struct {
 	Writers map[string]*writer `json:"writers"`
 	Lost    uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
 	TimeMs  int64              `json:"time,omitempty"` // the latest log time
+	Used    []Feature          `json:"features,omitempty"`
+	keyTable
 }
 
 // writer holds the results of commands that the writer may still retry.

@@ -7,10 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -19,17 +23,29 @@ const maxWriters = 1000
 
 // Machine holds the state of a raftstore.Replicated.
 type Machine[S, C, R any] struct {
-	apply    func(*S, C) (R, error)
+	program  Program[S, C, R]
 	states   *format[S]
 	Commands *format[C]
 	results  roundtrip.Codec[R]
-	setTime  func(*C, time.Time)
 	cfg      Config
 
-	mu    sync.RWMutex
+	mu    stateLock
 	value *S
 	bookkeeping
-	changed chan struct{} // closed at the next change; nil if nobody waits
+
+	current   current // only used by the goroutine that applies the log
+	readers   readers
+	resultLog resultlog.Log
+	alarm     alarm
+	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
+}
+
+// Program is what a machine runs. Only Apply is required.
+type Program[S, C, R any] struct {
+	Apply   func(*S, C) (R, error)
+	Init    func(*S)            // prepares an empty or restored state
+	SetTime func(*C, time.Time) // passes the log time to a command
+	Timers  func(*S) *Timers[C] // finds the timers in a state
 }
 
 // Config has the settings of a machine.
@@ -37,20 +53,54 @@ type Config struct {
 	Version     uint32
 	Conversions []Conversion
 	Logger      *slog.Logger
-	// Clock is a raftstore.LogClock.
-	Clock interface {
-		Now() time.Time
-		Observe(stamp time.Time)
-	}
+	Clock       Clock
+	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
+	Feed    *feed.Feed
+	ErrorOf func(Answer) error
+	// Inspect is raftstore.Hooks.Inspect.
+	Inspect func(index uint64, command, state, result any, err error)
 }
 
-// NewMachine returns an empty machine. setTime passes the log time to a command; it is nil if commands need none.
-func NewMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error), setTime func(*C, time.Time)) *Machine[S, C, R] {
-	return &Machine[S, C, R]{
-		apply: apply, setTime: setTime, cfg: cfg,
+// Clock is a raftstore.LogClock.
+type Clock interface {
+	Now() time.Time
+	Observe(stamp time.Time)
+}
+
+// NewMachine returns an empty machine.
+func NewMachine[S, C, R any](cfg Config, program Program[S, C, R]) *Machine[S, C, R] {
+	m := &Machine[S, C, R]{
+		program: program, cfg: cfg,
 		states: newFormat[S]("state", cfg), Commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
-		value: new(S), bookkeeping: bookkeeping{Writers: make(map[string]*writer)},
+		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
+	m.install(new(S), bookkeeping{})
+	m.current = current{}
+	return m
+}
+
+// Empty returns another machine for the same program, to replay the log in. It doesn't repeat what this one has logged.
+func (m *Machine[S, C, R]) Empty(clock Clock) *Machine[S, C, R] {
+	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, m.program)
+	second.states, second.Commands, second.results = m.states, m.Commands, m.results
+	return second
+}
+
+// install replaces the state.
+func (m *Machine[S, C, R]) install(value *S, b bookkeeping) {
+	if m.program.Init != nil {
+		m.program.Init(value)
+	}
+	if b.Writers == nil {
+		b.Writers = make(map[string]*writer)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.value, m.bookkeeping, m.current.replaced = value, b, true
+	m.inUse.Store(new(b.Used))
+	m.advance(m.TimeMs)
+	m.setAlarm()
+	m.readers.wake()
 }
 
 // Accept returns an error for a command that Apply would fail to read.
@@ -68,6 +118,19 @@ var errNotACommand = errors.New("this is not a command of the program")
 
 // decode returns an entry's command, errs.ErrDataLoss or errNotACommand.
 func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
+	if isEnvelope(data) {
+		var e envelope
+		if json.Unmarshal(data, &e) != nil {
+			return c, errNotACommand
+		}
+		if e.Fire == 0 {
+			c, err = m.decode(e.Entry)
+		} else if m.program.Timers == nil {
+			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
+		}
+		c.stamp, c.key, c.fire = e.stamp, e.Key, e.Fire
+		return c, err
+	}
 	if json.Unmarshal(data, &c) == nil && c.Shape == m.Commands.Shape() && c.Writer != "" {
 		return c, nil
 	}
@@ -82,7 +145,7 @@ func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
 	case err != nil:
 		return c, errNotACommand
 	}
-	return logEntry[C]{raw.EntryHead, *command}, nil
+	return logEntry[C]{EntryHead: raw.EntryHead, Command: *command}, nil
 }
 
 // Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
@@ -94,7 +157,7 @@ func (m *Machine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isComma
 	case err != nil:
 		answer = refusal(err)
 	default:
-		answer, isCommand = m.once(index, c), true
+		answer, isCommand = m.applyEntry(index, data, c), true
 		answer.Index = index
 	}
 	out, err = json.Marshal(answer)
@@ -104,11 +167,27 @@ func (m *Machine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isComma
 	return out, isCommand, nil
 }
 
-// once executes a command, unless it has been executed already.
-func (m *Machine[S, C, R]) once(index uint64, c logEntry[C]) Answer {
+func (m *Machine[S, C, R]) applyEntry(index uint64, data []byte, c logEntry[C]) Answer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	defer m.setAlarm()
 	now := m.advance(c.TimeMs)
+	if c.Timers {
+		m.use(FeatureTimers)
+	}
+	execute := func() Answer { return m.execute(index, data, c.Command, now) }
+	switch {
+	case c.fire > 0:
+		return m.fire(index, c.fire, now)
+	case c.key != nil:
+		m.use(FeatureKeys)
+		return m.once(index, c.EntryHead, func() Answer { return m.withKey(c.key, m.TimeMs, execute) })
+	}
+	return m.once(index, c.EntryHead, execute)
+}
+
+// once executes a command, unless it has been executed already.
+func (m *Machine[S, C, R]) once(index uint64, c EntryHead, execute func() Answer) Answer {
 	w := m.Writers[c.Writer]
 	if w == nil {
 		m.forgetWriter()
@@ -130,37 +209,8 @@ func (m *Machine[S, C, R]) once(index uint64, c logEntry[C]) Answer {
 			}
 		}
 	}
-	if m.setTime != nil {
-		m.setTime(&c.Command, now)
-	}
-	answer := m.execute(index, c.Command)
+	answer := execute()
 	w.Results[c.Number] = answer
-	m.wake()
-	return answer
-}
-
-// execute calls the program's apply function.
-func (m *Machine[S, C, R]) execute(index uint64, command C) Answer {
-	returned := false
-	defer func() {
-		if !returned {
-			m.cfg.Logger.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
-				"until a release of the program handles this command, for example by returning an error", "index", index)
-		}
-	}()
-	result, err := m.apply(m.value, command)
-	returned = true
-	if err != nil {
-		return refusal(err)
-	}
-	data, err := m.results.EncodeMessage(result)
-	answer := Answer{Result: data}
-	if err != nil {
-		answer.Lost = ValidText(err.Error())
-	}
-	if data == nil {
-		answer.Error = &answer.Lost // for nodes that don't know Lost
-	}
 	return answer
 }
 
@@ -179,33 +229,20 @@ func (m *Machine[S, C, R]) forgetWriter() {
 	delete(m.Writers, oldest)
 }
 
-func (m *Machine[S, C, R]) wake() {
-	if m.changed != nil {
-		close(m.changed)
-		m.changed = nil
-	}
+// NeedsTime reports whether the leader adds the log time to an entry.
+func (m *Machine[S, C, R]) NeedsTime(data []byte) bool {
+	return m.program.SetTime != nil || isEnvelope(data)
 }
 
-// Check returns whether the state fulfills a condition and, if not, a channel that is closed
-// after the next change.
-func (m *Machine[S, C, R]) Check(fulfilled func(*S) bool) (bool, <-chan struct{}) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if fulfilled(m.value) {
-		return true, nil
-	}
-	if m.changed == nil {
-		m.changed = make(chan struct{})
-	}
-	return false, m.changed
-}
-
-// Stamp adds the log time to an entry.
-func (m *Machine[S, C, R]) Stamp(data []byte, _ uint32) []byte {
-	if m.setTime == nil || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
+// Stamp adds the log time to an entry, and whether all members have timers.
+func (m *Machine[S, C, R]) Stamp(data []byte, timers bool) []byte {
+	if !m.NeedsTime(data) || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
 		return data
 	}
-	data = append(data[:len(data)-1], `,"time":`...)
+	if data = data[:len(data)-1]; timers {
+		data = append(data, `,"timers":true`...)
+	}
+	data = append(data, `,"time":`...)
 	return append(strconv.AppendInt(data, m.cfg.Clock.Now().UnixMilli(), 10), '}')
 }
 
@@ -218,11 +255,4 @@ func (m *Machine[S, C, R]) advance(stampMs int64) time.Time {
 	now := time.UnixMilli(m.TimeMs).UTC()
 	m.cfg.Clock.Observe(now)
 	return now
-}
-
-// View calls read with the state.
-func (m *Machine[S, C, R]) View(read func(*S)) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	read(m.value)
 }

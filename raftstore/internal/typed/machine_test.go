@@ -9,9 +9,13 @@ import (
 	"testing"
 )
 
+func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine[S, C, R] {
+	return NewMachine(cfg, Program[S, C, R]{Apply: apply})
+}
+
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
-	m := NewMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil }, nil)
+	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
 	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value != 0 {
 		t.Errorf("it was executed: %s", out)
 	}
@@ -19,7 +23,7 @@ func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
 
 func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 	var log bytes.Buffer
-	m := NewMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil }, nil)
+	m := newMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil })
 	defer func() {
 		if why := recover(); why == nil || !strings.Contains(log.String(), "index=7") || !strings.Contains(log.String(), "returning an error") {
 			t.Errorf("the panic is %v, and the log has %q", why, log.String())
@@ -30,9 +34,9 @@ func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
-	m := NewMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil }, nil)
+	m := newMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })
 	entry := func(writer string, number, answered, since uint64, n int) logEntry[int] {
-		return logEntry[int]{EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, n}
+		return logEntry[int]{EntryHead: EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, Command: n}
 	}
 	apply := func(c logEntry[int]) string {
 		t.Helper()

@@ -22,6 +22,15 @@ func (m *Machine[S, C, R]) Snapshot() ([]byte, error) {
 	return snapshot{value, m.bookkeeping, notes}.encode()
 }
 
+// WriteSnapshot writes what Snapshot returns.
+func (m *Machine[S, C, R]) WriteSnapshot(w io.Writer) (int64, error) {
+	data, err := m.Snapshot()
+	if err != nil {
+		return 0, err
+	}
+	return bytes.NewReader(data).WriteTo(w)
+}
+
 // encode inserts the value by hand, because encoding/json would parse it again.
 func (s snapshot) encode() ([]byte, error) {
 	value := s.Value
@@ -41,14 +50,7 @@ func (m *Machine[S, C, R]) Restore(from io.Reader) error {
 	if err != nil {
 		return err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.value, m.bookkeeping = value, stored.bookkeeping
-	if m.Writers == nil { // another program's archive, accepted by a release without PrepareRestore
-		m.Writers = make(map[string]*writer)
-	}
-	m.advance(m.TimeMs)
-	m.wake()
+	m.install(value, stored.bookkeeping)
 	return nil
 }
 

@@ -16,9 +16,10 @@ type Request struct {
 	PeerAddr string        // Join
 	Voter    bool          // Join
 	Cluster  string        // Admit
-	Version  uint32        // Admit, Checksum
-	Index    uint64        // Checksum: the index of the state
+	Version  uint32        // Admit, Checksum, Results
+	Index    uint64        // Checksum: the index of the state; Results: the index after which they start
 	Term     uint64        // Checksum: the callee must have applied an entry of this term first
+	Routine  bool          // Checksum: it must not hold up commands
 }
 
 // Reply is the answer to every call. Code is nonzero if the call failed.
@@ -27,8 +28,8 @@ type Reply struct {
 	Detail     string // error text for humans
 	LeaderID   string // hint if the callee is not the leader
 	LeaderAddr string
-	Data       []byte // Propose: the result of Apply; Ask: the answer; Checksum
-	Index      uint64 // ReadIndex: the index; Position: last log index
+	Data       []byte // Propose: the result of Apply; Ask: the answer; Checksum; Results
+	Index      uint64 // ReadIndex: the index; Position: last log index; Results: the applied index
 	Term       uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
 	ClockMs    int64  // Position: Unix time by the callee's clock; 0 in earlier releases

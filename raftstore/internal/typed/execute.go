@@ -1,0 +1,123 @@
+package typed
+
+import (
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
+)
+
+// current collects what happens in the log entry that is being applied.
+type current struct {
+	executed bool
+	sum      uint64 // of the results
+	commands []feed.Command
+	replaced bool // the state was restored
+}
+
+// execute calls the program's apply function. entry is the encoded command.
+func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now time.Time) Answer {
+	if m.program.SetTime != nil {
+		m.program.SetTime(&command, now)
+	}
+	topics := topicsOf(&command)
+	var result R
+	var err error
+	dropped := false
+	if apply := func() { result, err = m.callApply(index, command) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
+		apply()
+	} else {
+		dropped = m.withoutTimers(apply)
+	}
+	answer, sum := m.answer(result, err)
+	if dropped {
+		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", index)
+		answer.Lost = timersTooEarly
+	}
+	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
+	if m.cfg.Feed != nil {
+		if err == nil {
+			topics = append(topics, topicsOf(&result)...)
+		}
+		m.current.commands = append(m.current.commands, feed.Command{Data: entry, Result: answer.Result, Err: m.cfg.ErrorOf(answer), Time: now, Topics: topics})
+	}
+	if m.cfg.Inspect != nil {
+		m.cfg.Inspect(index, command, m.value, result, err)
+	}
+	m.readers.wake()
+	return answer
+}
+
+func (m *Machine[S, C, R]) callApply(index uint64, command C) (R, error) {
+	returned := false
+	defer func() {
+		if !returned {
+			m.cfg.Logger.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
+				"until a release of the program handles this command, for example by returning an error", "index", index)
+		}
+	}()
+	result, err := m.program.Apply(m.value, command)
+	returned = true
+	return result, err
+}
+
+// answer encodes what apply has returned. All errors have the same checksum, because their texts may differ.
+func (m *Machine[S, C, R]) answer(result R, err error) (answer Answer, sum uint64) {
+	if err != nil {
+		return refusal(err), 0
+	}
+	if answer.Result, err = m.results.EncodeMessage(result); err != nil {
+		answer.Lost = ValidText(err.Error())
+	}
+	if answer.Result == nil {
+		answer.Error = new(answer.Lost) // for nodes that don't know Lost
+	}
+	return answer, fingerprint.Sum(&result)
+}
+
+// Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
+func (m *Machine[S, C, R]) Reached(index uint64) {
+	done := m.current
+	m.current = current{}
+	if done.executed {
+		m.resultLog.Add(index, done.sum)
+	}
+	switch {
+	case m.cfg.Feed == nil:
+	case done.replaced:
+		m.cfg.Feed.SkipTo(index)
+	case done.executed:
+		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: done.commands})
+	}
+}
+
+// ResultLog returns the checksums of the latest results.
+func (m *Machine[S, C, R]) ResultLog() *resultlog.Log { return &m.resultLog }
+
+// CommandOf decodes a command of the feed.
+func (m *Machine[S, C, R]) CommandOf(c feed.Command) (C, error) {
+	entry, err := m.decode(c.Data)
+	if err == nil && m.program.SetTime != nil {
+		m.program.SetTime(&entry.Command, c.Time)
+	}
+	return entry.Command, err
+}
+
+// Watchable is raftstore.Watchable.
+type Watchable interface{ WatchTopics() []string }
+
+// topicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
+func topicsOf[T any](v *T) []string {
+	if w, ok := any(v).(Watchable); ok {
+		return slices.Clone(w.WatchTopics())
+	}
+	if p := reflect.ValueOf(v).Elem(); p.Kind() == reflect.Pointer && !p.IsNil() {
+		if w, ok := reflect.TypeAssert[Watchable](p); ok {
+			return slices.Clone(w.WatchTopics())
+		}
+	}
+	return nil
+}

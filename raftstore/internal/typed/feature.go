@@ -1,0 +1,48 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+)
+
+// Feature is something that a cluster may only use once all its members have it.
+type Feature string
+
+// The features.
+const (
+	FeatureKeys   Feature = "keys"
+	FeatureTimers Feature = "timers"
+)
+
+// envelopePrefix starts the entries that need a feature. To raftstore 0.4.0, it is a command that no type can hold,
+// so such a node stops instead of diverging.
+const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
+
+// envelope is the rest of such an entry. It either fires timers, or has a command with a key.
+type envelope struct {
+	stamp
+	Fire  int             `json:"fire"` // the most timers to fire
+	Key   *Key            `json:"key"`
+	Entry json.RawMessage `json:"entry"`
+}
+
+func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }
+
+// Features returns the features that this node has.
+func (m *Machine[S, C, R]) Features() []string {
+	if m.program.Timers == nil {
+		return []string{string(FeatureKeys)}
+	}
+	return []string{string(FeatureKeys), string(FeatureTimers)}
+}
+
+// InUse reports whether the log shows that all members have a feature. It never waits for the state.
+func (m *Machine[S, C, R]) InUse(f Feature) bool { return slices.Contains(*m.inUse.Load(), f) }
+
+func (m *Machine[S, C, R]) use(f Feature) {
+	if !m.InUse(f) {
+		m.Used = append(slices.Clip(m.Used), f)
+		m.inUse.Store(new(m.Used))
+	}
+}

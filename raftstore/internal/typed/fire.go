@@ -1,0 +1,82 @@
+package typed
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// FireEntry is the log entry that executes the timers that are due at its log time. It names none, so it may be
+// repeated. Its limit lets other commands run in between.
+const FireEntry = envelopePrefix + `"fire":256}`
+
+// alarm tells the leader when to append a FireEntry.
+type alarm struct {
+	atMs    atomic.Int64 // noTimer if there is none
+	changed chan struct{}
+}
+
+const noTimer = math.MaxInt64
+
+// NextTimer returns the time of the earliest timer, if there is one, and a channel that receives a value when it is
+// worth asking again. It never waits for the state.
+func (m *Machine[S, C, R]) NextTimer() (at time.Time, ok bool, changed <-chan struct{}) {
+	atMs := m.alarm.atMs.Load()
+	return time.UnixMilli(atMs), atMs != noTimer, m.alarm.changed
+}
+
+// earliestTimer returns a timer at noTimer if there is none.
+func (m *Machine[S, C, R]) earliestTimer() dueTimer {
+	if m.program.Timers != nil {
+		if first, ok := m.program.Timers(m.value).ordered().Min(); ok {
+			return first
+		}
+	}
+	return dueTimer{atMs: noTimer}
+}
+
+func (m *Machine[S, C, R]) setAlarm() {
+	atMs := m.earliestTimer().atMs
+	if m.alarm.atMs.Swap(atMs) != atMs || atMs <= m.TimeMs {
+		select {
+		case m.alarm.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// fire executes the timers that are due. Its answer has the first error that apply returned.
+func (m *Machine[S, C, R]) fire(index uint64, limit int, now time.Time) (first Answer) {
+	for range limit {
+		due := m.earliestTimer()
+		if due.atMs > m.TimeMs {
+			break
+		}
+		timers := m.program.Timers(m.value)
+		command := timers.Pending[due.name].Command
+		CancelTimer(timers, due.name)
+		data, _ := m.Commands.EncodeMessage(command) // for watchers, who get an error if it fails
+		entry := EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
+		if a := m.execute(index, entry, command, now); a.Error != nil && first.Error == nil {
+			first.Error = new(fmt.Sprintf("timer %q: %s", due.name, *a.Error))
+		}
+	}
+	return first
+}
+
+// timersTooEarly is the reason for dropping a timer.
+const timersTooEarly = "it set a timer before all members supported timers, so the timer was dropped; " +
+	"raise Config.Version in the release that adds Timers, and send such commands only once MinVersion has reached it"
+
+// withoutTimers calls apply, and drops the timers that it sets, because some members would not have them.
+func (m *Machine[S, C, R]) withoutTimers(apply func()) (dropped bool) {
+	timers := m.program.Timers(m.value)
+	before := *timers // from Init or a conversion
+	*timers = Timers[C]{}
+	apply()
+	dropped, *timers = len(timers.Pending) > 0, before
+	return dropped
+}

@@ -1,0 +1,70 @@
+package typed
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tidwall/btree"
+)
+
+// Timers is the content of a raftstore.Timers. It is plain data inside the program's state, so it is stored, checked
+// and compared like the rest. It has no exported methods, because raftstore.Timers would inherit them.
+type Timers[C any] struct {
+	Pending map[string]Timer[C] `json:"timers,omitempty"`
+	queue   timerQueue          `json:"-"` // nil until it is needed
+}
+
+// Timer is a command that waits for its time.
+type Timer[C any] struct {
+	AtMs    int64 `json:"at"`
+	Command C     `json:"command"`
+}
+
+// timerQueue is a btree.BTreeG, which every importer would compile again if it were named here.
+type timerQueue interface {
+	Set(dueTimer) (dueTimer, bool)
+	Delete(dueTimer) (dueTimer, bool)
+	Min() (dueTimer, bool)
+}
+
+type dueTimer struct {
+	atMs int64
+	name string
+}
+
+//go:noinline
+func newTimerQueue() timerQueue {
+	before := func(a, b dueTimer) bool { return cmp.Or(cmp.Compare(a.atMs, b.atMs), cmp.Compare(a.name, b.name)) < 0 }
+	return btree.NewBTreeGOptions(before, btree.Options{NoLocks: true})
+}
+
+func (t *Timers[C]) ordered() timerQueue {
+	if t.queue == nil {
+		t.queue = newTimerQueue()
+		for name, timer := range t.Pending {
+			t.queue.Set(dueTimer{timer.AtMs, name})
+		}
+	}
+	return t.queue
+}
+
+// SetTimer adds or replaces a timer.
+func SetTimer[C any](t *Timers[C], name string, at time.Time, command C) {
+	CancelTimer(t, name)
+	if t.Pending == nil {
+		t.Pending = make(map[string]Timer[C])
+	}
+	atMs := at.Add(time.Millisecond - 1).UnixMilli() // never early
+	t.ordered().Set(dueTimer{atMs, name})
+	t.Pending[name] = Timer[C]{atMs, command}
+}
+
+// CancelTimer removes a timer, and reports whether there was one.
+func CancelTimer[C any](t *Timers[C], name string) bool {
+	timer, ok := t.Pending[name]
+	if ok {
+		t.ordered().Delete(dueTimer{timer.AtMs, name})
+		delete(t.Pending, name)
+	}
+	return ok
+}

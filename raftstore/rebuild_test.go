@@ -1,0 +1,157 @@
+package raftstore_test
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func inBackground(cfg *raftstore.Config) {
+	cfg.BackgroundSnapshots, cfg.VerifyInterval = true, time.Second
+}
+
+func TestCommandsGoOnDuringABackgroundSnapshotAndSurviveACrashInIt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var slow atomic.Bool
+		building := make(chan struct{})
+		c := tallyCluster(t, func(cfg *raftstore.Config) {
+			cfg.Init = raftstore.InitWith(func(s *tallies) {
+				if s.init(); slow.Swap(false) {
+					close(building)
+					time.Sleep(2 * time.Second)
+				}
+			})
+		})
+		leader := c.Leader()
+		n := leader.Inside()
+		do(t, n, bump{Name: "before"})
+		slow.Store(true)
+		saved := make(chan error, 1)
+		go func() { saved <- n.SaveSnapshot(t.Context(), io.Discard) }()
+		<-building
+		do(t, n, bump{Name: "during"})
+		leader.Crash()
+		if <-saved == nil {
+			t.Error("the snapshot was finished, want it to be still under way after the command")
+		}
+		leader.Start()
+		restartFromSnapshots(c)
+		wantOrder(t, leader.Inside(), "before", "during")
+	})
+}
+
+type draws struct {
+	Values []uint32
+	Seen   map[uint32]bool `json:"-"`
+}
+
+// draw makes the mistake that it is told to.
+func (d *draws) draw(mistake string) (uint32, error) {
+	switch n := rand.Uint32(); mistake {
+	case "result":
+		return n, nil
+	case "state":
+		d.Values = append(d.Values, n)
+	case "large state":
+		d.Values = append(make([]uint32, 250_000), n)
+	case "cache":
+		if d.Values = append(d.Values, 1); len(d.Values) == 1 {
+			d.Seen = map[uint32]bool{}
+		}
+		d.Seen[1] = true
+	default:
+		return 0, fmt.Errorf("error texts may differ: %d", n)
+	}
+	return 0, nil
+}
+
+func TestACopyThatDiffersIsReportedAndNeverBecomesASnapshot(t *testing.T) {
+	for mistake, warning := range map[string]string{"result": "different result", "state": "was different", "cache": "Config.Init"} {
+		t.Run(mistake, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c, log := unchecked(t, (*draws).draw, 1, inBackground)
+				n := c.Nodes[0]
+				for range 2 {
+					do(t, n.Inside(), mistake)
+					wantError(t, "save", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+				}
+				var before, after []uint32
+				n.Inside().Read(c.Ctx(), func(d *draws) { before = d.Values })
+				n.Crash()
+				n.Start()
+				n.Inside().Read(c.Ctx(), func(d *draws) { after = d.Values })
+				if !slices.Equal(after, before) || !strings.Contains(log.String(), warning) {
+					t.Errorf("got the state %v and the log\n%s\nwant %v and %q", after, log, before, warning)
+				}
+			})
+		})
+	}
+}
+
+func TestABackgroundSnapshotThatWouldLoseDataIsAProblemUntilOneSucceeds(t *testing.T) {
+	c, _ := unchecked(t, (*monitor).check, 1, inBackground)
+	n := c.Nodes[0].Inside()
+	for _, want := range []error{raftstore.ErrDataLoss, nil} {
+		do(t, n, want != nil)
+		wantError(t, "save", n.SaveSnapshot(c.Ctx(), io.Discard), want)
+		if m := n.Status().Members[0]; m.Healthy != (want == nil) {
+			t.Errorf("the node has the problem %q, want %v", m.Problem, want)
+		}
+	}
+}
+
+func TestNodesWarnOfDifferentResultsButNotOfDifferentErrorTexts(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		metrics := prometheus.NewRegistry()
+		c, log := unchecked(t, (*draws).draw, 3, func(cfg *raftstore.Config) { cfg.Registerer = metrics })
+		for _, step := range []struct {
+			command string
+			want    int
+		}{{"error", 0}, {"result", 6}} { // each node, about the other two
+			c.Leader().Inside().Do(c.Ctx(), step.command)
+			time.Sleep(3 * time.Second)
+			counted := 0
+			families, _ := metrics.Gather()
+			for _, f := range families {
+				for _, m := range f.GetMetric() {
+					if f.GetName() == "ha_dispatcher_raftstore_result_mismatches_total" {
+						counted += int(m.GetCounter().GetValue())
+					}
+				}
+			}
+			if warned := strings.Count(log.String(), "different results"); warned != step.want || counted != step.want {
+				t.Errorf("%s: %d warnings and %d in the metric, want %d", step.command, warned, counted, step.want)
+			}
+		}
+	})
+}
+
+func TestStatesAreComparedOnRequestAndRegularlyWithBackgroundSnapshots(t *testing.T) {
+	for _, mistake := range []string{"state", "large state"} {
+		for _, background := range []bool{false, true} {
+			t.Run(fmt.Sprint(mistake, " ", background), func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
+					c, _ := unchecked(t, (*draws).draw, 3, func(cfg *raftstore.Config) { cfg.BackgroundSnapshots, cfg.VerifyInterval = background, time.Second })
+					n := c.Leader().Inside()
+					do(t, n, mistake)
+					time.Sleep(3 * time.Second)
+					if got := n.Status().Members[0].Differs; got != background {
+						t.Errorf("without a request, Differs is %v, want %v", got, background)
+					}
+					if v, err := n.Verify(c.Ctx()); err != nil || !v.Members[0].Differs {
+						t.Errorf("Verify returned %+v and %v, want a difference", v, err)
+					}
+				})
+			})
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// maxKeyBytes is the maximum length of an idempotency key.
+const maxKeyBytes = 256
+
+// DoWithKey is like Do, but executes at most one command for each idempotency key, so that a client can repeat a
+// request through any node. A repetition returns the first result or *CommandError. A key is 1 to 256 bytes of UTF-8.
+// All callers share the keys, so prefix them with the user if they come from several.
+//
+// A key is forgotten after Config.KeyRetention or Config.MaxKeys. If the keys' results exceed 64 MiB, a repetition of
+// the oldest ones returns ErrResultLost.
+//
+// The release that starts to use keys must raise Config.Version, to at least 2.
+//
+// Errors: ErrInvalidKey; ErrTooOld until all members run that release; and those of Do.
+func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command C) (result R, err error) {
+	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
+		return result, fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
+	}
+	if !r.machine.InUse(typed.FeatureKeys) {
+		if err := r.linearize(ctx); err != nil { // this node may lag
+			return result, err
+		}
+		if err := r.checkFeature(typed.FeatureKeys); err != nil {
+			return result, err
+		}
+	}
+	return r.do(ctx, command, &typed.Key{Text: key, Command: fingerprint.Sum(command), RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys})
+}

@@ -1,0 +1,55 @@
+package raftstore_test
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func wantKeyed(t *testing.T, n *tallyNode, key, name string, want int, wantErr error) {
+	t.Helper()
+	if got, err := n.DoWithKey(t.Context(), key, bump{Name: name}); got != want || !errors.Is(err, wantErr) {
+		t.Errorf("the key %.20q returned %d and the error %v, want %d and %v", key, got, err, want, wantErr)
+	}
+}
+
+func TestAKeyIsExecutedOnceThroughAnyNodeAlthoughTheLeaderDies(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := tallyCluster(t)
+		leader := c.Leader()
+		first := leader.Inside()
+		var wg sync.WaitGroup
+		wg.Go(func() { first.DoWithKey(t.Context(), "k", bump{Name: "a"}) })
+		for _, n := range c.Others(leader) {
+			wg.Go(func() { wantKeyed(t, n.Inside(), "k", "a", 1, nil) })
+		}
+		wantError(t, "the command", first.Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		leader.Crash()
+		wg.Wait()
+		wantKeyed(t, c.Leader().Inside(), "refused", "", 0, errNoName)
+		restartFromSnapshots(c)
+		wantKeyed(t, leader.Inside(), "k", "a", 1, nil)
+		wantKeyed(t, leader.Inside(), "refused", "", 0, errNoName)
+		for _, key := range []string{"k", "", "\xff", strings.Repeat("k", 257)} {
+			wantKeyed(t, leader.Inside(), key, "another", 0, raftstore.ErrInvalidKey)
+		}
+		wantOrder(t, leader.Inside(), "a")
+	})
+}
+
+func TestKeysExpireByAgeAndNumber(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := tallyCluster(t, func(cfg *raftstore.Config) { cfg.KeyRetention, cfg.MaxKeys = 5*time.Second, 2 }).Nodes[1].Inside()
+		for i, key := range []string{"1", "2", "3", "1"} {
+			wantKeyed(t, n, key, "a", i+1, nil)
+		}
+		time.Sleep(3 * time.Second)
+		wantKeyed(t, n, "3", "a", 3, nil)
+		time.Sleep(3 * time.Second)
+		wantKeyed(t, n, "3", "a", 5, nil)
+	})
+}

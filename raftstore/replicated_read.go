@@ -1,0 +1,142 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+)
+
+// Read calls read with the state, which contains everything that was acknowledged on any node
+// before. It waits for a leader as Do does. read must neither change nor keep the state, and must
+// not call Do, Read or Wait.
+//
+// This node applies no command while read runs, so copy what you need and do any I/O afterward. If read holds up a
+// command for 4 seconds, the node reports it in Member.Problem, and a leader hands over.
+func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
+	if err := r.linearize(ctx); err != nil {
+		return err
+	}
+	return r.machine.View(ctx, read)
+}
+
+// ReadWithIndex is like Read, and also returns the log index of the state, from which Watch can continue.
+func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) (index uint64, err error) {
+	if err := r.linearize(ctx); err != nil {
+		return 0, err
+	}
+	if err := r.applier.acquire(ctx); err != nil { // so that the state is not in the middle of an entry
+		return 0, err
+	}
+	release := sync.OnceFunc(r.applier.release)
+	defer release()
+	err = r.machine.View(ctx, func(state *S) {
+		index = r.AppliedIndex()
+		release()
+		read(state)
+	})
+	return index, err
+}
+
+// Wait returns when the state on this node fulfills a condition. It first calls fulfilled when the state contains
+// everything that was acknowledged before this node started, and every command that Do has completed on this node.
+// It calls it again after changes, but less often the more callers wait; for many watchers, use Watch.
+// The rules of Read apply to fulfilled too.
+//
+// Errors: ErrClosed, ErrRemoved, the ctx error.
+func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
+	serving, cancel := r.whileServing(ctx)
+	defer cancel()
+	err := r.removal()
+	if err == nil {
+		err = r.latest.wait(serving, 1, nil)
+	}
+	if err == nil {
+		err = r.applier.applied.wait(serving, r.latest.get(), nil)
+	}
+	if err == nil {
+		err = r.machine.Wait(serving, fulfilled)
+	}
+	return r.whyStopped(ctx, serving, err)
+}
+
+// linearize is Linearize with retries.
+func (r *Replicated[S, C, R]) linearize(ctx context.Context) error {
+	serving, cancel := r.whileServing(ctx)
+	defer cancel()
+	err := Retry(serving, r.Store, func() error {
+		index, err := r.Linearize(serving)
+		if err == nil {
+			r.latest.raise(index)
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil && serving.Err() != nil {
+		err = context.Cause(serving)
+	}
+	if err != nil {
+		return r.explain(ctx, err)
+	}
+	return nil
+}
+
+// catchUp finds out how much of the log Wait must see.
+func (r *Replicated[S, C, R]) catchUp() {
+	for ctx := r.node.Gate.Open; r.latest.get() == 0 && ctx.Err() == nil; {
+		if r.linearize(ctx) != nil {
+			retry.Sleep(ctx, r.cfg.Profile.Heartbeat)
+		}
+	}
+}
+
+// removal returns an error if the node knows that it was removed from its cluster.
+func (s *Store) removal() error {
+	if err := s.membership.CheckAdmitted(); errors.Is(err, ErrRemoved) {
+		return err
+	}
+	return nil
+}
+
+// serve keeps r.serving up to date until the node closes.
+func (r *Replicated[S, C, R]) serve() {
+	renew := func() context.CancelCauseFunc {
+		ctx, cancel := context.WithCancelCause(context.Background())
+		r.serving.Store(&ctx)
+		return cancel
+	}
+	stop := renew()
+	r.node.Background.Go(func() {
+		for retry.Sleep(r.node.Gate.Open, liveness.EchoEvery) {
+			if err := r.removal(); err != nil {
+				stop(err)
+				stop = renew() // it may be added again
+			}
+		}
+		<-r.node.Closing
+		stop(ErrClosed)
+	})
+}
+
+// whileServing returns a context that also ends when the node closes or is removed.
+func (r *Replicated[S, C, R]) whileServing(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	serving := *r.serving.Load()
+	stop := context.AfterFunc(serving, func() { cancel(context.Cause(serving)) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// whyStopped replaces the error of a context from whileServing with its reason.
+func (r *Replicated[S, C, R]) whyStopped(ctx, serving context.Context, err error) error {
+	if err == nil || !errors.Is(err, serving.Err()) {
+		return err
+	}
+	err = cmp.Or(ctx.Err(), context.Cause(serving))
+	if failure := r.Err(); failure != nil {
+		return fmt.Errorf("%w: %w", err, failure)
+	}
+	return err
+}

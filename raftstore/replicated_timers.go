@@ -1,0 +1,120 @@
+package raftstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Timers lets apply ask for commands at later times. Give the state an exported field of this type, where C is the
+// command type, which must embed Timed:
+//
+//	type shop struct {
+//		Orders map[string]order
+//		Timers raftstore.Timers[command]
+//	}
+//
+// When the log time reaches a timer, the timer is removed and apply is called with its command, exactly once,
+// whichever node leads by then. Timers fire in the order of their times, and then of their names. Watch reports their
+// results, and the leader logs their errors. Timers are part of the state, so only apply may change them.
+//
+// The release that adds this field must raise Config.Version, to at least 2. Until all members run it, a timer that
+// apply sets is dropped, and Do returns ErrResultLost.
+type Timers[C any] struct{ timers[C] }
+
+type timers[C any] = typed.Timers[C]
+
+// Set schedules a command at a log time, such as c.Now.Add(time.Minute). It replaces any timer of that name.
+func (t *Timers[C]) Set(name string, at time.Time, command C) {
+	typed.SetTimer(&t.timers, name, at, command)
+}
+
+// Cancel removes a timer, and reports whether there was one.
+func (t *Timers[C]) Cancel(name string) bool { return typed.CancelTimer(&t.timers, name) }
+
+// Each calls visit for every timer, in the order of their names.
+func (t *Timers[C]) Each(visit func(name string, at time.Time, command C)) {
+	for _, name := range slices.Sorted(maps.Keys(t.Pending)) {
+		if timer, ok := t.Pending[name]; ok { // visit may have canceled it
+			visit(name, time.UnixMilli(timer.AtMs).UTC(), timer.Command)
+		}
+	}
+}
+
+// anyTimers is implemented by Timers of every command type.
+type anyTimers interface{ isTimers() }
+
+var _ anyTimers = (*Timers[int])(nil)
+
+func (*Timers[C]) isTimers() {}
+
+// findTimers returns a function that finds the Timers in a state, or nil if it has none. It returns an error for
+// Timers that would never fire.
+func findTimers[S, C any]() (find func(*S) *typed.Timers[C], err error) {
+	state, want := reflect.TypeFor[S](), reflect.TypeFor[Timers[C]]()
+	hasTimers := func(t reflect.Type) bool {
+		return containsType(t, func(t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[anyTimers]()) }, map[reflect.Type]bool{})
+	}
+	if !hasTimers(state) {
+		return nil, nil
+	}
+	if state.Kind() == reflect.Struct {
+		fields := slices.DeleteFunc(slices.Collect(state.Fields()), func(f reflect.StructField) bool {
+			return !hasTimers(f.Type) || f.Tag.Get("json") == "-"
+		})
+		if len(fields) == 1 && fields[0].Type == want && fields[0].IsExported() {
+			index := fields[0].Index[0]
+			return func(s *S) *typed.Timers[C] {
+				return &reflect.ValueOf(s).Elem().Field(index).Addr().Interface().(*Timers[C]).timers
+			}, nil
+		}
+	}
+	return nil, fmt.Errorf("raftstore: the timers in %v would never fire: the state must itself have exactly one stored field of type %v", state, want)
+}
+
+const (
+	// maxTimerSleep is how often the leader writes the log time while timers wait. After a restart of all nodes, the
+	// log time continues from the latest entry, so this limits how much later they fire.
+	maxTimerSleep = time.Minute
+	// timerRetry is the pause after timers could not be fired.
+	timerRetry = 100 * time.Millisecond
+)
+
+// fireTimers appends an entry whenever timers are due. It runs on the leader.
+func (r *Replicated[S, C, R]) fireTimers(ctx context.Context, _ uint64) error {
+	for {
+		var due <-chan time.Time
+		at, ok, changed := r.machine.NextTimer()
+		if ok {
+			due = time.After(min(at.Sub(r.Now()), maxTimerSleep))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-due:
+			if r.fire(ctx) != nil {
+				retry.Sleep(ctx, timerRetry)
+			}
+		}
+	}
+}
+
+func (r *Replicated[S, C, R]) fire(ctx context.Context) error {
+	if err := r.checkFeature(typed.FeatureTimers); err != nil {
+		return err
+	}
+	out, err := r.ProposeLocal(ctx, []byte(typed.FireEntry))
+	var a typed.Answer
+	if err == nil && json.Unmarshal(out, &a) == nil && a.Error != nil {
+		r.log.Warn("raftstore: apply returned an error for the command of a timer", "index", a.Index, "error", *a.Error)
+	}
+	return err
+}

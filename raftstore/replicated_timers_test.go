@@ -1,0 +1,91 @@
+package raftstore_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestTimersFireOnceAndInOrderWhoeverLeads(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := tallyCluster(t)
+		for _, b := range []bump{
+			{Name: "moved", In: time.Second}, {Name: "moved", In: 21 * time.Second}, {Name: "b", In: 20 * time.Second}, {Name: "a", In: 10 * time.Second},
+			{Name: "canceled", In: time.Second}, {Name: "canceled", Cancel: true}, {Name: "", In: time.Second},
+		} {
+			do(t, c.Nodes[1].Inside(), b)
+		}
+		c.Leader().Crash()
+		wantOrder(t, c.Leader().Inside())
+		wantError(t, "the first timer", c.Leader().Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		before := c.Leader().Store().AppliedIndex()
+		time.Sleep(3 * time.Second)
+		if after := c.Leader().Store().AppliedIndex(); after > before+1 {
+			t.Errorf("the log grew from %d to %d while no timer was due, want no growth", before, after)
+		}
+		restartFromSnapshots(c)
+		time.Sleep(20 * time.Second)
+		wantOrder(t, c.Nodes[0].Inside(), "a", "b", "moved")
+		c.Same()
+	})
+}
+
+func TestTimersFireOnceIfTheLeaderDiesWhileItFiresThem(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, _ := unchecked(t, (*tallies).apply, 3, func(cfg *raftstore.Config) { cfg.Version, cfg.Init = 2, raftstore.InitWith((*tallies).init) })
+		leader := c.Leader()
+		names := make([]string, 600)
+		var wg sync.WaitGroup
+		for i := range names {
+			names[i] = fmt.Sprintf("%03d", i)
+			wg.Go(func() { leader.Inside().Do(t.Context(), bump{Name: names[i], In: time.Second}) })
+		}
+		wg.Wait()
+		wantError(t, "the first timer", leader.Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		leader.Crash()
+		time.Sleep(10 * time.Second)
+		c.Leader().Inside().Read(c.Ctx(), func(s *tallies) {
+			if got := slices.Sorted(slices.Values(s.Order)); !slices.Equal(got, names) {
+				t.Errorf("%d timers fired %d times, want %d once each", len(s.Counts), len(got), len(names))
+			}
+		})
+	})
+}
+
+func TestTimersAndKeysWaitForTheLastMemberAndSurviveTheNextUpgrade(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		versions := map[string]uint32{}
+		c := tallyCluster(t, func(cfg *raftstore.Config) { cfg.Version = cmp.Or(versions[cfg.NodeID], 2) })
+		upgrade := func(version uint32, nodes ...*storetest.Node[*tallyNode]) {
+			for _, n := range nodes {
+				c.Applied()
+				n.Stop()
+				versions[n.ID] = version
+				n.Start()
+			}
+			c.Nodes[0].Lead()
+		}
+		try := func(name string, wantTimer, wantKey error) {
+			t.Helper()
+			_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), name, bump{Name: name + " key"})
+			wantError(t, name+" key", err, wantKey)
+			_, err = c.Nodes[0].Inside().Do(c.Ctx(), bump{Name: name + " timer", In: time.Millisecond})
+			wantError(t, name+" timer", err, wantTimer)
+			time.Sleep(time.Second)
+		}
+		upgrade(3, c.Nodes[:2]...)
+		try("early", raftstore.ErrResultLost, raftstore.ErrTooOld)
+		upgrade(3, c.Nodes[2])
+		c.Until("the version to rise", func() bool { return c.Nodes[0].Store().MinVersion() == 3 })
+		try("timely", nil, nil)
+		upgrade(4, c.Nodes[0])
+		try("later", nil, nil)
+		wantOrder(t, c.Nodes[1].Inside(), "timely key", "timely timer", "later key", "later timer")
+	})
+}

@@ -1,0 +1,83 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Change has the commands of one log entry, in the order in which they were executed.
+type Change[C, R any] struct {
+	Index    uint64 // the same on every node; pass it to Watch to continue after this change
+	Commands []Executed[C, R]
+}
+
+// Executed is a command, and what Do returned for it. It shares no memory with the state or with other watchers.
+type Executed[C, R any] struct {
+	Command C
+	Result  R
+	Err     error
+}
+
+// Watchable is implemented by command or result types whose watchers select topics. A command has its own topics and
+// those of its result. To support watches on prefixes, return each prefix as a topic.
+type Watchable interface {
+	WatchTopics() []string
+}
+
+var _ typed.Watchable = Watchable(nil)
+
+// Watch yields the commands that are executed after a log index, each once and in order, including those of timers and
+// those for which apply returned an error. Get the index from ReadWithIndex or from a Change, on any node.
+// With topics, it yields only commands that have one of them (see Watchable), and other commands cost it nothing.
+//
+// A watcher never holds up commands, and may call any method of the node. Like Wait, it sees only what reaches this
+// node. Each node keeps the latest 10,000 commands or 16 MiB, and none from before the snapshot that it last loaded.
+//
+// Unless the caller stops it, the sequence ends with an error: ErrTooFarBehind, or one of Wait's.
+func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ...string) iter.Seq2[Change[C, R], error] {
+	return func(yield func(Change[C, R], error) bool) {
+		if len(topics) > 0 && !isWatchable[C]() && !isWatchable[R]() {
+			yield(Change[C, R]{Index: after}, errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method"))
+			return
+		}
+		serving, cancel := r.whileServing(ctx)
+		defer cancel()
+		for index := after; ; {
+			change, err := r.nextChange(serving, index, topics)
+			if err != nil {
+				yield(Change[C, R]{Index: index}, r.whyStopped(ctx, serving, err))
+				return
+			}
+			if index = change.Index; !yield(change, nil) {
+				return
+			}
+		}
+	}
+}
+
+func isWatchable[T any]() bool {
+	t, watchable := reflect.TypeFor[T](), reflect.TypeFor[Watchable]()
+	return t.Implements(watchable) || reflect.PointerTo(t).Implements(watchable)
+}
+
+func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topics []string) (Change[C, R], error) {
+	entry, err := r.feed.Next(ctx, after, topics)
+	change := Change[C, R]{Index: entry.Index}
+	for _, c := range entry.Commands {
+		if !c.Concerns(topics) {
+			continue
+		}
+		var e Executed[C, R]
+		if e.Command, err = r.machine.CommandOf(c); err != nil {
+			return change, fmt.Errorf("%w: a command at log index %d cannot be decoded: %w", ErrDataLoss, entry.Index, err)
+		}
+		e.Result, e.Err = decodeResult[R](c.Result, c.Err)
+		change.Commands = append(change.Commands, e)
+	}
+	return change, err
+}
