@@ -2,6 +2,7 @@ package roundtrip
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math/big"
@@ -14,30 +15,55 @@ import (
 // matters. It treats nil and empty as equal, and ignores fields tagged `json:"-"`.
 type comparison struct {
 	message bool // see EncodeMessage
+	strict  bool // no type is trusted
 	trail
-	visited map[reference]bool
-	regions []region // states only: all memory that the state refers to
-	restore []Link   // links that restore time zones and exact bytes
+	byValue   bool // encoding/json cannot take the address of the current value
+	enclosing int  // how many types with JSON methods enclose it
+	visited   map[reference]bool
+
+	warning   error // the first difference within a trusted type
+	tolerated int   // the number of such differences
+
+	// The rest is for states only.
+	spans   []span           // all memory that the state refers to; collected if shared is nil
+	shared  map[uintptr]bool // the starts of the spans that overlap
+	regions []region         // the details of these
+	restore []Link           // the links that the copy lacks
+	empty   map[string]Empty // has the names of the fields that were empty and became nil
 }
 
 // reference identifies what a pointer, slice or map refers to.
 type reference struct {
-	address uintptr
-	length  int
-	info    *typeInfo
+	span
+	info *typeInfo
 }
 
-// compareStates takes pointers to two states, and returns the links that the second one lacks.
-// data is their JSON.
-func compareStates(original, decoded reflect.Value, data []byte) ([]Link, error) {
-	guess := min(bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")), len(data)/16) // estimated reference count
-	c := &comparison{visited: make(map[reference]bool, guess), regions: make([]region, 0, guess)}
-	c.enter(original, decoded)
-	if err := c.values(original.Elem(), decoded.Elem()); err != nil {
+func referenceOf(v reflect.Value) reference { return reference{spanOf(v), infoOf(v.Type())} }
+
+// compareStates takes pointers to two states, and an estimate of the references in each. Keeping the path of
+// every reference would take as much memory as the state, so a second walk finds those of the shared ones.
+func compareStates(original, decoded reflect.Value, references int) (*comparison, error) {
+	c := &comparison{spans: make([]span, 0, references)}
+	if err := c.states(original, decoded); err != nil {
 		return nil, err
 	}
-	shared, err := missingLinks(c.regions)
-	return append(c.restore, shared...), err
+	shared := overlapping(c.spans)
+	if c.spans, c.shared = nil, shared; len(shared) == 0 {
+		return c, nil
+	}
+	c = &comparison{shared: shared, regions: make([]region, 0, 2*len(shared))}
+	return c, c.states(original, decoded)
+}
+
+func (c *comparison) states(original, decoded reflect.Value) error {
+	c.empty = map[string]Empty{}
+	c.enter(original, decoded)
+	if err := c.values(original.Elem(), decoded.Elem()); err != nil {
+		return err
+	}
+	links, err := missingLinks(c.regions)
+	c.restore, c.regions, c.visited = append(c.restore, links...), nil, nil
+	return err
 }
 
 func (c *comparison) differs(format string, args ...any) error {
@@ -51,12 +77,23 @@ func (c *comparison) changed() error {
 
 func (c *comparison) values(a, b reflect.Value) error {
 	info := infoOf(a.Type())
+	if info.custom() {
+		return c.custom(a, b, info)
+	}
+	return c.contents(a, b, info)
+}
+
+func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
+	if kind := a.Kind(); isReference(kind) {
+		defer func(before bool) { c.byValue = before }(c.byValue)
+		c.byValue = kind == reflect.Map || kind == reflect.Interface
+	}
 	switch {
 	case info.time:
-		return c.times(a.Convert(timeType).Interface().(time.Time), b.Convert(timeType).Interface().(time.Time))
+		return c.times(timeOf(a), timeOf(b))
 	case a.Type() == rawType:
 		return c.equivalent(a, b, sameJSON(a.Interface(), b.Interface()))
-	case a.Type() == reflect.TypeFor[json.Number]() && a.String() == "":
+	case a.Type() == numberType && a.String() == "":
 		return nil // it becomes "0"
 	case info.equal != nil:
 		return c.equivalent(a, b, info.equal(addressable(a), addressable(b)))
@@ -113,18 +150,17 @@ func isBytes(t reflect.Type) bool {
 
 // enter records a reference, and reports whether its content has yet to be compared.
 func (c *comparison) enter(a, b reflect.Value) bool {
-	r := reference{address: a.Pointer(), info: infoOf(a.Type())}
-	if a.Kind() == reflect.Slice {
-		r.length = a.Len()
-	}
-	if r.address == b.Pointer() {
+	r := referenceOf(a)
+	if r.start == b.Pointer() {
 		return false // both refer to something outside, such as a global variable
 	}
-	const maybeCycle = 64
+	if !c.message && c.shared == nil {
+		c.spans = append(c.spans, r.span)
+	}
 	switch {
-	case !c.message:
+	case c.shared[r.start]:
 		c.regions = append(c.regions, newRegion(a, b, c.here()))
-	case len(c.steps) < maybeCycle:
+	case c.enclosing == 0: // only an unmarshal method can give the copy a cycle
 		return true
 	}
 	if c.visited == nil {
@@ -138,8 +174,12 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 func (c *comparison) structs(a, b reflect.Value, fields []field) error {
 	for _, f := range fields {
 		c.push(f.name)
-		if err := c.values(fieldOf(a, f), fieldOf(b, f)); err != nil {
+		x, y := fieldOf(a, f), fieldOf(b, f)
+		if err := c.values(x, y); err != nil {
 			return err
+		}
+		if f.omitEmpty && !c.message && isCollection(f.typ) && y.IsNil() && !x.IsNil() {
+			c.empty[f.name] = Empty{}
 		}
 		c.pop()
 	}
@@ -170,8 +210,12 @@ func (c *comparison) lists(a, b reflect.Value) error {
 	}
 	for i := range a.Len() {
 		c.pushIndex(i)
+		tolerated := c.tolerated
 		if err := c.values(a.Index(i), b.Index(i)); err != nil {
 			return err
+		}
+		if c.tolerated > tolerated && len(c.regions)+len(c.restore) > 0 && c.enclosing > 0 && !sameJSON(a.Index(i).Interface(), b.Index(i).Interface()) {
+			return c.changed() // a method may have reordered the list
 		}
 		c.pop()
 	}
@@ -182,6 +226,24 @@ func (c *comparison) maps(a, b reflect.Value) error {
 	if !a.IsNil() && !c.enter(a, b) {
 		return nil
 	}
+	if infoOf(a.Type().Key()).trusted && !c.strict && !hasKeys(b, a) {
+		c.tolerate(func() error { return c.entries(a, b) })
+		return nil
+	}
+	return c.entries(a, b)
+}
+
+// hasKeys reports whether the map m has all keys of another.
+func hasKeys(m, other reflect.Value) bool {
+	for key := range other.Seq() {
+		if !m.MapIndex(key).IsValid() {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *comparison) entries(a, b reflect.Value) error {
 	var byText map[string]reflect.Value // keys such as times need not be identical in a message
 	if c.message && infoOf(a.Type().Key()).encodes {
 		byText = make(map[string]reflect.Value)
@@ -226,7 +288,7 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 		return c.differs("has a %v in an interface, which JSON reads back as a %v: give it a concrete type", a.Type(), b.Type())
 	}
 	data, err := json.Marshal(a.Interface())
-	if _, err := encodeMessage(addressable(a), data, err); err != nil {
+	if _, err := encodeMessage(addressable(a), data, err, func(w error) { c.warning = cmp.Or(c.warning, w) }); err != nil {
 		inner, _ := errors.AsType[*loss](err)
 		return &loss{append(c.here().path(), inner.at...), inner.why}
 	}
@@ -234,6 +296,14 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 		return c.differs("has a number in an interface, which JSON rounds to a float64: give it a concrete type")
 	}
 	return nil
+}
+
+func timeOf(v reflect.Value) time.Time {
+	if v.Type() != timeType {
+		v = v.Convert(timeType)
+	}
+	t, _ := reflect.TypeAssert[time.Time](v)
+	return t
 }
 
 // times compares instants. In a state, the zone counts too, because it decides what "a day later"

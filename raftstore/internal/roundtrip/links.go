@@ -39,22 +39,50 @@ func (l Link) failed() error {
 
 // region is the memory that one reference of the original refers to.
 type region struct {
-	start, end uintptr
-	decoded    uintptr // where its counterpart starts in the copy
-	capacity   int     // of a slice
-	typ        reflect.Type
-	at         *position
+	span
+	decoded  uintptr // where its counterpart starts in the copy
+	capacity int     // of a slice
+	typ      reflect.Type
+	at       *position
 }
 
 func newRegion(a, b reflect.Value, at *position) region {
-	size, capacity := uintptr(1), 0 // a map
-	switch a.Kind() {
-	case reflect.Pointer:
-		size = a.Type().Elem().Size()
-	case reflect.Slice:
-		size, capacity = a.Type().Elem().Size()*uintptr(a.Len()), a.Cap()
+	r := region{span: spanOf(a), decoded: b.Pointer(), typ: a.Type(), at: at}
+	if a.Kind() == reflect.Slice {
+		r.capacity = a.Cap()
 	}
-	return region{a.Pointer(), a.Pointer() + size, b.Pointer(), capacity, a.Type(), at}
+	return r
+}
+
+func (r *region) reference() reference { return reference{r.span, infoOf(r.typ)} }
+
+// span is a range of addresses.
+type span struct{ start, end uintptr }
+
+func spanOf(v reflect.Value) span {
+	size := uintptr(1) // a map
+	switch v.Kind() {
+	case reflect.Pointer:
+		size = v.Type().Elem().Size()
+	case reflect.Slice:
+		size = v.Type().Elem().Size() * uintptr(v.Len())
+	}
+	return span{v.Pointer(), v.Pointer() + size}
+}
+
+// overlapping returns the start of each span that overlaps another.
+func overlapping(spans []span) map[uintptr]bool {
+	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
+	starts := map[uintptr]bool{}
+	var outer span
+	for _, s := range spans {
+		if s.start >= outer.end {
+			outer = s
+			continue
+		}
+		starts[outer.start], starts[s.start], outer.end = true, true, max(outer.end, s.end)
+	}
+	return starts
 }
 
 // limit returns the region's end address, including a slice's spare capacity.

@@ -13,22 +13,66 @@ import (
 )
 
 // findLoss re-encodes the value that v points to, and compares the result with the stored document
-// that it was decoded from.
-func findLoss(v reflect.Value, stored []byte, notes Notes) error {
-	again, err := json.Marshal(v.Interface())
-	if err != nil {
-		return locate(v.Elem(), err)
+// that it was decoded from. exact reports whether the two are the same.
+func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err error) {
+	buffer := Buffer{last: make([]byte, 0, len(stored)+len(stored)/3)} // with room for new fields
+	if err := encode(&buffer, v); err != nil {
+		return false, locate(v.Elem(), err)
 	}
-	if notes.Shape != "" {
+	again := document(buffer.Take())
+	binary := func(f field) bool { return f.binary && !f.hidden }
+	if notes.Shape != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
 		if err := usageOf(v).misread(notes); err != nil {
-			return err
+			return false, err
 		}
 	}
-	if bytes.Equal(again, stored) {
-		return nil
+	if again.extends(stored) && len(again) > len(stored) {
+		return false, nil
+	}
+	if again.equals(stored) {
+		return true, nil
 	}
 	s := search{notes: notes, converted: map[member]bool{}}
-	return s.compare(v.Type(), "", parse(stored), parse(again))
+	return false, s.documents(v.Type(), "", stored, again)
+}
+
+// documents is like compare, but parses large documents one part at a time.
+func (s *search) documents(t reflect.Type, name string, stored, again document) error {
+	t = indirect(t)
+	switch info := infoOf(t); {
+	case info.dropped || again.extends(stored):
+		return nil
+	case len(stored) < largeDocument || info.custom() || stored[0] != again[0] || !stored.isComposite():
+	case t.Kind() == reflect.Struct:
+		return s.fields(t, stored, again.members())
+	case isCollection(t) && s.keepsParts(t.Elem(), stored, again):
+		return nil
+	}
+	return s.compare(t, name, parse(stored), parse(again))
+}
+
+func (s *search) fields(t reflect.Type, stored document, again map[string]document) (err error) {
+	for c := stored.parts(); err == nil && c.next(); {
+		key := c.name()
+		if f, ok := lookup(t, key); ok && again[f.name] != nil {
+			leave := s.enter(key)
+			err = s.documents(f.typ, key, c.value, again[f.name])
+			leave()
+		} else if !bytes.Equal(c.value, again[key]) {
+			err = s.member(t, key, map[string]any{key: parse(c.value)}, nil)
+		}
+	}
+	return err
+}
+
+// keepsParts reports whether each part of a stored map or slice is still there, in order and without a loss.
+func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
+	for before, now := stored.parts(), again.parts(); before.next(); {
+		if !now.seek(before.key) || s.documents(element, "", before.value, now.value) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // search looks for a stored value that was lost in decoding.
@@ -228,7 +272,7 @@ func (s *search) isConverted(name string, object map[string]any, key string) boo
 		delete(object, key)
 		without, _ := s.decode()
 		object[key] = value
-		s.converted[m] = ok && (&comparison{message: true}).values(with, without) != nil
+		s.converted[m] = ok && (&comparison{message: true, strict: true}).values(with, without) != nil
 	}
 	used, probed := s.converted[m]
 	return used || !probed

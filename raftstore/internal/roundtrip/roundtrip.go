@@ -11,8 +11,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"io"
 	"reflect"
 	"slices"
+	"sync"
 )
 
 // Notes accompany a document.
@@ -28,18 +30,33 @@ type Notes struct {
 	Binary []string `json:"binary,omitempty"`
 	// Links restore what JSON cannot express.
 	Links []Link `json:"links,omitempty"`
+	// Empty restores the empty maps and slices that omitempty leaves out. Its keys are field names.
+	Empty map[string]Empty `json:"empty,omitempty"`
 }
 
 // Codec encodes and decodes values of type T.
 type Codec[T any] struct {
 	shape string
 	plain bool // see isPlain
+	warn  func(difference error)
 }
 
 // NewCodec returns the codec for one version of a program.
 func NewCodec[T any](version uint32) Codec[T] {
 	t := reflect.TypeFor[T]()
-	return Codec[T]{shape: shapeOf(t, version), plain: isPlain(t, map[reflect.Type]bool{})}
+	return Codec[T]{shape: shapeOf(t, version), plain: isPlain(t, map[reflect.Type]bool{}), warn: func(error) {}}
+}
+
+// WithWarning returns a codec that calls warn for the first value that a type's own JSON or text
+// methods bring back different. Such a value is not an error.
+func (c Codec[T]) WithWarning(warn func(field string)) Codec[T] {
+	var once sync.Once
+	c.warn = func(difference error) {
+		if l, ok := errors.AsType[*loss](difference); ok {
+			once.Do(func() { warn(l.at.String()) })
+		}
+	}
+	return c
 }
 
 // Shape returns what the codec writes to Notes.Shape.
@@ -61,79 +78,136 @@ func (c Codec[T]) EncodeMessage(v T) ([]byte, error) {
 	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) { // U+FFFD may stand for invalid UTF-8
 		return data, nil
 	}
-	return encodeMessage(reflect.ValueOf(new(v)).Elem(), data, err)
+	return encodeMessage(reflect.ValueOf(new(v)).Elem(), data, err, c.warn)
 }
 
-func encodeMessage(v reflect.Value, data []byte, err error) ([]byte, error) {
+func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([]byte, error) {
 	if err != nil {
 		return nil, locate(v, err)
 	}
-	if err = checkMessage(v, data); err == nil {
+	c := &comparison{message: true, byValue: true}
+	if err = c.check(v, data); err == nil && c.warning == nil {
 		return data, nil
 	}
 	// Methods such as MarshalJSON of big.Int are only called through a pointer.
-	if other, failed := json.Marshal(v.Addr().Interface()); failed == nil && !bytes.Equal(other, data) && checkMessage(v, other) == nil {
-		return other, nil
+	if other, failed := json.Marshal(v.Addr().Interface()); failed == nil {
+		if second := (&comparison{message: true}); second.check(v, other) == nil && (err != nil || second.warning == nil) {
+			c, data, err = second, other, nil
+		}
+	}
+	if err == nil {
+		warn(c.warning)
 	}
 	return data, err
 }
 
-func checkMessage(v reflect.Value, data []byte) error {
+// check compares a message with what its JSON decodes to.
+func (c *comparison) check(v reflect.Value, data []byte) error {
 	decoded := reflect.New(v.Type())
 	if err := json.Unmarshal(data, decoded.Interface()); err != nil {
 		return locate(v, err)
 	}
-	return (&comparison{message: true}).values(v, decoded.Elem())
+	return c.values(v, decoded.Elem())
 }
 
-// EncodeState encodes a value whose decoded form must behave exactly like the original.
+// EncodeState is like WriteState, but returns the document.
 func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
-	original, decoded := reflect.ValueOf(v), new(T)
-	data, err := json.Marshal(v)
+	var b Buffer
+	notes, err := c.WriteState(&b, v)
+	return b.Take(), notes, err
+}
+
+// IsLoss reports whether an error is about a value, as opposed to the writer that it was sent to.
+func IsLoss(err error) bool { return errors.As(err, new(*loss)) }
+
+// stateWriter keeps a copy of what it writes.
+type stateWriter struct {
+	to         io.Writer
+	kept       Buffer
+	references int // an estimate
+	err        error
+}
+
+func (w *stateWriter) Write(p []byte) (int, error) {
+	if _, w.err = w.to.Write(p); w.err != nil {
+		return 0, w.err
+	}
+	w.references += min(bytes.Count(p, []byte("{"))+bytes.Count(p, []byte("[")), len(p)/16)
+	return w.kept.Write(p)
+}
+
+// WriteState writes a value whose decoded form must behave exactly like the original. If it fails,
+// the caller must discard the output.
+func (c Codec[T]) WriteState(to io.Writer, v *T) (Notes, error) {
+	original, decoded, w := reflect.ValueOf(v), reflect.ValueOf(new(T)), &stateWriter{to: to}
+	err := encode(w, original)
+	if w.err != nil {
+		return Notes{}, w.err
+	}
 	if err == nil {
-		err = json.Unmarshal(data, decoded)
+		err = json.Unmarshal(w.kept.Take(), decoded.Interface())
 	}
 	if err != nil {
-		return nil, Notes{}, locate(original.Elem(), err)
+		return Notes{}, locate(original.Elem(), err)
 	}
+	found, err := compareStates(original, decoded, w.references)
+	if err == nil {
+		err = tryLinks(original, decoded, found)
+	}
+	if err != nil {
+		return Notes{}, err
+	}
+	c.warn(found.warning)
 	notes := c.Notes(v)
-	notes.Links, err = compareStates(original, reflect.ValueOf(decoded), data)
-	if err != nil || len(notes.Links) == 0 {
-		return data, notes, err
+	notes.Links, notes.Empty = found.restore, findEmpty(original, found.empty)
+	return notes, nil
+}
+
+// tryLinks checks that the links that a comparison has found make the copy complete.
+func tryLinks(original, decoded reflect.Value, found *comparison) error {
+	if err := relink(decoded, found.restore); err != nil || !slices.ContainsFunc(found.restore, Link.intricate) {
+		return err
 	}
-	if err := relink(reflect.ValueOf(decoded), notes.Links); err != nil {
-		return nil, Notes{}, err
+	again := &comparison{shared: found.shared}
+	err := again.states(original, decoded)
+	if err == nil && len(again.restore) > 0 {
+		return again.restore[0].failed()
 	}
-	if !slices.ContainsFunc(notes.Links, Link.intricate) {
-		return data, notes, nil
-	}
-	left, err := compareStates(original, reflect.ValueOf(decoded), data)
-	if len(left) > 0 {
-		err = left[0].failed()
-	}
-	return data, notes, err
+	return err
 }
 
 // Decode decodes a document. It fails if a value that is not zero would be lost.
 func (c Codec[T]) Decode(data []byte, notes Notes) (*T, error) {
-	v := new(T)
-	err := json.Unmarshal(data, v)
+	v, _, err := c.DecodeExact(data, notes)
+	return v, err
+}
+
+// DecodeExact is like Decode. It also reports whether the document appears to have been written from
+// exactly this type: it has no extra or missing members.
+func (c Codec[T]) DecodeExact(data []byte, notes Notes) (v *T, exact bool, err error) {
+	v, data = new(T), bytes.TrimSpace(data)
+	err = json.Unmarshal(data, v)
 	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
 	case mismatch && notes.Shape == "": // readers that predate notes also reject this document
-		err = cmp.Or(findLoss(reflect.ValueOf(v), data, notes), err)
+		_, lost := findLoss(reflect.ValueOf(v), data, notes)
+		err = cmp.Or(lost, err)
 	case mismatch, err == nil && notes.Shape != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
-		err = findLoss(reflect.ValueOf(v), data, notes)
+		exact, err = findLoss(reflect.ValueOf(v), data, notes)
 	}
 	if err == nil {
 		err = relink(reflect.ValueOf(v), notes.Links)
 	}
-	return v, err
+	if err != nil {
+		return v, false, err
+	}
+	restoreEmpty(reflect.ValueOf(v), notes.Empty)
+	return v, exact || notes.Shape == c.shape, nil
 }
 
-// Wrote reports whether the document that v was decoded from appears to have been written from exactly
-// this type: it has no extra or missing members.
-func (c Codec[T]) Wrote(v *T, data []byte, notes Notes) bool {
-	return notes.Shape == c.shape || sameJSON(v, json.RawMessage(data))
+// MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
+func (c Codec[T]) MayBeExact(data []byte, notes Notes) bool {
+	data = bytes.TrimSpace(data)
+	return notes.Shape == c.shape || len(data) > 0 && mayWrite(reflect.TypeFor[T](), data)
 }
 
 // Dropped is a field that accepts any value and discards it. Types that embed it behave the same way.

@@ -107,7 +107,7 @@ func TestOnlyValuesThatLoseDataAreRefused(t *testing.T) {
 		"bytes":                {try([]byte("\xff")), "", ""},
 		"embedded time":        {try(lease{time.Unix(5, 0), "a"}), "V.Owner does not survive", "V.Owner does not survive"},
 		"embedded time, alone": {try(lease{Time: time.Now()}), "", ""},
-		"forgotten field":      {try(forgetful{1, 2}), "V.forgotten does not", "V.forgotten does not"},
+		"forgotten field":      {try(forgetful{1, 2}), "", ""},
 		"forgotten zero":       {try(forgetful{1, 0}), "", ""},
 		"clashing names":       {try(clash{left{1}, right{}}), "V.left.N does not", "V.left.N does not"},
 		"NaN":                  {try([]float64{0, math.NaN()}), "V[1] cannot be stored", "V[1] cannot be stored"},

@@ -8,19 +8,24 @@ import (
 	"io"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
 var (
-	timeType = reflect.TypeFor[time.Time]()
-	rawType  = reflect.TypeFor[json.RawMessage]()
+	timeType   = reflect.TypeFor[time.Time]()
+	numberType = reflect.TypeFor[json.Number]()
+	rawType    = reflect.TypeFor[json.RawMessage]()
 )
 
 // typeInfo is what this package needs to know about a type.
 type typeInfo struct {
-	encodes, decodes bool // the type has its own marshal or unmarshal methods
+	encodes, decodes bool          // the type has its own marshal or unmarshal methods
+	trusted          bool          // differences within it are only warnings; see declaresMethods
+	needsAddress     bool          // it has unexported fields, and a marshal method that is only called through a pointer
+	layout           []placedField // see layoutOf
 	dropped          bool
 	time             bool    // time.Time, or a type defined from it
 	fields           []field // a struct's fields, except those that hold no data
@@ -28,14 +33,15 @@ type typeInfo struct {
 }
 
 type field struct {
-	index    int
-	name     string // the name in the JSON tag, or else the Go name
-	typ      reflect.Type
-	hidden   bool // unexported
-	inline   bool // an embedded struct, whose fields JSON promotes to the parent
-	binary   bool // JSON writes it, or its elements, as base64
-	omitZero bool
-	quoted   bool // the tag has the "string" option
+	index     int
+	name      string // the name in the JSON tag, or else the Go name
+	typ       reflect.Type
+	hidden    bool // unexported
+	inline    bool // an embedded struct, whose fields JSON promotes to the parent
+	binary    bool // JSON writes it, or its elements, as base64
+	omitZero  bool
+	omitEmpty bool
+	quoted    bool // the tag has the "string" option
 }
 
 var infos sync.Map // reflect.Type → *typeInfo
@@ -51,9 +57,13 @@ func infoOf(t reflect.Type) *typeInfo {
 	}
 	if t.Kind() == reflect.Struct {
 		info.time, info.fields = t.ConvertibleTo(timeType), fieldsOf(t)
+		info.layout, _ = layoutOf(t)
 	}
 	if info.custom() {
 		info.equal = equalMethod(t)
+		info.trusted = t != timeType && t != rawType && t.PkgPath() != "math/big" && declaresMethods(t) // what these lose is known to matter
+		info.needsAddress = info.encodes && slices.ContainsFunc(info.fields, func(f field) bool { return f.hidden }) &&
+			!t.Implements(reflect.TypeFor[json.Marshaler]()) && !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 	}
 	infos.Store(t, info)
 	return info
@@ -75,6 +85,7 @@ func fieldsOf(t reflect.Type) (fields []field) {
 		name, options, _ := strings.Cut(tag, ",")
 		embedsStruct := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
 		next := field{index: i, name: name, typ: f.Type, binary: isBinary(f.Type), hidden: !f.IsExported() && !embedsStruct, omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string")}
+		next.omitEmpty = strings.Contains(options, "omitempty")
 		if name == "" {
 			next.name, next.inline = f.Name, embedsStruct
 		}
@@ -138,6 +149,23 @@ func members(t reflect.Type) (all []field) {
 		}
 	}
 	return all
+}
+
+// mayContain reports whether a value of type t may have a matching field within it. An interface may
+// hold anything, but counts only if it is reached through exported fields.
+func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen map[reflect.Type]bool) bool {
+	if t.Kind() == reflect.Interface {
+		return exported
+	}
+	if seen[t] || !mayHaveFields(t) {
+		return false
+	}
+	if seen[t] = true; t.Kind() != reflect.Struct {
+		return mayContain(t.Elem(), matches, exported, seen)
+	}
+	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool {
+		return matches(f) || mayContain(f.typ, matches, exported && !f.hidden, seen)
+	})
 }
 
 // Unexported returns a field within t that JSON would omit without an error, or "".

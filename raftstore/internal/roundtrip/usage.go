@@ -9,9 +9,14 @@ import (
 // usage records, for each field name, whether the field holds a value anywhere in a document. Names are
 // enough: if two fields share a name, a reader errs on the side of reporting a loss.
 type usage struct {
-	fields  []fieldUsage
-	visited map[uintptr]bool // only below types with their own encoding, which may have cycles
-	custom  int              // the number of such types that enclose the current value
+	fields []fieldUsage
+	cycleGuard
+}
+
+// cycleGuard keeps a walk through a value from going in circles.
+type cycleGuard struct {
+	visited map[reference]bool // only below types with their own encoding, which may have cycles
+	custom  int                // the number of such types that enclose the current value
 }
 
 type fieldUsage struct {
@@ -86,16 +91,16 @@ func mayHaveFields(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct || t.Kind() == reflect.Array || isReference(t.Kind())
 }
 
-func (u *usage) firstVisit(v reflect.Value) bool {
-	if u.custom == 0 || v.Kind() == reflect.Interface {
+func (g *cycleGuard) firstVisit(v reflect.Value) bool {
+	if g.custom == 0 || v.Kind() == reflect.Interface {
 		return true
 	}
-	if u.visited == nil {
-		u.visited = make(map[uintptr]bool)
+	if g.visited == nil {
+		g.visited = make(map[reference]bool)
 	}
-	first := !u.visited[v.Pointer()]
-	u.visited[v.Pointer()] = true
-	return first
+	before := len(g.visited)
+	g.visited[referenceOf(v)] = true
+	return len(g.visited) > before
 }
 
 func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {

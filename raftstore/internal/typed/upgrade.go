@@ -14,19 +14,39 @@ import (
 
 // Conversion reads a format of an earlier release; see raftstore.Convert.
 type Conversion struct {
-	To reflect.Type
-	// read decodes data as the old type. exact reports whether the data appears to have been written from
-	// exactly that type. convert returns a pointer to the converted value.
-	read func(data []byte, notes roundtrip.Notes) (convert func() any, exact bool, err error)
+	To         reflect.Type
+	mayBeExact func(data []byte, notes roundtrip.Notes) bool
+	read       func(data []byte, notes roundtrip.Notes) reading
+}
+
+// reading is the outcome of decoding data as one type.
+type reading struct {
+	convert func() any // returns a pointer to the value, in the current type
+	exact   bool       // the data appears to have been written from exactly that type
+	err     error
 }
 
 // Convert implements raftstore.Convert.
 func Convert[Old, New any](convert func(Old) New) Conversion {
-	codec := roundtrip.NewCodec[Old](0)
-	return Conversion{reflect.TypeFor[New](), func(data []byte, notes roundtrip.Notes) (func() any, bool, error) {
-		old, err := codec.Decode(data, notes)
-		return func() any { return new(convert(*old)) }, err == nil && codec.Wrote(old, data, notes), err
+	return conversion(roundtrip.NewCodec[Old](0), func(old *Old) *New { return new(convert(*old)) })
+}
+
+func conversion[Old, New any](codec roundtrip.Codec[Old], convert func(*Old) *New) Conversion {
+	return Conversion{reflect.TypeFor[New](), codec.MayBeExact, func(data []byte, notes roundtrip.Notes) reading {
+		old, exact, err := codec.DecodeExact(data, notes)
+		if err != nil {
+			return reading{err: err}
+		}
+		return reading{convert: func() any { return convert(old) }, exact: exact}
 	}}
+}
+
+// newCodec returns the codec for the states, commands or results of a program.
+func newCodec[T any](what string, cfg Config) roundtrip.Codec[T] {
+	return roundtrip.NewCodec[T](cfg.Version).WithWarning(func(field string) {
+		cfg.Logger.Warn("raftstore: a type's own JSON or text methods bring a value back different; "+
+			"check that this is intended, as for a default or a cache", "in", what, "field", field)
+	})
 }
 
 // format reads and writes the states or the commands of a program.
@@ -40,36 +60,36 @@ type format[T any] struct {
 
 func newFormat[T any](what string, cfg Config) *format[T] {
 	others := func(c Conversion) bool { return c.To != reflect.TypeFor[T]() }
-	return &format[T]{Codec: roundtrip.NewCodec[T](cfg.Version), what: what, log: cfg.Logger,
+	return &format[T]{Codec: newCodec[T](what, cfg), what: what, log: cfg.Logger,
 		conversions: slices.DeleteFunc(slices.Clone(cfg.Conversions), others)}
 }
 
 // readWhole decodes what any release of the program has stored, or fails with errs.ErrDataLoss.
+// It prefers the type that wrote the data, and otherwise takes the first that loses nothing.
 func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
-	v, err := f.Decode(data, notes)
-	if err == nil && (len(f.conversions) == 0 || f.Wrote(v, data, notes)) {
-		return v, nil
-	}
-	var fitting func() any // the first conversion that loses nothing
-	tried := ""
-	for i, c := range f.conversions {
-		switch convert, exact, err := c.read(data, notes); {
-		case exact:
-			return convert().(*T), nil
-		case err != nil:
-			tried += fmt.Sprintf("; for its conversion %d, %v", i+1, err)
-		case fitting == nil:
-			fitting = convert
+	types := append([]Conversion{conversion(f.Codec, func(v *T) *T { return v })}, f.conversions...)
+	readings := make([]*reading, len(types))
+	for i, c := range types {
+		if len(types) > 1 && c.mayBeExact(data, notes) {
+			if readings[i] = new(c.read(data, notes)); readings[i].exact {
+				return readings[i].convert().(*T), nil
+			}
 		}
 	}
-	switch {
-	case err == nil:
-		return v, nil
-	case fitting != nil:
-		return fitting().(*T), nil
+	tried := ""
+	for i, c := range types {
+		if readings[i] == nil {
+			readings[i] = new(c.read(data, notes))
+		}
+		if readings[i].err == nil {
+			return readings[i].convert().(*T), nil
+		}
+		if i > 0 {
+			tried += fmt.Sprintf("; for its conversion %d, %v", i, readings[i].err)
+		}
 	}
 	return nil, fmt.Errorf("%w: in the %s, %w%s. If a later release of the program wrote this, upgrade this node. "+
-		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", errs.ErrDataLoss, f.what, err, tried)
+		"If an earlier one did, add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", errs.ErrDataLoss, f.what, readings[0].err, tried)
 }
 
 // read is like readWhole, but tolerates losses in data without notes. Other nodes may already have read such

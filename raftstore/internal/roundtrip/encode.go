@@ -1,0 +1,178 @@
+package roundtrip
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"reflect"
+)
+
+const (
+	largeValue   = 1000 // a value with more parts than this is split
+	deepestSplit = 16   // deeper values are not, so encoding/json gets to report cycles
+)
+
+// encoder writes the same bytes as json.Marshal, but without one large, growing buffer (see pieceSize).
+// It writes the punctuation of large maps, slices and structs, and leaves their parts to encoding/json.
+type encoder struct {
+	to      io.Writer
+	pending bytes.Buffer
+	json    *json.Encoder
+	err     error
+}
+
+func encode(to io.Writer, v reflect.Value) error {
+	e := &encoder{to: to}
+	e.json = json.NewEncoder(&e.pending)
+	e.value(v, 0)
+	e.flush()
+	return e.err
+}
+
+func (e *encoder) flush() {
+	if e.err == nil {
+		_, e.err = e.pending.WriteTo(e.to)
+	}
+}
+
+func (e *encoder) value(v reflect.Value, depth int) {
+	switch {
+	case depth > deepestSplit || !isLarge(v):
+		e.whole(v)
+	case v.Kind() == reflect.Struct:
+		e.fields(v, depth+1)
+	case v.Kind() == reflect.Map:
+		e.entries(v, depth+1)
+	case v.Kind() == reflect.Slice || v.Kind() == reflect.Array:
+		for i := 0; i < v.Len() && e.err == nil; i++ {
+			e.separate(i, '[')
+			e.value(v.Index(i), depth+1)
+		}
+		e.pending.WriteByte(']')
+	default:
+		e.value(v.Elem(), depth+1)
+	}
+	if e.pending.Len() >= pieceSize/4 {
+		e.flush()
+	}
+}
+
+// separate writes what precedes part i of an object or array.
+func (e *encoder) separate(i int, opening byte) {
+	if i > 0 {
+		opening = ','
+	}
+	e.pending.WriteByte(opening)
+}
+
+func (e *encoder) whole(v reflect.Value) {
+	if e.err != nil {
+		return
+	}
+	if v.CanAddr() { // encoding/json then calls methods with pointer receivers too
+		v = v.Addr()
+	}
+	if e.err = e.json.Encode(v.Interface()); e.err == nil {
+		e.pending.Truncate(e.pending.Len() - len("\n"))
+	}
+}
+
+// inside returns the JSON of a struct or map without its braces.
+func (e *encoder) inside(v reflect.Value) (data []byte) {
+	if e.err == nil {
+		data, e.err = json.Marshal(v.Interface())
+	}
+	if e.err != nil {
+		return nil
+	}
+	return data[1 : len(data)-1]
+}
+
+func (e *encoder) entries(m reflect.Value, depth int) {
+	t := m.Type().Key()
+	zero := reflect.Zero(t)
+	plain := t.Kind() == reflect.String || (zero.CanInt() || zero.CanUint()) && !infoOf(t).encodes
+	entries := sortedEntries(m)
+	for i := 0; i < len(entries) && e.err == nil; i++ {
+		if e.separate(i, '{'); plain {
+			e.whole(reflect.ValueOf(&entries[i].text))
+		} else {
+			alone := reflect.MakeMap(reflect.MapOf(t, reflect.TypeFor[int]()))
+			alone.SetMapIndex(entries[i].key, reflect.ValueOf(0))
+			e.pending.Write(bytes.TrimSuffix(e.inside(alone), []byte(":0")))
+		}
+		e.pending.WriteByte(':')
+		e.value(entries[i].value, depth)
+	}
+	e.pending.WriteByte('}')
+}
+
+func (e *encoder) fields(v reflect.Value, depth int) {
+	written := 0
+	for _, f := range infoOf(v.Type()).layout {
+		part, err := v.FieldByIndexErr(f.Index)
+		if err != nil {
+			continue // it is in an embedded pointer that is nil
+		}
+		if f.isSplittable(part) && isLarge(part) {
+			e.separate(written, '{')
+			e.pending.WriteString(`"` + f.key + `":`)
+			e.value(part, depth)
+			written++
+			continue
+		}
+		// In a struct of its own, the field keeps the options of its tag.
+		alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}})).Elem()
+		if alone.Field(0).Set(part); part.CanAddr() {
+			alone = alone.Addr()
+		}
+		if data := e.inside(alone); len(data) > 0 {
+			e.separate(written, '{')
+			e.pending.Write(data)
+			written++
+		}
+	}
+	if written == 0 {
+		e.pending.WriteByte('{')
+	}
+	e.pending.WriteByte('}')
+}
+
+// isSplittable reports whether the field is certain to be written if its value v is large.
+func (f *placedField) isSplittable(v reflect.Value) bool {
+	type zeroer interface{ IsZero() bool }
+	return !f.omitZero || !v.IsZero() && !implements[zeroer](f.Type) && !f.Type.Implements(reflect.TypeFor[zeroer]())
+}
+
+func isLarge(v reflect.Value) bool { return countDown(v, largeValue) < 0 }
+
+// countDown subtracts the number of parts into which v can be split from n. It stops below zero.
+func countDown(v reflect.Value, n int) int {
+	if n < 0 || !v.IsValid() || !mayHaveFields(v.Type()) {
+		return n
+	}
+	info := infoOf(v.Type())
+	if info.encodes || v.Kind() == reflect.Interface && v.NumMethod() > 0 {
+		return n
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range info.layout {
+			part, _ := v.FieldByIndexErr(info.layout[i].Index) // invalid in an embedded pointer that is nil
+			n = countDown(part, n-1)
+		}
+	case reflect.Map:
+		if n -= v.Len(); mayHaveFields(v.Type().Elem()) {
+			for entry := v.MapRange(); n >= 0 && entry.Next(); {
+				n = countDown(entry.Value(), n)
+			}
+		}
+	case reflect.Slice, reflect.Array:
+		for i := 0; i < v.Len() && n >= 0 && v.Type().Elem().Kind() != reflect.Uint8; i++ {
+			n = countDown(v.Index(i), n-1)
+		}
+	default:
+		n = countDown(v.Elem(), n-1)
+	}
+	return n
+}

@@ -1,0 +1,103 @@
+package roundtrip
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/netip"
+	"reflect"
+	"strconv"
+	"sync"
+	"testing"
+)
+
+func many[T any](value func(i int) T) map[string]T {
+	m := map[string]T{}
+	for i := range 2 * largeValue {
+		m[`<"},\`+strconv.Itoa(i)] = value(i)
+	}
+	return m
+}
+
+func TestLargeValuesAreWrittenExactlyAsByMarshal(t *testing.T) {
+	type inner struct {
+		List  []byPointer `json:"list,omitempty"`
+		Alone byPointer
+	}
+	type clash struct {
+		inner
+		Alone int
+	}
+	type state struct {
+		None map[int]int         `json:",omitempty"`
+		Zero [2 * largeValue]int `json:",omitzero"`
+		inner
+		*job
+		Mutex   sync.Mutex
+		Quoted  int `json:"q,string"`
+		Skipped int `json:"-"`
+		Any     []any
+	}
+	in := inner{List: make([]byPointer, 50*largeValue)}
+	addresses, numbers, floats := map[netip.Addr]int{}, map[int]*job{}, map[float64]int{}
+	for i := range 2 * largeValue {
+		addresses[netip.AddrFrom4([4]byte{byte(i), byte(i >> 8)})], numbers[i-5], floats[float64(i)] = i, nil, i
+	}
+	for i, v := range []any{floats, &state{inner: in, Any: []any{nil, in, &clash{inner: in}, addresses, numbers,
+		make([]byte, 2*pieceSize), many(func(i int) byPointer { return byPointer{i} }), heap{make([]*job, 2*largeValue)}}}} {
+		var b Buffer
+		err := encode(&b, reflect.ValueOf(v))
+		want, wantErr := json.Marshal(v)
+		if got := b.Take(); !bytes.Equal(got, want) || (err == nil) != (wantErr == nil) {
+			t.Errorf("value %d: got %d bytes (%v), want the %d bytes of Marshal (%v)", i, len(got), err, len(want), wantErr)
+		}
+	}
+}
+
+func wantReading[New, Old any](t *testing.T, old *Old, wantExact bool, want string) {
+	t.Helper()
+	data, notes, err := NewCodec[Old](1).EncodeState(old)
+	wantError(t, "encoding", err, "")
+	c := NewCodec[with[map[string]New]](2)
+	_, exact, err := c.DecodeExact(data, notes)
+	wantError(t, "decoding", err, want)
+	if quick := c.MayBeExact(data, notes); exact != wantExact || quick != wantExact {
+		t.Errorf("exact: %v, and by the quick test: %v; want %v", exact, quick, wantExact)
+	}
+}
+
+func TestALargeDocumentIsCheckedToItsEnd(t *testing.T) {
+	type record struct{ A, B, Unused int }
+	old := &with[map[string]record]{many(func(i int) record { return record{A: i} })}
+	old.V["z"] = record{B: 1}
+	wantReading[record](t, old, true, "")
+	wantReading[struct{ Unused, B, A int }](t, old, true, "")
+	wantReading[struct{ A, New, B, Unused int }](t, old, false, "")
+	wantReading[struct{ A, B int }](t, old, false, "")
+	wantReading[struct{ A, New, Unused int }](t, old, false, "V.z.B has a value")
+}
+
+func TestEmptyAndNilStayApartAtABitEach(t *testing.T) {
+	type record struct {
+		Map  map[int]int `json:",omitempty"`
+		List []int       `json:",omitempty"`
+	}
+	s := &with[map[string]record]{many(func(i int) record {
+		return []record{{}, {Map: map[int]int{}}, {map[int]int{1: 1}, []int{}}}[i%3]
+	})}
+	if r, err := restored(s); err != nil || !reflect.DeepEqual(r, s) {
+		t.Errorf("the restored state differs (%v)", err)
+	}
+	data, notes, _ := NewCodec[with[map[string]record]](1).EncodeState(s)
+	if text, _ := json.Marshal(notes); len(text) > len(s.V)/2 {
+		t.Errorf("the notes take %d bytes for %d records, want less than half a byte each", len(text), len(s.V))
+	}
+	later, err := NewCodec[struct {
+		Added record
+		V     map[string]record
+	}](2).Decode(data, notes)
+	for key, r := range s.V {
+		if err != nil || r.Map != nil && later.V[key].Map == nil {
+			t.Fatalf("after a field was added, the map of %s is nil (%v)", key, err)
+		}
+	}
+}
