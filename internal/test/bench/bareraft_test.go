@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"net/http"
 	"os"
 	"strings"
@@ -37,11 +36,6 @@ func (s *bareState) Restore(io.ReadCloser) error         { return errors.ErrUnsu
 // serveBareRaft never returns. The arguments are a directory, the address of this node for the
 // others, and the one for clients.
 func serveBareRaft() {
-	must := func(err error) {
-		if err != nil {
-			log.Fatal(err)
-		}
-	}
 	dir, peer, client := os.Args[1], os.Args[2], os.Args[3]
 	entries, err := wal.Open(dir)
 	must(err)

@@ -39,6 +39,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(bareExecutor) != "" {
 		serveBareExecutor()
 	}
+	if os.Getenv(libraryNode) != "" {
+		serveLibrary()
+	}
 	supervise()
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "bench-")

@@ -57,7 +57,7 @@ func compare(t *testing.T, systems []system, loads []load) [][]any {
 			}
 		}
 	}
-	rows := [][]any{{"request", "clients", "system", "per second", "ha-dispatcher's rate ÷ this", "p99, ms", "ha-dispatcher's p99 ÷ this", "CPU time of the servers, µs"}}
+	rows := [][]any{{"request", "clients", "system", "per second", systems[0].name + "'s rate ÷ this", "p99, ms", systems[0].name + "'s p99 ÷ this", "CPU time of the servers, µs"}}
 	for i, one := range seen {
 		l, first := loads[i/len(systems)], seen[i-i%len(systems)]
 		rate, p99 := "–", "–"
