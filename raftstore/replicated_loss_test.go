@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -126,6 +127,51 @@ func TestSharedPointersSurviveACrash(t *testing.T) {
 		t.Error("the map and the queue have different jobs")
 	}
 	c.Same()
+}
+
+// retried gets three retries unless it names a number.
+type retried struct {
+	Retries int `json:",omitempty"`
+}
+
+func (r *retried) UnmarshalJSON(b []byte) error {
+	type plain retried
+	r.Retries = 3
+	return json.Unmarshal(b, (*plain)(r))
+}
+
+func TestOwnMethodsAndEmptyMapsSurviveACrash(t *testing.T) {
+	type state struct {
+		Default  retried
+		Seen     map[int]bool `json:",omitempty"`
+		Commands int
+	}
+	var log logbuffer.Buffer
+	c := storetest.Replicate(t, func(s *state, r retried) (retried, error) {
+		if s.Commands++; s.Commands == 1 {
+			s.Seen = map[int]bool{}
+		}
+		s.Seen[r.Retries] = true
+		clear(s.Seen)
+		return retried{}, nil
+	}, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) }})
+	n := c.Leader()
+	for range 2 {
+		do(t, n.Inside(), retried{})
+		if err := n.Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, warning := range []string{"in=command field=Retries", "in=result field=Retries", "in=state field=Default.Retries"} {
+		if got := strings.Count(log.String(), warning); got != 1 {
+			t.Errorf("got %d warnings with %q, want 1", got, warning)
+		}
+	}
+	n.Crash()
+	n.Start()
+	if got := do(t, n.Inside(), retried{}); got.Retries != 3 {
+		t.Errorf("got %d retries, want the default of 3", got.Retries)
+	}
 }
 
 func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {

@@ -71,7 +71,7 @@ type Clock interface {
 func NewMachine[S, C, R any](cfg Config, program Program[S, C, R]) *Machine[S, C, R] {
 	m := &Machine[S, C, R]{
 		program: program, cfg: cfg,
-		states: newFormat[S]("state", cfg), Commands: newFormat[C]("command", cfg), results: roundtrip.NewCodec[R](cfg.Version),
+		states: newFormat[S]("state", cfg), Commands: newFormat[C]("command", cfg), results: newCodec[R]("result", cfg),
 		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
 	m.install(new(S), bookkeeping{})

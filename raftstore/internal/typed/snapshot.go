@@ -6,44 +6,97 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Snapshot encodes the state. It fails unless Restore would bring back an equivalent state.
 func (m *Machine[S, C, R]) Snapshot() ([]byte, error) {
+	var b roundtrip.Buffer
+	if _, err := m.WriteSnapshot(&b); err != nil {
+		return nil, err
+	}
+	return b.Take(), nil
+}
+
+// WriteSnapshot writes what Snapshot returns. If it fails, the caller must discard the output.
+func (m *Machine[S, C, R]) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	value, notes, err := m.states.EncodeState(m.value)
-	if err != nil {
-		return nil, fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
+	w := &countingWriter{to: to}
+	err := snapshot{bookkeeping: m.bookkeeping}.write(w, func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
+	if roundtrip.IsLoss(err) {
+		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
 	}
-	return snapshot{value, m.bookkeeping, notes}.encode()
+	return w.n, err
 }
 
-// WriteSnapshot writes what Snapshot returns.
-func (m *Machine[S, C, R]) WriteSnapshot(w io.Writer) (int64, error) {
-	data, err := m.Snapshot()
-	if err != nil {
-		return 0, err
-	}
-	return bytes.NewReader(data).WriteTo(w)
+type countingWriter struct {
+	to io.Writer
+	n  int64
 }
 
-// encode inserts the value by hand, because encoding/json would parse it again.
-func (s snapshot) encode() ([]byte, error) {
-	value := s.Value
+func (w *countingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.n += int64(n)
+	return n, err
+}
+
+// write lets its caller insert the value, because encoding/json would copy it and parse it again.
+func (s snapshot) write(w io.Writer, writeValue func() (roundtrip.Notes, error)) (err error) {
+	const opening = `{"value":`
+	if _, err := io.WriteString(w, opening); err != nil {
+		return err
+	}
+	if s.Notes, err = writeValue(); err != nil {
+		return err
+	}
 	s.Value = nil
 	rest, err := json.Marshal(s)
-	rest = bytes.TrimPrefix(rest, []byte(`{"value":null`))
-	return slices.Concat([]byte(`{"value":`), value, rest), err
+	if err == nil {
+		_, err = w.Write(bytes.TrimPrefix(rest, []byte(opening+"null")))
+	}
+	return err
+}
+
+func (s snapshot) encode() ([]byte, error) {
+	var b roundtrip.Buffer
+	err := s.write(&b, func() (roundtrip.Notes, error) {
+		_, err := b.Write(s.Value)
+		return s.Notes, err
+	})
+	return b.Take(), err
+}
+
+// borrowed is like json.RawMessage, but refers to the input of json.Unmarshal instead of copying it.
+type borrowed []byte
+
+var _ json.Unmarshaler = (*borrowed)(nil)
+
+func (b *borrowed) UnmarshalJSON(data []byte) error {
+	*b = data
+	return nil
+}
+
+func readSnapshot(from io.Reader) (snapshot, error) {
+	var b roundtrip.Buffer
+	if _, err := io.Copy(&b, from); err != nil {
+		return snapshot{}, err
+	}
+	var stored struct {
+		snapshot
+		Value borrowed `json:"value"`
+	}
+	err := json.Unmarshal(b.Take(), &stored)
+	stored.snapshot.Value = json.RawMessage(stored.Value)
+	return stored.snapshot, err
 }
 
 // Restore replaces the state with a snapshot.
 func (m *Machine[S, C, R]) Restore(from io.Reader) error {
-	var stored snapshot
-	if err := json.NewDecoder(from).Decode(&stored); err != nil {
+	stored, err := readSnapshot(from)
+	if err != nil {
 		return err
 	}
 	value, err := m.states.read(stored.Value, stored.Notes)
@@ -56,8 +109,8 @@ func (m *Machine[S, C, R]) Restore(from io.Reader) error {
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
 func (m *Machine[S, C, R]) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, error) {
-	var stored snapshot
-	if err := json.NewDecoder(state).Decode(&stored); err != nil || stored.Value == nil || stored.Writers == nil {
+	stored, err := readSnapshot(state)
+	if err != nil || stored.Value == nil || stored.Writers == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
 	}
 	if sameCluster {
