@@ -38,7 +38,7 @@ func main() {
 	id := flag.String("id", "n1", "this node, and the directory of its log")
 	peers := flag.String("peers", "n1=127.0.0.1:7301,n2=127.0.0.1:7302,n3=127.0.0.1:7303", "all nodes")
 	flag.Parse()
-	cfg := raftstore.Config{NodeID: *id, DataDir: *id}
+	cfg := raftstore.Config{NodeID: *id, DataDir: *id, BackgroundSnapshots: true}
 	for peer := range strings.SplitSeq(*peers, ",") {
 		id, addr, _ := strings.Cut(peer, "=")
 		cfg.Peers = append(cfg.Peers, raftstore.Peer{ID: id, Addr: addr})

@@ -6,53 +6,63 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-type (
-	state string
-	event string
-)
-
-var lifecycle = fsm.MustDeclare[state, event]("job", "", []fsm.Transition[state, event]{
-	{From: []state{""}, On: "add", To: "queued"},
-	{From: []state{"queued", "leased"}, On: "claim", To: "leased"},
-	{From: []state{"leased"}, On: "finish", To: "done"},
+var jobs = lifecycle.MustDeclare("job", "", []lifecycle.Transition[string, string]{
+	{From: []string{""}, On: "add", To: "queued"},
+	{From: []string{"queued"}, On: "claim", To: "leased"},
+	{From: []string{"leased"}, On: "expire", To: "queued"},
+	{From: []string{"leased"}, On: "finish", To: "done"},
 })
 
 const lease = 2 * time.Second
 
 type job struct {
-	State   state
-	Attempt int
-	Until   time.Time // when the lease expires, in log time
+	Name, State string
+	Attempt     int
 }
 
-type queue struct{ Jobs map[string]job }
+type queue struct {
+	Jobs    map[string]job
+	Waiting []string
+	Leases  raftstore.Timers[command]
+}
 
 type command struct {
 	raftstore.Timed // adds Now, the log time
-	Event           event
-	Job             string
+	Event, Job      string
 	Attempt         int // the attempt that finished
+}
+
+func configure(cfg *raftstore.Config) {
+	cfg.Version, cfg.BackgroundSnapshots = 2, true
+	cfg.Init = raftstore.InitWith(func(q *queue) {
+		if q.Jobs == nil {
+			q.Jobs = make(map[string]job)
+		}
+	})
 }
 
 // apply runs on every node, in the same order.
 func (q *queue) apply(c command) (j job, err error) {
+	if c.Event == "claim" && len(q.Waiting) > 0 {
+		c.Job = q.Waiting[0]
+	}
 	j = q.Jobs[c.Job]
-	switch j.State, err = lifecycle.Next(j.State, c.Event); {
+	switch j.State, err = jobs.Next(j.State, c.Event); {
 	case err != nil:
 		return j, err
-	case c.Event == "claim" && c.Now.Before(j.Until):
-		return j, errors.New("the lease has not expired")
-	case c.Event == "claim":
-		j.Attempt, j.Until = j.Attempt+1, c.Now.Add(lease)
-	case c.Event == "finish" && c.Attempt != j.Attempt:
+	case j.State == "queued":
+		j.Name, q.Waiting = c.Job, append(q.Waiting, c.Job)
+	case j.State == "leased":
+		j.Attempt, q.Waiting = j.Attempt+1, q.Waiting[1:]
+		q.Leases.Set(c.Job, c.Now.Add(lease), command{Event: "expire", Job: c.Job})
+	case c.Attempt != j.Attempt:
 		return j, errors.New("a later attempt holds the lease")
-	}
-	if q.Jobs == nil {
-		q.Jobs = make(map[string]job)
+	default:
+		q.Leases.Cancel(c.Job)
 	}
 	q.Jobs[c.Job] = j
 	return j, nil
@@ -61,36 +71,14 @@ func (q *queue) apply(c command) (j job, err error) {
 // work runs jobs whenever this node leads, until ctx ends or the node stops.
 func work(ctx context.Context, node *raftstore.Replicated[queue, command, job], run func(ctx context.Context, name string) error) error {
 	return node.RunWhileLeader(ctx, func(ctx context.Context, _ uint64) error {
-		for ctx.Err() == nil {
-			name, ok := nextJob(ctx, node)
-			if !ok {
-				continue
-			}
-			j, err := node.Do(ctx, command{Event: "claim", Job: name}) // 1. commit the intent
-			if err != nil {
-				continue
-			}
-			leased, cancel := context.WithTimeout(ctx, j.Until.Sub(node.Now()))
-			if run(leased, name) == nil { // 2. act
-				node.Do(ctx, command{Event: "finish", Job: name, Attempt: j.Attempt}) // 3. commit the result
-			} // if either fails, the lease expires and the job runs again
+		for ctx.Err() == nil && node.Wait(ctx, func(q *queue) bool { return len(q.Waiting) > 0 }) == nil {
+			leased, cancel := context.WithTimeout(ctx, lease)
+			j, err := node.Do(leased, command{Event: "claim"}) // 1. commit the intent
+			if err == nil && run(leased, j.Name) == nil {      // 2. act
+				node.Do(ctx, command{Event: "finish", Job: j.Name, Attempt: j.Attempt}) // 3. commit the result
+			} // if anything fails, the lease expires and the job runs again
 			cancel()
 		}
 		return nil
 	})
-}
-
-// nextJob waits for a job without a lease, but only briefly: leases expire without a command.
-func nextJob(ctx context.Context, node *raftstore.Replicated[queue, command, job]) (name string, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, lease/4)
-	defer cancel()
-	err := node.Wait(ctx, func(q *queue) bool {
-		for name = range q.Jobs {
-			if j := q.Jobs[name]; j.State != "done" && !node.Now().Before(j.Until) {
-				return true
-			}
-		}
-		return false
-	})
-	return name, err == nil
 }

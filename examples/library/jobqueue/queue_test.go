@@ -9,7 +9,7 @@ import (
 )
 
 func TestAJobSurvivesItsLeader(t *testing.T) {
-	c := storetest.Replicate(t, (*queue).apply, storetest.Options{})
+	c := storetest.Replicate(t, (*queue).apply, storetest.Options{Tune: configure})
 	var started, crashed atomic.Bool
 	for _, n := range c.Nodes {
 		go work(t.Context(), n.Inside(), func(ctx context.Context, _ string) error {
@@ -20,8 +20,10 @@ func TestAJobSurvivesItsLeader(t *testing.T) {
 			return ctx.Err()
 		})
 	}
-	if _, err := c.Nodes[0].Inside().Do(c.Ctx(), command{Event: "add", Job: "report"}); err != nil {
-		t.Fatal(err)
+	for _, n := range c.Nodes { // a client repeats its request through each node
+		if _, err := n.Inside().DoWithKey(c.Ctx(), "request-1", command{Event: "add", Job: "report"}); err != nil {
+			t.Fatal(err)
+		}
 	}
 	c.Until("the job to start", started.Load)
 	c.Leader().Crash()
