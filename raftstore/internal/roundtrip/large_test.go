@@ -3,6 +3,8 @@ package roundtrip
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"io"
 	"net/netip"
 	"reflect"
 	"strconv"
@@ -50,6 +52,17 @@ func TestLargeValuesAreWrittenExactlyAsByMarshal(t *testing.T) {
 		if got := b.Take(); !bytes.Equal(got, want) || (err == nil) != (wantErr == nil) {
 			t.Errorf("value %d: got %d bytes (%v), want the %d bytes of Marshal (%v)", i, len(got), err, len(want), wantErr)
 		}
+	}
+}
+
+func TestAWriterThatFailsIsNotALoss(t *testing.T) {
+	r, w := io.Pipe()
+	go func() {
+		_, _ = r.Read(make([]byte, 100)) // the whole document
+		r.Close()
+	}()
+	if _, err := NewCodec[job](1).WriteState(w, &job{}); !errors.Is(err, io.ErrClosedPipe) || IsLoss(err) {
+		t.Errorf("got %v, want the writer's error", err)
 	}
 }
 

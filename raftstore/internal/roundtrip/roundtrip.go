@@ -137,7 +137,8 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 }
 
 // WriteState writes a value whose decoded form must behave exactly like the original. If it fails,
-// the caller must discard the output.
+// the caller must discard the output. Between the steps of the check, an empty write gives the writer
+// a chance to stop it.
 func (c Codec[T]) WriteState(to io.Writer, v *T) (Notes, error) {
 	original, decoded, w := reflect.ValueOf(v), reflect.ValueOf(new(T)), &stateWriter{to: to}
 	err := encode(w, original)
@@ -150,7 +151,13 @@ func (c Codec[T]) WriteState(to io.Writer, v *T) (Notes, error) {
 	if err != nil {
 		return Notes{}, locate(original.Elem(), err)
 	}
+	if _, err := to.Write(nil); err != nil {
+		return Notes{}, err
+	}
 	found, err := compareStates(original, decoded, w.references)
+	if err == nil {
+		_, err = to.Write(nil)
+	}
 	if err == nil {
 		err = tryLinks(original, decoded, found)
 	}
