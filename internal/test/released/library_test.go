@@ -1,0 +1,157 @@
+package released_test
+
+import (
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/port"
+)
+
+func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
+	old, current := buildCounters(t)
+	for _, edition := range []string{"plain", "background"} {
+		t.Run("upgrade and rollback of "+edition, func(t *testing.T) {
+			t.Parallel()
+			c := startCounters(t, old, 1)
+			c.roll(current, 1, edition, 0, 1, 2)
+			c.roll(old, 1, "plain", 0, 1, 2)
+		})
+	}
+	for name, from := range map[string]int{"a higher version": 1, "the same version": 2} {
+		t.Run("timers and keys with "+name, func(t *testing.T) {
+			t.Parallel()
+			c := startCounters(t, old, from)
+			c.roll(current, 2, "timers", 0, 1)
+			c.until(0, "lead", true)
+			for verb, want := range map[string]string{"key": "keys", "timer": "before all members"} {
+				if got := c.ask(0, verb); !strings.Contains(got, want) {
+					t.Fatalf("a %s before the last upgrade: got %q, want an error with %q", verb, got, want)
+				}
+			}
+			c.roll(old, from, "plain", 0)
+			c.roll(current, 2, "timers", 0, 2)
+			c.sum++
+			for i := range c.nodes {
+				c.until(i, "key", c.sum)
+			}
+			c.want(0, "timer", c.sum)
+			c.sum++
+			c.until(0, "read", c.sum)
+			c.count()
+		})
+	}
+}
+
+// buildCounters builds testdata/library with 0.4.0, the last release without timers and keys, and with this tree.
+func buildCounters(t *testing.T) (old, current string) {
+	t.Helper()
+	source, err := filepath.Abs("testdata/library")
+	if err != nil {
+		t.Fatal(err)
+	}
+	old = fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), "ef7ea87", source+"/main.go") })
+	current = filepath.Join(t.TempDir(), "current")
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", current, source).CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", source, err, out)
+	}
+	return old, current
+}
+
+// counters is a cluster of such programs.
+type counters struct {
+	t          *testing.T
+	dir, peers string
+	nodes      [3]*counter
+	log        logbuffer.Buffer
+	sum        int // what each node should have
+}
+
+type counter struct {
+	in   io.Writer
+	out  logbuffer.Buffer
+	kill func()
+}
+
+func startCounters(t *testing.T, program string, version int) *counters {
+	t.Helper()
+	c := &counters{t: t, dir: t.TempDir(), peers: port.Addr(t) + "," + port.Addr(t) + "," + port.Addr(t)}
+	t.Cleanup(func() {
+		if t.Failed() || c.log.Contains("differ") || c.log.Contains("instead of a copy") {
+			t.Errorf("want no failure and no warning of a difference; the nodes logged:\n%s", c.log.String())
+		}
+	})
+	for i := range c.nodes {
+		c.start(i, program, version, "plain")
+	}
+	c.count()
+	return c
+}
+
+func (c *counters) start(i int, program string, version int, edition string) {
+	cmd := exec.Command(program, fmt.Sprint("n", i), c.peers, fmt.Sprint(version), edition)
+	n := &counter{kill: func() { cmd.Process.Kill(); cmd.Wait() }}
+	cmd.Dir, cmd.Stdout, cmd.Stderr = c.dir, &n.out, &c.log
+	var err error
+	if n.in, err = cmd.StdinPipe(); err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(n.kill)
+	c.nodes[i] = n
+}
+
+// roll kills each of the nodes in turn. The next program finds a snapshot and later commands, and then leads.
+func (c *counters) roll(program string, version int, edition string, nodes ...int) {
+	c.t.Helper()
+	for _, i := range nodes {
+		c.until(i, "save", "saved")
+		c.count()
+		c.nodes[i].kill()
+		c.start(i, program, version, edition)
+		c.until(i, "lead", true)
+		c.count()
+	}
+}
+
+// count adds through each node, and checks each node's own state.
+func (c *counters) count() {
+	c.t.Helper()
+	for i := range c.nodes {
+		c.sum++
+		c.want(i, "add", c.sum)
+	}
+	for i := range c.nodes {
+		c.want(i, "read", c.sum)
+	}
+}
+
+func (c *counters) ask(i int, verb string) string {
+	c.t.Helper()
+	n := c.nodes[i]
+	before := len(n.out.String())
+	fmt.Fprintln(n.in, verb)
+	wait.Until(c.t, "an answer to "+verb, func() bool { return strings.HasSuffix(n.out.String()[before:], "\n") })
+	return strings.TrimSpace(n.out.String()[before:])
+}
+
+func (c *counters) want(i int, verb string, want any) {
+	c.t.Helper()
+	if got := c.ask(i, verb); got != fmt.Sprint(want) {
+		c.t.Fatalf("%s on n%d: got %s, want %v", verb, i, got, want)
+	}
+}
+
+func (c *counters) until(i int, verb string, want any) {
+	c.t.Helper()
+	wait.Until(c.t, fmt.Sprintf("%s on n%d to give %v", verb, i, want), func() bool { return c.ask(i, verb) == fmt.Sprint(want) })
+}
