@@ -172,9 +172,9 @@ type Hooks struct {
 	// AfterApply runs on the Apply goroutine after each command of a Replicated. check returns
 	// an error if a snapshot of the state would now be refused.
 	AfterApply func(e Entry, check func() error)
-	// Inspect runs right after each call of the apply function of a Replicated, with a pointer to the state, which
-	// is still locked. It doesn't run for the copies of BackgroundSnapshots.
-	Inspect func(index uint64, command, state, result any, err error)
+	// Inspect is set by package storetest, which compares the nodes of a Replicated with it. Set it to nil in a test
+	// that makes them differ on purpose. Its argument is opaque.
+	Inspect func(call any)
 }
 
 func (c Config) withDefaults() Config {

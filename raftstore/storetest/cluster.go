@@ -23,6 +23,12 @@ type Options struct {
 	// the node. The default timers are those of raftstore.WAN, which tolerate a busy
 	// machine. Neither the first election nor a crash has to wait for them.
 	Tune func(cfg *raftstore.Config)
+
+	// RestartFromSnapshots exposes caches in the state of a raftstore.Replicated that a restart would break. After
+	// each command, every second node (n2, n4 and so on, or the only one) replaces its state with one that it loads from
+	// a snapshot, and runs Config.Init. The node stays up, so Node.Inside and watchers remain valid. If apply or Init
+	// panics there, the test fails instead of crashing.
+	RestartFromSnapshots bool
 }
 
 // Process is what a node runs between start and stop.
@@ -48,12 +54,13 @@ type Cluster[T any] struct {
 	// Network connects the nodes, each at its Node.Addr.
 	Network *Network
 
-	t     TB
-	open  Opener[T]
-	opts  Options
-	dir   string
-	peers []raftstore.Peer
-	check stateCheck
+	t       TB
+	open    Opener[T]
+	opts    Options
+	dir     string
+	peers   []raftstore.Peer
+	check   stateCheck
+	history history
 }
 
 // New starts a cluster of state machines. machine returns an empty one and is
@@ -100,6 +107,7 @@ func (c *Cluster[T]) plan() *Node[T] {
 	c.t.Helper()
 	id := fmt.Sprintf("n%d", len(c.Nodes)+1)
 	n := &Node[T]{ID: id, Addr: id, Dir: filepath.Join(c.dir, id), Disk: &Disk{}, c: c}
+	n.inspector = c.newInspector(id, len(c.Nodes)+1)
 	if c.opts.TCP {
 		n.Addr = port.Addr(c.t)
 	}
@@ -111,7 +119,7 @@ func (c *Cluster[T]) plan() *Node[T] {
 func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	cfg := raftstore.Config{
 		NodeID: n.ID, DataDir: n.Dir, AdvertiseAddr: n.Addr, Profile: raftstore.WAN, Logger: logger,
-		Transport: c.Network.Node(n.Addr), Hooks: raftstore.Hooks{Disk: n.Disk.write, AfterApply: c.check.hook(c.t, n.ID)},
+		Transport: c.Network.Node(n.Addr), Hooks: raftstore.Hooks{Disk: n.Disk.write, AfterApply: c.check.hook(c.t, n.ID), Inspect: n.inspector.inspect},
 	}
 	if slices.Contains(c.peers, raftstore.Peer{ID: n.ID, Addr: n.Addr}) {
 		cfg.Peers = c.peers
@@ -138,6 +146,9 @@ func (c *Cluster[T]) end() {
 		wg.Go(n.Crash)
 	}
 	wg.Wait()
+	for _, n := range c.Nodes {
+		n.inspector.end()
+	}
 	c.check.report(c.t)
 }
 

@@ -23,6 +23,15 @@
 // that a snapshot would lose or change. That check encodes the state after every command. To
 // turn it off for a large state, set Hooks.AfterApply to nil in [Options].Tune.
 //
+// The test also fails if a command has another result or leaves another state on one node
+// than on the others, or if anything but apply changes the state. The failure names the
+// command, the field and both values. apply is not called again for this. Error texts, fields
+// tagged `json:"-"`, types with their own JSON or text methods, and nodes with other types, another
+// apply function, more or fewer conversions or another Config.Version are not compared.
+// A state of more than about 4,000 values is
+// compared less often the larger it is, and at the end of the test. To turn the comparison off,
+// set Hooks.Inspect to nil. [Options].RestartFromSnapshots extends it to caches.
+//
 // Nothing sleeps for a fixed time. All methods wait for a condition, and fail the
 // test with the name of that condition if it isn't met within [Patience]. Like
 // [testing.T.Fatal], methods that can fail the test must be called from its

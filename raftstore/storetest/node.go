@@ -14,7 +14,8 @@ type Node[T any] struct {
 	Dir  string // data directory
 	Disk *Disk
 
-	c *Cluster[T]
+	c         *Cluster[T]
+	inspector *inspector
 
 	life sync.Mutex // serializes starts, stops and crashes
 	mu   sync.Mutex

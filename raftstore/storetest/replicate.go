@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // Replicate starts a cluster whose nodes run raftstore.Replicate. Node.Inside has Do, Read and Wait.
@@ -37,9 +39,7 @@ func (s *stateCheck) hook(t TB, node string) func(raftstore.Entry, func() error)
 			return
 		}
 		if err := check(); err != nil {
-			var entry struct{ Command json.RawMessage }
-			_ = json.Unmarshal(e.Data, &entry) // the machine has already parsed it
-			s.fail(t, fmt.Sprintf("after the command %.200s, a snapshot would be refused: %v", entry.Command, err))
+			s.fail(t, fmt.Sprintf("after the command %.200s, a snapshot would be refused: %v", typed.CommandIn(e.Data), err))
 		}
 	}
 }
@@ -78,11 +78,54 @@ func (s *stateCheck) report(t TB) {
 	}
 }
 
-// withoutNotes strips the notes from the snapshot of a Replicated. They describe the node's release
-// and memory, and so may differ between equal states.
-func withoutNotes(state []byte) []byte {
-	if i := bytes.LastIndex(state, []byte(`,"notes":{"shape":`)); i >= 0 && bytes.HasPrefix(state, []byte(`{"value":`)) {
-		return state[:i]
+// compareSnapshots reports whether two snapshots have the same state. For a Replicated, only the program's value
+// counts, since the rest has error texts and notes on the node's release, and detail names the field if it can.
+func compareSnapshots(a, b []byte) (same bool, detail string) {
+	a, b = valueIn(a), valueIn(b)
+	if bytes.Equal(a, b) {
+		return true, ""
 	}
-	return state
+	var x, y any
+	if json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil {
+		if d := fingerprint.Diff(fingerprint.OutlineOf(x), fingerprint.OutlineOf(y)); d != nil {
+			detail = fmt.Sprintf(": state%s is %s on the first, but %s on the second", d.Path, d.A, d.B)
+		}
+	}
+	return false, detail
+}
+
+// valueIn returns the program's value if a snapshot is that of a Replicated, or else all of it.
+func valueIn(snapshot []byte) []byte {
+	if !bytes.HasPrefix(snapshot, []byte(`{"value":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
+		return snapshot
+	}
+	var stored struct{ Value any }
+	decoder := json.NewDecoder(bytes.NewReader(snapshot))
+	decoder.UseNumber()
+	if decoder.Decode(&stored) != nil {
+		return snapshot
+	}
+	value, _ := json.Marshal(emptyAsNil(stored.Value)) // can't fail: it came from JSON
+	return value
+}
+
+// emptyAsNil hides what Config.Init may do on only some nodes: create maps and slices that were nil.
+func emptyAsNil(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		if len(v) == 0 {
+			return nil
+		}
+		for key := range v {
+			v[key] = emptyAsNil(v[key])
+		}
+	case []any:
+		if len(v) == 0 {
+			return nil
+		}
+		for i := range v {
+			v[i] = emptyAsNil(v[i])
+		}
+	}
+	return v
 }

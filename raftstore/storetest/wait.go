@@ -89,8 +89,9 @@ func (c *Cluster[T]) Applied() {
 }
 
 // Same waits until all running nodes have applied the same commands, and checks
-// that their states are equal: their snapshots must match byte for byte. Stop
-// proposing first, or the nodes may never be at the same command.
+// that their states are equal: their snapshots must match byte for byte, or for a
+// raftstore.Replicated, the JSON of the program's value must.
+// Stop proposing first, or the nodes may never be at the same command.
 func (c *Cluster[T]) Same() {
 	c.t.Helper()
 	c.Try("equal states", func(ctx context.Context) error {
@@ -111,8 +112,11 @@ func (c *Cluster[T]) Same() {
 				return fmt.Errorf("%s: %w", n.ID, err)
 			case meta.Index != at.Index:
 				return fmt.Errorf("%s is at index %d, %s at %d", running[0].ID, at.Index, n.ID, meta.Index)
-			case !bytes.Equal(withoutNotes(states[0].Bytes()), withoutNotes(states[i].Bytes())):
-				c.t.Fatal(fmt.Sprintf("the states of %s and %s differ at index %d", running[0].ID, n.ID, at.Index))
+			case bytes.Equal(states[0].Bytes(), states[i].Bytes()):
+				continue
+			}
+			if same, detail := compareSnapshots(states[0].Bytes(), states[i].Bytes()); !same {
+				c.t.Fatal(fmt.Sprintf("the states of %s and %s differ at index %d%s", running[0].ID, n.ID, metas[0].Index, detail))
 			}
 		}
 		return nil

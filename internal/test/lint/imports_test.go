@@ -28,7 +28,7 @@ var layers = map[string][]string{
 	"fsm/lifecycle":               {},
 	"fsm/replica":                 {"fsm", "raftstore"},
 	"raftstore":                   {},
-	"raftstore/storetest":         {"raftstore", "internal/util/certs", "internal/util/port"},
+	"raftstore/storetest":         {"raftstore", "raftstore/internal/fingerprint", "raftstore/internal/typed", "internal/util/certs", "internal/util/port"},
 	"mesosutil":                   {},
 	"shuffle":                     {"internal/sparkconf"},
 	"internal/spark/classdata":    {"mesosutil"},

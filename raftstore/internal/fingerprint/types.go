@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	"math/big"
 	"reflect"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ type typeInfo struct {
 type field struct {
 	index int
 	hash  uint64 // of its name in JSON
+	step  string // see Outline
 }
 
 var infos sync.Map // reflect.Type → *typeInfo
@@ -44,7 +46,7 @@ func infoOf(t reflect.Type) *typeInfo {
 		for f := range t.Fields() {
 			if tag := f.Tag.Get("json"); tag != "-" && (f.IsExported() || isInlined(f)) {
 				name, _, _ := strings.Cut(tag, ",")
-				info.fields = append(info.fields, field{f.Index[0], xxhash.Sum64String(cmp.Or(name, f.Name))})
+				info.fields = append(info.fields, field{f.Index[0], xxhash.Sum64String(cmp.Or(name, f.Name)), "." + f.Name})
 			}
 		}
 	}
@@ -64,6 +66,8 @@ func classOf(t reflect.Type) class {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return instant
+	case t == reflect.TypeFor[big.Float](): // its text depends on its precision, which is not stored
+		return opaque
 	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):
 		return text
 	case t == reflect.TypeFor[error](), t == reflect.TypeFor[json.Number](), // "" is restored as "0"

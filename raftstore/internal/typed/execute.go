@@ -20,6 +20,15 @@ type current struct {
 
 // execute calls the program's apply function. entry is the encoded command.
 func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now time.Time) Answer {
+	if m.cfg.Inspect != nil {
+		return m.inspect(index, entry, command, now)
+	}
+	answer, _, _ := m.run(index, entry, command, now) // the answer has both
+	return answer
+}
+
+// run executes a command, and also returns what apply has returned.
+func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.Time) (Answer, R, error) {
 	if m.program.SetTime != nil {
 		m.program.SetTime(&command, now)
 	}
@@ -44,11 +53,8 @@ func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now ti
 		}
 		m.current.commands = append(m.current.commands, feed.Command{Data: entry, Result: answer.Result, Err: m.cfg.ErrorOf(answer), Time: now, Topics: topics})
 	}
-	if m.cfg.Inspect != nil {
-		m.cfg.Inspect(index, command, m.value, result, err)
-	}
 	m.readers.wake()
-	return answer
+	return answer, result, err
 }
 
 func (m *Machine[S, C, R]) callApply(index uint64, command C) (R, error) {

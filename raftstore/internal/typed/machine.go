@@ -57,8 +57,8 @@ type Config struct {
 	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
 	Feed    *feed.Feed
 	ErrorOf func(Answer) error
-	// Inspect is raftstore.Hooks.Inspect.
-	Inspect func(index uint64, command, state, result any, err error)
+	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
+	Inspect func(call any)
 }
 
 // Clock is a raftstore.LogClock.

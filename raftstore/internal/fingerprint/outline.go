@@ -1,0 +1,138 @@
+package fingerprint
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Outline is a copy of what Sum sees in a value, to tell later where another value differs.
+type Outline struct {
+	step  string // the path from its parent, such as .Name or [3]
+	text  string // empty if it has parts
+	parts []Outline
+}
+
+// maxText is how much of a string an Outline keeps, and about how much of a value a Difference shows.
+const maxText = 80
+
+// OutlineOf returns the outline of a value, which must have no cycle. SumUpTo gives up on those.
+func OutlineOf(v any) Outline { return outline("", reflect.ValueOf(v)) }
+
+func outline(step string, v reflect.Value) Outline {
+	if !v.IsValid() {
+		return Outline{step: step}
+	}
+	o := Outline{step: step}
+	switch info, kind := infoOf(v.Type()), v.Kind(); {
+	case info.class == opaque:
+		o.text = "_"
+	case info.class == instant:
+		t, _ := reflect.TypeAssert[time.Time](v)
+		o.text = t.UTC().Format(time.RFC3339Nano)
+	case info.class == text:
+		o.text = quote(textOf(v))
+	case kind == reflect.Pointer || kind == reflect.Interface:
+		return outline(step, v.Elem())
+	case kind == reflect.Struct:
+		for _, f := range info.fields {
+			o.parts = append(o.parts, outline(f.step, v.Field(f.index)))
+		}
+	case kind == reflect.Map:
+		for key, value := range v.Seq2() {
+			o.parts = append(o.parts, outline("["+outline("", key).String()+"]", value))
+		}
+		slices.SortFunc(o.parts, func(a, b Outline) int { return cmp.Compare(a.step, b.step) })
+	case kind == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():
+		o.text = quote(string(v.Bytes()))
+	case kind == reflect.Slice || kind == reflect.Array:
+		for i := range v.Len() {
+			o.parts = append(o.parts, outline(fmt.Sprintf("[%d]", i), v.Index(i)))
+		}
+	default:
+		o.text = scalar(v)
+	}
+	return o
+}
+
+// scalar formats a value without calling its methods.
+func scalar(v reflect.Value) string {
+	switch {
+	case v.Kind() == reflect.String:
+		return quote(v.String())
+	case v.Kind() == reflect.Bool:
+		return fmt.Sprint(v.Bool())
+	case v.CanInt():
+		return fmt.Sprint(v.Int())
+	case v.CanUint():
+		return fmt.Sprint(v.Uint())
+	case v.CanFloat() && v.Float() != 0:
+		return fmt.Sprint(v.Float())
+	}
+	return "0"
+}
+
+func quote(s string) string {
+	if len(s) > maxText {
+		return fmt.Sprintf("%q... (%d bytes, checksum %x)", s[:maxText], len(s), Sum(s))
+	}
+	return fmt.Sprintf("%q", s)
+}
+
+// Size returns the number of values in the outline.
+func (o Outline) Size() int {
+	size := 1
+	for _, p := range o.parts {
+		size += p.Size()
+	}
+	return size
+}
+
+// String returns the value, or the beginning of a large one.
+func (o Outline) String() string {
+	if len(o.parts) == 0 {
+		return cmp.Or(o.text, "empty")
+	}
+	var b strings.Builder
+	for _, p := range o.parts {
+		if b.Len() > maxText {
+			b.WriteString(" ...")
+			break
+		}
+		b.WriteString(" " + strings.TrimPrefix(p.step, ".") + ":" + p.String())
+	}
+	return "{" + b.String()[1:] + "}"
+}
+
+// Difference is a place at which two values differ, and what each has there.
+type Difference struct{ Path, A, B string }
+
+// Diff returns the first difference between two outlines, or nil. Map keys with their own text methods all look alike,
+// so for such types, call it only if the sums differ.
+func Diff(a, b Outline) *Difference {
+	if a.text != b.text {
+		return &Difference{a.step, a.String(), b.String()}
+	}
+	has := func(o Outline, step string) bool {
+		return slices.ContainsFunc(o.parts, func(p Outline) bool { return p.step == step })
+	}
+	for i := range max(len(a.parts), len(b.parts)) {
+		var d *Difference
+		switch {
+		case i < min(len(a.parts), len(b.parts)) && a.parts[i].step == b.parts[i].step:
+			d = Diff(a.parts[i], b.parts[i])
+		case i >= len(b.parts) || i < len(a.parts) && !has(b, a.parts[i].step):
+			d = &Difference{a.parts[i].step, a.parts[i].String(), "missing"}
+		default:
+			d = &Difference{b.parts[i].step, "missing", b.parts[i].String()}
+		}
+		if d != nil {
+			d.Path = a.step + d.Path
+			return d
+		}
+	}
+	return nil
+}

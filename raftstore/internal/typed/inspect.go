@@ -1,0 +1,78 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// Call is a call of the program's apply function that is about to happen. The state is locked.
+type Call struct {
+	Release Release
+	Index   uint64
+	Entry   []byte    // the encoded command
+	Now     time.Time // its log time, if it has one
+	State   any       // a pointer
+	Timer   bool      // the command is that of a timer, which has just been removed from the state
+	// Apply makes the call. If it panics, and that is recovered, the command fails.
+	Apply func() (result any, err error)
+	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
+	Reload func() (state any, err error)
+}
+
+// Release identifies a release of a program.
+type Release struct {
+	version     uint32
+	types       reflect.Type
+	apply       uintptr
+	conversions int
+}
+
+// CommandIn returns the JSON of the command in an entry that has been applied.
+func CommandIn(entry []byte) []byte {
+	var e struct{ Command, Entry json.RawMessage }
+	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
+	switch {
+	case e.Entry != nil:
+		return CommandIn(e.Entry)
+	case isEnvelope(entry):
+		return []byte("of a timer")
+	}
+	return e.Command
+}
+
+// inspect leaves the execution of a command to Config.Inspect.
+func (m *Machine[S, C, R]) inspect(index uint64, entry []byte, command C, now time.Time) Answer {
+	answer := refusal(errors.New("apply panicked"))
+	m.cfg.Inspect(Call{
+		Release: Release{m.cfg.Version, reflect.TypeOf(m), reflect.ValueOf(m.program.Apply).Pointer(), len(m.cfg.Conversions)},
+		Index:   index, Entry: entry, Now: now, State: m.value, Reload: m.reload,
+		Timer: bytes.HasPrefix(entry, []byte(`{"shape":"`+m.Commands.Shape()+`","writer":"-"`)),
+		Apply: func() (result any, err error) {
+			answer, result, err = m.run(index, entry, command, now)
+			return result, err
+		},
+	})
+	return answer
+}
+
+func (m *Machine[S, C, R]) reload() (any, error) {
+	var b roundtrip.Buffer
+	notes, err := m.states.WriteState(&b, m.value)
+	if err != nil {
+		return nil, err
+	}
+	value, err := m.states.read(b.Take(), notes)
+	if err != nil {
+		return nil, err
+	}
+	if m.program.Init != nil {
+		m.program.Init(value)
+	}
+	m.value = value
+	return value, nil
+}

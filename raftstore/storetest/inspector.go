@@ -1,0 +1,141 @@
+package storetest
+
+import (
+	"fmt"
+	"math"
+	"math/bits"
+	"runtime/debug"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// smallState is the most values in a state that is compared after every command.
+const smallState = 4096
+
+const (
+	applyAdvice = "apply must not depend on map order, the clock, randomness or variables outside the state, and only apply may change the state"
+	readAdvice  = "only apply may change the state: look for a write inside Read or Wait, or through a pointer, map or slice that was kept from them"
+	cacheAdvice = "a restart from a snapshot empties the fields tagged `json:\"-\"`: rebuild them in Config.Init, and change nothing else there"
+)
+
+// limitAt returns the size of the largest state that is compared at a log index. A state that is twice as large is
+// compared half as often.
+func limitAt(index uint64) int {
+	return smallState << bits.TrailingZeros64(index|historySize/smallState)
+}
+
+// inspector compares what a Replicated does on one node with what it has done on the others, and before a restart.
+type inspector struct {
+	node    string
+	history *history
+	fail    func(message string)
+	advice  string // for differences after apply
+	reloads bool
+
+	mu   sync.Mutex
+	last execution // zero during apply
+}
+
+// execution is a command, and the state that it has left.
+type execution struct {
+	step
+	data  []byte
+	state any
+}
+
+func (c *Cluster[T]) newInspector(node string, number int) *inspector {
+	in := &inspector{node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) }}
+	if c.opts.RestartFromSnapshots {
+		in.reloads = number%2 == 0 || c.opts.Nodes == 1
+		in.advice += "; also, " + cacheAdvice
+	}
+	return in
+}
+
+// inspect is the node's raftstore.Hooks.Inspect.
+func (in *inspector) inspect(opaque any) {
+	call := opaque.(typed.Call)
+	e := execution{step{call.Release, call.Index, 0, fingerprint.Sum([]any{call.Entry, call.Now})}, call.Entry, call.State}
+	if last := in.swap(execution{}); last.state == e.state && last.index == e.index {
+		e.ordinal = last.ordinal + 1
+	} else if last.state == e.state && !call.Timer {
+		in.checkUnchanged(last, limitAt(last.index))
+	}
+	if in.reloads {
+		defer func() {
+			if why := recover(); why != nil {
+				in.report(e, fmt.Sprintf("%s panicked: %v", in.node, why), cacheAdvice+"\n"+string(debug.Stack()))
+			}
+		}()
+	}
+	result, err := call.Apply()
+	limit := limitAt(e.index)
+	in.report(e, in.history.compare(subject{e.step, "state"}, in.node, e.state, limit), in.advice)
+	in.compareResult(e, result, err)
+	if in.reloads {
+		e.state = in.reload(e, call, limit)
+	}
+	in.swap(e)
+}
+
+func (in *inspector) compareResult(e execution, result any, err error) {
+	outcome, where := "success", in.node
+	if err != nil { // its text may differ
+		outcome, where = "error", fmt.Sprintf("%s (%.200v)", in.node, err)
+	}
+	in.report(e, in.history.compare(subject{e.step, "outcome"}, where, outcome, historySize), in.advice)
+	if err == nil {
+		in.report(e, in.history.compare(subject{e.step, "result"}, in.node, result, historySize), in.advice)
+	}
+}
+
+// reload returns the node's new state.
+func (in *inspector) reload(e execution, call typed.Call, limit int) any {
+	if _, ok := fingerprint.SumUpTo(e.state, limit); !ok {
+		return e.state
+	}
+	state, err := call.Reload()
+	if err != nil {
+		in.report(e, "a snapshot would be refused", err.Error())
+		return e.state
+	}
+	in.report(e, in.history.compare(subject{e.step, "state"}, in.node+" after a restart", state, limit), cacheAdvice)
+	return state
+}
+
+// end checks the final state, whatever its size. The node has stopped.
+func (in *inspector) end() {
+	if last := in.swap(execution{}); last.state != nil {
+		in.checkUnchanged(last, math.MaxInt)
+	}
+}
+
+func (in *inspector) checkUnchanged(e execution, limit int) {
+	if difference := in.history.compare(subject{e.step, "state"}, in.node+" later", e.state, limit); difference != "" {
+		advice := readAdvice
+		if _, compared := fingerprint.SumUpTo(e.state, limitAt(e.index)); !compared {
+			advice = in.advice
+		}
+		in.report(e, difference, advice)
+	}
+}
+
+func (in *inspector) swap(e execution) (last execution) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	last, in.last = in.last, e
+	return last
+}
+
+// report fails the test, unless problem is empty.
+func (in *inspector) report(e execution, problem, advice string) {
+	if problem == "" {
+		return
+	}
+	if _, small := fingerprint.SumUpTo(e.state, smallState); !small {
+		problem += " (a state of this size is not compared after every command, so an earlier one may be the cause)"
+	}
+	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.CommandIn(e.data), e.index, problem, advice))
+}

@@ -1,0 +1,221 @@
+package storetest_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+type hall struct {
+	Seats  map[int]*seat
+	Sold   []int
+	At     time.Time
+	Number int64
+	Noisy  noisy
+	Timers raftstore.Timers[order]
+	Cache  map[int]bool `json:"-"`
+}
+
+type seat struct{ Owner string }
+
+// noisy stores nothing of its content.
+type noisy struct{ Calls int64 }
+
+func (noisy) MarshalJSON() ([]byte, error) { return json.Marshal(0) }
+func (*noisy) UnmarshalJSON([]byte) error  { return nil }
+
+type order struct {
+	raftstore.Timed
+	Op string
+}
+
+// theater is a test of a program that makes mistakes on request. It records the first failure.
+type theater struct {
+	*testing.T
+	c       *storetest.Cluster[*raftstore.Replicated[hall, order, []int]]
+	calls   atomic.Int64
+	failure atomic.Pointer[string]
+}
+
+func (t *theater) Error(args ...any) { t.failure.CompareAndSwap(nil, new(fmt.Sprint(args...))) }
+func (t *theater) Fatal(args ...any) { t.Error(args...) }
+
+func (t *theater) apply(h *hall, o order) ([]int, error) {
+	h.Noisy.Calls = t.calls.Add(1)
+	switch o.Op {
+	case "open":
+		h.Seats, h.Cache = map[int]*seat{}, map[int]bool{0: true}
+		for i := range 50 {
+			h.Seats[i] = &seat{}
+		}
+	case "list":
+		return slices.Collect(maps.Keys(h.Seats)), nil
+	case "sell":
+		h.Sold = slices.Collect(maps.Keys(h.Seats))
+	case "now":
+		h.At = time.Now()
+	case "rand":
+		h.Number = rand.Int64()
+	case "global":
+		h.Number = h.Noisy.Calls
+	case "read cache":
+		h.Number = int64(len(h.Cache))
+	case "write cache":
+		h.Cache[0] = true
+	case "grow":
+		h.Sold = make([]int, 50_000)
+	case "add":
+		h.Number++
+	case "later":
+		h.Timers.Set("a", o.Now, order{Op: "add"})
+		h.Timers.Set("b", o.Now, order{Op: "add"})
+	case "refuse", "flaky":
+		if o.Op == "refuse" || h.Noisy.Calls%2 == 0 {
+			return []int{rand.Int()}, fmt.Errorf("call %d", h.Noisy.Calls)
+		}
+	}
+	return nil, nil
+}
+
+func (t *theater) do(ops ...string) {
+	for _, op := range ops {
+		_, _ = t.c.Leader().Inside().Do(t.c.Ctx(), order{Op: op}) // some fail on purpose
+		t.c.Applied()
+	}
+}
+
+func (t *theater) read(read func(*hall)) { t.must(t.c.Nodes[0].Inside().Read(t.c.Ctx(), read)) }
+
+func (t *theater) must(err error) {
+	if err != nil {
+		t.Helper()
+		t.T.Fatal(err)
+	}
+}
+
+// play runs a test, and matches its failure with a regular expression.
+func play(t *testing.T, name, want string, opts storetest.Options, script func(*theater)) {
+	t.Helper()
+	tune := opts.Tune
+	opts.Tune = func(cfg *raftstore.Config) {
+		if cfg.Version = 2; tune != nil {
+			tune(cfg)
+		}
+	}
+	t.Run(name, func(t *testing.T) {
+		var test theater
+		synctest.Test(t, func(t *testing.T) {
+			test.T = t
+			test.c = storetest.Replicate(&test, test.apply, opts)
+			test.do("open")
+			script(&test)
+		})
+		test.Error("passed")
+		if got := *test.failure.Load(); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("got %q, want a match for %s", got, want)
+		}
+	})
+}
+
+func TestANondeterministicCommandIsNamed(t *testing.T) {
+	for op, want := range map[string]string{
+		"list":   `result\[\d+\] is \d+ on n\d, but \d+ on n\d`,
+		"sell":   `state.Sold\[\d+\] is \d+ on n\d, but \d+ on n\d`,
+		"now":    `state.At is 20.* but 20`,
+		"rand":   `state.Number is \d+ on`,
+		"global": `state.Number is [456] on`,
+		"flaky":  `outcome is .*"error" on n\d \(call`,
+	} {
+		play(t, op, `"Op":"`+op+`".*`+want, storetest.Options{}, func(t *theater) {
+			late := t.c.Others(t.c.Leader())[0]
+			late.Disk.Slow(time.Millisecond) // virtual time would otherwise stand still
+			t.do(op, "add")
+		})
+	}
+}
+
+func TestAChangeOutsideApplyIsNamed(t *testing.T) {
+	const want = `state.Seats\[3\].Owner is "" on n\d, but "me" on n1 later; only apply`
+	write := func(t *theater) { t.read(func(h *hall) { h.Seats[3].Owner = "me" }) }
+	play(t, "overwritten by the next command", want, storetest.Options{}, func(t *theater) { write(t); t.do("open") })
+	play(t, "at the end", want, storetest.Options{Nodes: 1}, write)
+	play(t, "before Same", `Owner"\] is "me" on the first, but ""`, storetest.Options{}, func(t *theater) { write(t); t.c.Same() })
+	play(t, "in a large state", `Owner is .*"me"`, storetest.Options{}, func(t *theater) { t.do("grow"); write(t) })
+	play(t, "through a kept pointer", want, storetest.Options{}, func(t *theater) {
+		var kept *seat
+		t.read(func(h *hall) { kept = h.Seats[3] })
+		t.do("add")
+		kept.Owner = "me"
+		t.do("add")
+	})
+}
+
+func TestRestartsFromSnapshotsExposeABrokenCache(t *testing.T) {
+	for op, want := range map[string]string{"read cache": "state.Number is .*0 on n2", "write cache": "n2 panicked: .*nil map"} {
+		play(t, op, op+".*"+want+".*Config.Init", storetest.Options{RestartFromSnapshots: true}, func(t *theater) { t.do(op) })
+	}
+}
+
+func TestACorrectProgramPasses(t *testing.T) {
+	opts := storetest.Options{RestartFromSnapshots: true, Tune: func(cfg *raftstore.Config) {
+		cfg.Hooks.BeforeApply = func(raftstore.Entry) {}
+		cfg.Init = raftstore.InitWith(func(h *hall) { h.Cache = map[int]bool{0: true} })
+	}}
+	play(t, "with caches, timers, errors and a watcher", "^passed$", opts, func(t *theater) {
+		n2 := t.c.Nodes[1].Inside()
+		t.do("read cache", "write cache", "later", "refuse")
+		commands := 0
+		for change, err := range n2.Watch(t.c.Ctx(), 0) {
+			t.must(err)
+			if commands += len(change.Commands); commands == 7 {
+				break
+			}
+		}
+		t.c.Same()
+		if got := t.calls.Load(); got != 3*7 {
+			t.Errorf("apply was called %d times, want 21", got)
+		}
+	})
+	play(t, "with a restore and a crash", "^passed$", opts, func(t *theater) {
+		var archive bytes.Buffer
+		t.must(t.c.Leader().Store().SaveSnapshot(t.c.Ctx(), &archive))
+		t.do("add")
+		t.must(t.c.Leader().Store().RestoreSnapshot(t.c.Ctx(), &archive))
+		leader := t.c.Leader()
+		leader.Crash()
+		t.do("add")
+		leader.Start()
+		t.c.Same()
+	})
+	play(t, "with a recovery that uses indexes again", "^passed$", opts, func(t *theater) {
+		n := t.c.Others(t.c.Leader())[0]
+		n.Crash()
+		t.do(slices.Repeat([]string{"add"}, 10)...)
+		for _, other := range t.c.Nodes {
+			other.Crash()
+		}
+		t.must(raftstore.RecoverPeers(n.Dir, "", raftstore.MachineOf(t.apply), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+		n.Start()
+		t.do("add", "add")
+	})
+}
+
+func TestNodesMayDifferOnPurpose(t *testing.T) {
+	for name, tune := range map[string]func(*raftstore.Config){
+		"without the hook":  func(cfg *raftstore.Config) { cfg.Hooks.Inspect = nil },
+		"in other versions": func(cfg *raftstore.Config) { cfg.Version += uint32(cfg.NodeID[1] - '1') },
+	} {
+		play(t, name, "^passed$", storetest.Options{Tune: tune}, func(t *theater) { t.do("rand") })
+	}
+}
