@@ -43,8 +43,10 @@ func withRecords(t *testing.T, n int, background bool) (cells []any) {
 		for range n / orderBatch {
 			ok(t, ask(leader.url()+"/orders", new(int)))
 		}
-		var first, second snapshotCost // in the background, the second one is built from the first
-		ok(t, ask(leader.url()+"/snapshot", &first))
+		var first, second snapshotCost
+		if background { // the second snapshot is built from this one
+			ok(t, ask(leader.url()+"/snapshot", &first))
+		}
 		ok(t, ask(leader.url()+"/snapshot", &second))
 		cells = []any{max(first.Delay, second.Delay).Milliseconds(), figure(second.Took.Seconds()),
 			first.Elections + second.Elections, mebibytes(pids[i], "VmHWM")}
