@@ -11,14 +11,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func impatient(cfg *raftstore.Config) { cfg.DiskDeadline = time.Second }
+func shortDiskDeadline(cfg *raftstore.Config) { cfg.DiskDeadline = time.Second }
 
 // Heartbeats continue while a disk hangs. Without the deadline, the leader would
 // stay leader and serve nobody.
 func TestStalledDiskGivesLeadershipAway(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		m := meters{}
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { m.attach(cfg); impatient(cfg) }})
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { m.attach(cfg); shortDiskDeadline(cfg) }})
 		l := c.Leader()
 		l.Propose([]byte("before"))
 		connected(t, c)
@@ -56,7 +56,7 @@ func TestFailingDiskGivesLeadershipAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := virtualCluster(t, storetest.Options{Tune: impatient})
+				c := virtualCluster(t, storetest.Options{Tune: shortDiskDeadline})
 				l := c.Leader()
 				connected(t, c)
 				broken := errors.New("I/O error")
@@ -77,7 +77,7 @@ func TestFailingDiskGivesLeadershipAway(t *testing.T) {
 
 func TestSlowFollowerDiskHoldsNobodyUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: impatient})
+		c := virtualCluster(t, storetest.Options{Tune: shortDiskDeadline})
 		l := c.Leader()
 		connected(t, c)
 		f := c.Others(l)[0]
@@ -97,7 +97,7 @@ func TestSlowFollowerDiskHoldsNobodyUp(t *testing.T) {
 func TestANodeWithAHungDiskStillStops(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var cfg raftstore.Config
-		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(c *raftstore.Config) { impatient(c); cfg = *c }})
+		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(c *raftstore.Config) { shortDiskDeadline(c); cfg = *c }})
 		n := c.Leader()
 		n.Disk.Hang()
 		if _, err := n.Store().Propose(c.Ctx(), []byte("x")); !errors.Is(err, raftstore.ErrOutcomeUnknown) {
@@ -121,7 +121,7 @@ func TestANodeWithAHungDiskStillStops(t *testing.T) {
 // unhealthy, although it responds.
 func TestAFollowerThatCannotWriteIsNotHealthy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: impatient})
+		c := virtualCluster(t, storetest.Options{Tune: shortDiskDeadline})
 		leader := c.Leader()
 		ill := c.Others(leader)[0]
 		problem := func(of, at *node) string {

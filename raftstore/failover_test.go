@@ -198,7 +198,7 @@ func TestPlannedStopHandsOver(t *testing.T) {
 // Hanging dials don't delay a shutdown.
 func TestANodeThatIsCutOffStillStops(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: impatient})
+		c := virtualCluster(t, storetest.Options{Tune: shortDiskDeadline})
 		l := c.Leader()
 		c.Network.Isolate(l.Addr)
 		for _, n := range c.Others(l) {

@@ -21,7 +21,7 @@ const maxKeyBytes = 256
 //
 // The release that starts to use keys must raise Config.Version, to at least 2.
 //
-// Errors: ErrInvalidKey; ErrTooOld until all members run that release; and those of Do.
+// Errors: ErrInvalidKey; ErrTooOld until all members support keys; and those of Do.
 func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command C) (result R, err error) {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
 		return result, fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
@@ -34,5 +34,8 @@ func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command
 			return result, err
 		}
 	}
-	return r.do(ctx, command, &typed.Key{Text: key, Command: fingerprint.Sum(command), RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys})
+	return r.do(ctx, command, &typed.Key{
+		Text: key, Command: fingerprint.Sum(command), Shape: r.machine.Commands.Shape(),
+		RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys,
+	})
 }

@@ -99,7 +99,7 @@ func newReplicatedMachine[S, C, R any](cfg Config, program typed.Program[S, C, R
 	m := &replicatedMachine[S, C, R]{program: program, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}, halt: func(err error) { panic(err) }}
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock,
-		Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
+		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
 	}
 	for _, c := range cfg.Conversions {
 		inner.Conversions = append(inner.Conversions, c.typed)
@@ -116,6 +116,12 @@ func (m *replicatedMachine[S, C, R]) empty() Machine {
 	second := &replicatedMachine[S, C, R]{program: m.program}
 	second.Machine = m.Empty(&second.clock)
 	return second
+}
+
+func (m *replicatedMachine[S, C, R]) timerFailed(name, err string) {
+	if m.store != nil && m.store.IsLeader() {
+		m.store.log.Warn("raftstore: apply returned an error for the command of a timer", "timer", name, "error", err)
+	}
 }
 
 func (m *replicatedMachine[S, C, R]) Stamp(data []byte, _ uint32) []byte {

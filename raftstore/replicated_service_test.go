@@ -135,8 +135,12 @@ func TestInitRebuildsCachesAfterARestartARestoreAndARecovery(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Crash()
 		}
+		peers := []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}
+		if err := raftstore.RecoverPeers(n.Config().DataDir, "", raftstore.MachineOf((*tallies).apply), peers); !strings.Contains(fmt.Sprint(err), "Config.Init") {
+			t.Fatalf("a recovery without the initializer returned %v, want an error that names Config.Init", err)
+		}
 		machine := raftstore.MachineOf((*tallies).apply, n.Config().Init)
-		wantError(t, "recover", raftstore.RecoverPeers(n.Config().DataDir, "", machine, []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}), nil)
+		wantError(t, "recover", raftstore.RecoverPeers(n.Config().DataDir, "", machine, peers), nil)
 		n.Start()
 		wantTotal("a recovery", 4)
 	})

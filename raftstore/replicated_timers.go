@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
@@ -22,8 +21,9 @@ import (
 //	}
 //
 // When the log time reaches a timer, the timer is removed and apply is called with its command, exactly once,
-// whichever node leads by then. Timers fire in the order of their times, and then of their names. Watch reports their
-// results, and the leader logs their errors. Timers are part of the state, so only apply may change them.
+// whichever node leads by then. Timers fire in the order of their times and names, and before any command with a later
+// log time, unless more than 4,096 are due at once. Watch reports their results, and the leader logs their errors.
+// Timers are part of the state, so only apply may change them.
 //
 // The release that adds this field must raise Config.Version, to at least 2. Until all members run it, a timer that
 // apply sets is dropped, and Do returns ErrResultLost.
@@ -111,10 +111,6 @@ func (r *Replicated[S, C, R]) fire(ctx context.Context) error {
 	if err := r.checkFeature(typed.FeatureTimers); err != nil {
 		return err
 	}
-	out, err := r.ProposeLocal(ctx, []byte(typed.FireEntry))
-	var a typed.Answer
-	if err == nil && json.Unmarshal(out, &a) == nil && a.Error != nil {
-		r.log.Warn("raftstore: apply returned an error for the command of a timer", "index", a.Index, "error", *a.Error)
-	}
+	_, err := r.ProposeLocal(ctx, []byte(typed.FireEntry))
 	return err
 }

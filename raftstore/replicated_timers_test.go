@@ -1,10 +1,11 @@
 package raftstore_test
 
 import (
-	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,7 +45,9 @@ func TestTimersFireOnceIfTheLeaderDiesWhileItFiresThem(t *testing.T) {
 		var wg sync.WaitGroup
 		for i := range names {
 			names[i] = fmt.Sprintf("%03d", i)
-			wg.Go(func() { leader.Inside().Do(t.Context(), bump{Name: names[i], In: time.Second}) })
+			wg.Go(func() {
+				leader.Inside().Do(t.Context(), bump{Name: names[i], In: time.Second + time.Duration(i/100)*time.Millisecond})
+			})
 		}
 		wg.Wait()
 		wantError(t, "the first timer", leader.Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
@@ -58,10 +61,31 @@ func TestTimersFireOnceIfTheLeaderDiesWhileItFiresThem(t *testing.T) {
 	})
 }
 
-func TestTimersAndKeysWaitForTheLastMemberAndSurviveTheNextUpgrade(t *testing.T) {
+func TestACommandDoesNotOvertakeATimerThatIsDue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		n := tallyCluster(t, func(cfg *raftstore.Config) {
+			cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		}).Nodes[0].Inside()
+		do(t, n, bump{Name: "expire", In: time.Hour})
+		ahead.Store(int64(2 * time.Hour))
+		do(t, n, bump{Name: "pay"})
+		wantOrder(t, n, "expire", "pay")
+	})
+}
+
+func TestTimersAndKeysWaitForTheLastMemberButNotForLaterUpgrades(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		versions := map[string]uint32{}
-		c := tallyCluster(t, func(cfg *raftstore.Config) { cfg.Version = cmp.Or(versions[cfg.NodeID], 2) })
+		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[*tallyNode], err error) {
+			if cfg.Version = versions[cfg.NodeID]; cfg.Version == 0 {
+				old, err := raftstore.Replicate(ctx, cfg, func(*struct{}, bump) (int, error) { return 0, nil })
+				return storetest.Process[*tallyNode]{Store: old.Store}, err
+			}
+			cfg.Init = raftstore.InitWith((*tallies).init)
+			n, err := raftstore.Replicate(ctx, cfg, (*tallies).apply)
+			return storetest.Process[*tallyNode]{Inside: n, Store: n.Store}, err
+		}, storetest.Options{})
 		upgrade := func(version uint32, nodes ...*storetest.Node[*tallyNode]) {
 			for _, n := range nodes {
 				c.Applied()
@@ -70,6 +94,7 @@ func TestTimersAndKeysWaitForTheLastMemberAndSurviveTheNextUpgrade(t *testing.T)
 				n.Start()
 			}
 			c.Nodes[0].Lead()
+			time.Sleep(3 * time.Second)
 		}
 		try := func(name string, wantTimer, wantKey error) {
 			t.Helper()
@@ -79,13 +104,15 @@ func TestTimersAndKeysWaitForTheLastMemberAndSurviveTheNextUpgrade(t *testing.T)
 			wantError(t, name+" timer", err, wantTimer)
 			time.Sleep(time.Second)
 		}
-		upgrade(3, c.Nodes[:2]...)
+		upgrade(2, c.Nodes[:2]...)
 		try("early", raftstore.ErrResultLost, raftstore.ErrTooOld)
-		upgrade(3, c.Nodes[2])
-		c.Until("the version to rise", func() bool { return c.Nodes[0].Store().MinVersion() == 3 })
-		try("timely", nil, nil)
+		upgrade(2, c.Nodes[2])
+		upgrade(3, c.Nodes[0])
+		try("first", nil, nil)
+		c.Nodes[2].Crash()
 		upgrade(4, c.Nodes[0])
 		try("later", nil, nil)
-		wantOrder(t, c.Nodes[1].Inside(), "timely key", "timely timer", "later key", "later timer")
+		wantKeyed(t, c.Nodes[0].Inside(), "first", "as the next release writes it", 1, nil)
+		wantOrder(t, c.Nodes[1].Inside(), "first key", "first timer", "later key", "later timer")
 	})
 }

@@ -42,16 +42,20 @@ const firstFeatureVersion = 2
 
 // checkFeature returns ErrTooOld unless all members of a Replicated have a feature.
 func (s *Store) checkFeature(f typed.Feature) error {
-	switch lowest := s.MinVersion(); {
-	case s.applier.typed.InUse(f): // also during later upgrades
+	if s.applier.typed.InUse(f) {
 		return nil
-	case s.cfg.Version < firstFeatureVersion:
-		return fmt.Errorf("%w: %s need a Config.Version of at least %d", ErrTooOld, f, firstFeatureVersion)
-	case lowest < s.cfg.Version:
-		return fmt.Errorf("%w: %s can be used once all members run version %d, but the lowest is %d", ErrTooOld, f, s.cfg.Version, lowest)
+	}
+	lowest := s.MinVersion()
+	if lowest < firstFeatureVersion {
+		return fmt.Errorf("%w: %s need a Config.Version of at least %d on all members", ErrTooOld, f, firstFeatureVersion)
 	}
 	for _, srv := range s.node.Servers() {
-		if m, _ := s.liveness.Member(string(srv.ID)); m.Hello.ID != "" && !slices.Contains(m.Hello.Features, string(f)) {
+		m, _ := s.liveness.Member(string(srv.ID))
+		switch heard := m.Hello.ID != ""; {
+		case string(srv.ID) == s.cfg.NodeID:
+		case !heard && lowest < s.cfg.Version:
+			return fmt.Errorf("%w: %s does not respond, and may not support %s; start it with version %d", ErrTooOld, srv.ID, f, s.cfg.Version)
+		case heard && !slices.Contains(m.Hello.Features, string(f)):
 			return fmt.Errorf("%w: %s does not support %s; upgrade it, and raise Config.Version so that it cannot be rolled back", ErrTooOld, srv.ID, f)
 		}
 	}

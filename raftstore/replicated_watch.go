@@ -38,11 +38,12 @@ var _ typed.Watchable = Watchable(nil)
 // A watcher never holds up commands, and may call any method of the node. Like Wait, it sees only what reaches this
 // node. Each node keeps the latest 10,000 commands or 16 MiB, and none from before the snapshot that it last loaded.
 //
-// Unless the caller stops it, the sequence ends with an error: ErrTooFarBehind, or one of Wait's.
+// Unless the caller stops it, the sequence ends with an error: ErrTooFarBehind, or one of Wait's. The Change
+// that comes with it has the index from which to continue. Indexes are not valid in another cluster, or after RecoverPeers.
 func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ...string) iter.Seq2[Change[C, R], error] {
 	return func(yield func(Change[C, R], error) bool) {
-		if len(topics) > 0 && !isWatchable[C]() && !isWatchable[R]() {
-			yield(Change[C, R]{Index: after}, errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method"))
+		if err := r.checkWatch(ctx, after, topics); err != nil {
+			yield(Change[C, R]{Index: after}, err)
 			return
 		}
 		serving, cancel := r.whileServing(ctx)
@@ -50,7 +51,7 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 		for index := after; ; {
 			change, err := r.nextChange(serving, index, topics)
 			if err != nil {
-				yield(Change[C, R]{Index: index}, r.whyStopped(ctx, serving, err))
+				yield(Change[C, R]{Index: change.Index}, r.whyStopped(ctx, serving, err))
 				return
 			}
 			if index = change.Index; !yield(change, nil) {
@@ -58,6 +59,20 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 			}
 		}
 	}
+}
+
+func (r *Replicated[S, C, R]) checkWatch(ctx context.Context, after uint64, topics []string) error {
+	if len(topics) > 0 && !isWatchable[C]() && !isWatchable[R]() {
+		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
+	}
+	if after <= r.AppliedIndex() {
+		return nil
+	}
+	err := r.linearize(ctx)
+	if err == nil && after > r.AppliedIndex() {
+		return fmt.Errorf("%w: index %d is not from this cluster's log; start again with ReadWithIndex", ErrTooFarBehind, after)
+	}
+	return err
 }
 
 func isWatchable[T any]() bool {

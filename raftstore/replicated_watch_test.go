@@ -2,6 +2,7 @@ package raftstore_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -92,4 +93,19 @@ func TestTopicsAndKeysAreRefusedIfTheProgramIsNotPrepared(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "WatchTopics") {
 		t.Errorf("got the error %v, want one that names WatchTopics", err)
 	}
+}
+
+func TestAWatchEndsWithItsProgressAndRefusesAnIndexFromAnotherLog(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := tallyCluster(t).Leader().Inside()
+		do(t, n, bump{Name: "other"})
+		applied := n.AppliedIndex()
+		for after, want := range map[uint64]error{0: context.DeadlineExceeded, 1000: raftstore.ErrTooFarBehind} {
+			for change, err := range n.Watch(within(t, time.Second), after, "quiet") {
+				if wantError(t, "watch", err, want); change.Index != max(after, applied) {
+					t.Errorf("the watch ended at index %d, want %d", change.Index, max(after, applied))
+				}
+			}
+		}
+	})
 }

@@ -117,23 +117,27 @@ func (f *Feed) SkipTo(index uint64) {
 	}
 }
 
-// Next waits for the first entry after an index with a command that concerns the topics.
+// Next waits for the first entry after an index with a command that concerns the topics. With an error, the entry
+// has the index up to which there is known to be none.
 func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, error) {
 	if err := ctx.Err(); err != nil {
-		return Entry{}, err
+		return Entry{Index: after}, err
 	}
 	w := f.watch(after, topics)
 	select {
 	case e, ok := <-w.next:
 		if !ok {
-			return e, fmt.Errorf("%w: this node no longer has all commands after log index %d; start again with ReadWithIndex", ErrTooFarBehind, after)
+			return Entry{Index: after}, fmt.Errorf("%w: this node no longer has all commands after log index %d; start again with ReadWithIndex", ErrTooFarBehind, after)
 		}
 		return e, nil
 	case <-ctx.Done():
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] && len(f.entries) > 0 { // it has missed nothing
+			after = max(after, f.entries[len(f.entries)-1].Index)
+		}
 		f.remove(w)
-		return Entry{}, ctx.Err()
+		return Entry{Index: after}, ctx.Err()
 	}
 }
 

@@ -27,6 +27,7 @@ type EntryHead struct {
 type stamp struct {
 	TimeMs int64 `json:"time"`             // the log time
 	Timers bool  `json:"timers,omitempty"` // all members have FeatureTimers
+	Init   bool  `json:"init,omitempty"`   // the program has an init function
 }
 
 type logEntry[C any] struct {
@@ -35,7 +36,7 @@ type logEntry[C any] struct {
 
 	// These are from its envelope.
 	key  *Key
-	fire int
+	fire bool
 }
 
 // rawEntry is an entry whose command may have been encoded from another release's type.

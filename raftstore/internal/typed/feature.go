@@ -22,7 +22,7 @@ const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.
 // envelope is the rest of such an entry. It either fires timers, or has a command with a key.
 type envelope struct {
 	stamp
-	Fire  int             `json:"fire"` // the most timers to fire
+	Fire  bool            `json:"fire"`
 	Key   *Key            `json:"key"`
 	Entry json.RawMessage `json:"entry"`
 }

@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"fmt"
 	"math"
 	"sync/atomic"
 	"time"
@@ -9,9 +8,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// FireEntry is the log entry that executes the timers that are due at its log time. It names none, so it may be
-// repeated. Its limit lets other commands run in between.
-const FireEntry = envelopePrefix + `"fire":256}`
+// FireEntry is a log entry without a command. Like any other, it fires the timers that are due at its log time.
+const FireEntry = envelopePrefix + `"fire":true}`
+
+// maxFired is how many timers fire ahead of one command, so that timers that keep setting themselves cannot
+// stop a node. Changing it would change how stored entries replay.
+const maxFired = 4096
 
 // alarm tells the leader when to append a FireEntry.
 type alarm struct {
@@ -48,9 +50,9 @@ func (m *Machine[S, C, R]) setAlarm() {
 	}
 }
 
-// fire executes the timers that are due. Its answer has the first error that apply returned.
-func (m *Machine[S, C, R]) fire(index uint64, limit int, now time.Time) (first Answer) {
-	for range limit {
+// fire executes the timers that are due.
+func (m *Machine[S, C, R]) fire(index uint64, now time.Time) {
+	for range maxFired {
 		due := m.earliestTimer()
 		if due.atMs > m.TimeMs {
 			break
@@ -60,11 +62,10 @@ func (m *Machine[S, C, R]) fire(index uint64, limit int, now time.Time) (first A
 		CancelTimer(timers, due.name)
 		data, _ := m.Commands.EncodeMessage(command) // for watchers, who get an error if it fails
 		entry := EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
-		if a := m.execute(index, entry, command, now); a.Error != nil && first.Error == nil {
-			first.Error = new(fmt.Sprintf("timer %q: %s", due.name, *a.Error))
+		if a := m.execute(index, entry, command, now); a.Error != nil && m.cfg.TimerFailed != nil {
+			m.cfg.TimerFailed(due.name, *a.Error)
 		}
 	}
-	return first
 }
 
 // timersTooEarly is the reason for dropping a timer.

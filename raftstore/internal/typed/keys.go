@@ -13,6 +13,7 @@ const maxKeyedBytes = 64 << 20
 type Key struct {
 	Text        string `json:"text"`
 	Command     uint64 `json:"command"` // its checksum
+	Shape       string `json:"shape"`   // of the command; checksums of different shapes cannot be compared
 	RetentionMs int64  `json:"retention"`
 	MaxKeys     int    `json:"max"`
 }
@@ -27,6 +28,7 @@ func (k Key) Wrap(entry []byte) []byte {
 type usedKey struct {
 	Text    string  `json:"text"`
 	Command uint64  `json:"command"`
+	Shape   string  `json:"shape"`
 	TimeMs  int64   `json:"time"`
 	Answer  *Answer `json:"answer"` // nil once it is dropped
 }
@@ -53,7 +55,7 @@ func (t *keyTable) withKey(k *Key, nowMs int64, execute func() Answer) Answer {
 	}
 	switch used := t.byText[k.Text]; {
 	case used == nil:
-	case used.Command != k.Command:
+	case used.Shape == k.Shape && used.Command != k.Command:
 		return Answer{Reused: true}
 	case used.Answer == nil:
 		return Answer{Lost: "the results for later keys have displaced it"}
@@ -61,7 +63,7 @@ func (t *keyTable) withKey(k *Key, nowMs int64, execute func() Answer) Answer {
 		return *used.Answer
 	}
 	answer := execute()
-	used := &usedKey{k.Text, k.Command, nowMs, &answer}
+	used := &usedKey{k.Text, k.Command, k.Shape, nowMs, &answer}
 	t.Keys = append(t.Keys, used)
 	t.index(used)
 	for len(t.Keys) > k.MaxKeys {

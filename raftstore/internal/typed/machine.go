@@ -59,6 +59,10 @@ type Config struct {
 	ErrorOf func(Answer) error
 	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
 	Inspect func(call any)
+	// TimerFailed gets the errors that apply returns for timers, unless it is nil.
+	TimerFailed func(name, err string)
+	// Offline means that the machine comes from raftstore.MachineOf.
+	Offline bool
 }
 
 // Clock is a raftstore.LogClock.
@@ -123,7 +127,7 @@ func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
 		if json.Unmarshal(data, &e) != nil {
 			return c, errNotACommand
 		}
-		if e.Fire == 0 {
+		if !e.Fire {
 			c, err = m.decode(e.Entry)
 		} else if m.program.Timers == nil {
 			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
@@ -156,6 +160,8 @@ func (m *Machine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isComma
 		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
 	case err != nil:
 		answer = refusal(err)
+	case c.Init && m.cfg.Offline && m.program.Init == nil:
+		return nil, false, fmt.Errorf("log entry %d is from a program with Config.Init; pass that to MachineOf too", index)
 	default:
 		answer, isCommand = m.applyEntry(index, data, c), true
 		answer.Index = index
@@ -174,11 +180,12 @@ func (m *Machine[S, C, R]) applyEntry(index uint64, data []byte, c logEntry[C]) 
 	now := m.advance(c.TimeMs)
 	if c.Timers {
 		m.use(FeatureTimers)
+		m.fire(index, now)
 	}
 	execute := func() Answer { return m.execute(index, data, c.Command, now) }
 	switch {
-	case c.fire > 0:
-		return m.fire(index, c.fire, now)
+	case c.fire:
+		return Answer{}
 	case c.key != nil:
 		m.use(FeatureKeys)
 		return m.once(index, c.EntryHead, func() Answer { return m.withKey(c.key, m.TimeMs, execute) })
@@ -234,16 +241,21 @@ func (m *Machine[S, C, R]) NeedsTime(data []byte) bool {
 	return m.program.SetTime != nil || isEnvelope(data)
 }
 
-// Stamp adds the log time to an entry, and whether all members have timers.
+// Stamp adds a stamp to an entry. timers says whether all members have them.
 func (m *Machine[S, C, R]) Stamp(data []byte, timers bool) []byte {
-	if !m.NeedsTime(data) || len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
+	if len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
 		return data
 	}
 	if data = data[:len(data)-1]; timers {
 		data = append(data, `,"timers":true`...)
 	}
-	data = append(data, `,"time":`...)
-	return append(strconv.AppendInt(data, m.cfg.Clock.Now().UnixMilli(), 10), '}')
+	if m.program.Init != nil {
+		data = append(data, `,"init":true`...)
+	}
+	if m.NeedsTime(data) {
+		data = strconv.AppendInt(append(data, `,"time":`...), m.cfg.Clock.Now().UnixMilli(), 10)
+	}
+	return append(data, '}')
 }
 
 // advance moves the log time forward to an entry's timestamp, and returns the time for its command.
