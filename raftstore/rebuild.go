@@ -44,12 +44,12 @@ func (laterSnapshot) Release()                             {}
 func (b *rebuilder) snapshot() Snapshot {
 	a := b.s.applier
 	index, restores := a.applied.get(), a.restored.Load()
-	sum, small := a.typed.Checksum(quickChecksum)
+	agrees := a.typed.Sample(quickChecksum)
 	return laterSnapshot(func(w io.Writer) (n int64, err error) {
 		ctx := b.s.node.Gate.Open
 		var why error
 		if buildErr := b.withCopy(ctx, index, func(second typedExtras) {
-			if why = b.compare(second, index, sum, small); why == nil {
+			if why = b.compare(second, index, agrees); why == nil {
 				n, err = second.WriteSnapshot(w)
 			}
 		}); buildErr != nil {
@@ -74,17 +74,14 @@ func (b *rebuilder) snapshot() Snapshot {
 	})
 }
 
-// compare returns an error if a copy is not what clients have seen. sum is the checksum of the live state, if it is small.
-func (b *rebuilder) compare(second typedExtras, index, sum uint64, small bool) error {
+// compare returns an error if a copy is not what clients have seen. agrees is a sample of the live state.
+func (b *rebuilder) compare(second typedExtras, index uint64, agrees func(any) bool) error {
 	mismatches := b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID)
 	if differ := b.s.applier.typed.ResultLog().Compare(second.ResultLog().Encode(0)); len(differ) > 0 {
 		mismatches.Add(float64(len(differ)))
 		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s", differ[0], determinismAdvice)
 	}
-	if !small {
-		return nil
-	}
-	if other, _ := second.Checksum(math.MaxInt); other != sum {
+	if !agrees(second.State()) {
 		mismatches.Inc()
 		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s", index, determinismAdvice)
 	}

@@ -62,7 +62,7 @@ func (d *draws) draw(mistake string) (uint32, error) {
 	case "state":
 		d.Values = append(d.Values, n)
 	case "large state":
-		d.Values = append(make([]uint32, 250_000), n)
+		d.Values = slices.Repeat([]uint32{n}, 210_000)
 	case "cache":
 		if d.Values = append(d.Values, 1); len(d.Values) == 1 {
 			d.Seen = map[uint32]bool{}
@@ -75,7 +75,7 @@ func (d *draws) draw(mistake string) (uint32, error) {
 }
 
 func TestACopyThatDiffersIsReportedAndNeverBecomesASnapshot(t *testing.T) {
-	for mistake, warning := range map[string]string{"result": "different result", "state": "was different", "cache": "Config.Init"} {
+	for mistake, warning := range map[string]string{"result": "different result", "state": "was different", "large state": "was different", "cache": "Config.Init"} {
 		t.Run(mistake, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c, log := unchecked(t, (*draws).draw, 1, inBackground)
@@ -90,7 +90,7 @@ func TestACopyThatDiffersIsReportedAndNeverBecomesASnapshot(t *testing.T) {
 				n.Start()
 				n.Inside().Read(c.Ctx(), func(d *draws) { after = d.Values })
 				if !slices.Equal(after, before) || !strings.Contains(log.String(), warning) {
-					t.Errorf("got the state %v and the log\n%s\nwant %v and %q", after, log, before, warning)
+					t.Errorf("the state survived the restart: %v, and the log is\n%s\nwant true and %q", slices.Equal(after, before), log, warning)
 				}
 			})
 		})

@@ -9,6 +9,9 @@ import (
 	"reflect"
 	"slices"
 	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
@@ -23,6 +26,7 @@ type Replicated[S, C, R any] struct {
 	*Store
 	machine *replicatedMachine[S, C, R]
 	writer  string // identifies this Replicated in the log
+	opened  time.Time
 	numbers typed.Numbers
 	feed    feed.Feed
 	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
@@ -67,7 +71,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	}
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
-	r := &Replicated[S, C, R]{writer: rand.Text(), latest: position{changed: make(chan struct{})}}
+	r := &Replicated[S, C, R]{writer: rand.Text(), opened: time.Now(), latest: position{changed: make(chan struct{})}}
 	r.machine = newReplicatedMachine(own, program, &r.feed)
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
 		return nil, err
@@ -137,6 +141,9 @@ func (r *Replicated[S, C, R]) do(ctx context.Context, command C, key *typed.Key)
 	if err != nil {
 		return result, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
+	if r.machine.program.Timers != nil {
+		r.awaitFeature(ctx, typed.FeatureTimers)
+	}
 	notes := r.machine.Commands.Notes(&command)
 	a, repeated, err := r.send(ctx, data, notes, key)
 	if err == nil && a.Forgotten && !repeated {
@@ -184,6 +191,7 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 	defer r.numbers.End(head.Number)
 	entry := typed.EncodeEntry(head, notes, command)
 	if key != nil {
+		key.Command = xxhash.Sum64(command)
 		entry = key.Wrap(entry)
 	}
 	var out []byte

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"unicode/utf8"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -30,12 +29,13 @@ func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command
 		if err := r.linearize(ctx); err != nil { // this node may lag
 			return result, err
 		}
+		r.awaitFeature(ctx, typed.FeatureKeys)
 		if err := r.checkFeature(typed.FeatureKeys); err != nil {
 			return result, err
 		}
 	}
 	return r.do(ctx, command, &typed.Key{
-		Text: key, Command: fingerprint.Sum(command), Shape: r.machine.Commands.Shape(),
+		Text: key, Shape: r.machine.Commands.Shape(),
 		RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys,
 	})
 }

@@ -1,7 +1,9 @@
 package raftstore_test
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -52,4 +54,12 @@ func TestKeysExpireByAgeAndNumber(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		wantKeyed(t, n, "3", "a", 5, nil)
 	})
+}
+
+func TestAKeyTellsCommandsWithTheirOwnJSONApart(t *testing.T) {
+	c, _ := unchecked(t, func(*int, json.RawMessage) (int, error) { return 0, nil }, 1, func(cfg *raftstore.Config) { cfg.Version = 2 })
+	for i, want := range []error{nil, raftstore.ErrInvalidKey} {
+		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", fmt.Append(nil, i))
+		wantError(t, fmt.Sprint("command ", i), err, want)
+	}
 }

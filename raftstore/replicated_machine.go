@@ -74,6 +74,8 @@ type typedExtras interface {
 	Reading() bool
 	ResultLog() *resultlog.Log
 	Checksum(limit int) (sum uint64, ok bool)
+	Sample(limit int) (agrees func(state any) bool)
+	State() any
 	WriteSnapshot(io.Writer) (int64, error)
 }
 

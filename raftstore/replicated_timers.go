@@ -26,7 +26,7 @@ import (
 // Timers are part of the state, so only apply may change them.
 //
 // The release that adds this field must raise Config.Version, to at least 2. Until all members run it, a timer that
-// apply sets is dropped, and Do returns ErrResultLost.
+// apply sets is dropped and logged as an error. If the leader runs that release, Do returns ErrResultLost too.
 type Timers[C any] struct{ timers[C] }
 
 type timers[C any] = typed.Timers[C]

@@ -77,15 +77,7 @@ func TestACommandDoesNotOvertakeATimerThatIsDue(t *testing.T) {
 func TestTimersAndKeysWaitForTheLastMemberButNotForLaterUpgrades(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		versions := map[string]uint32{}
-		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[*tallyNode], err error) {
-			if cfg.Version = versions[cfg.NodeID]; cfg.Version == 0 {
-				old, err := raftstore.Replicate(ctx, cfg, func(*struct{}, bump) (int, error) { return 0, nil })
-				return storetest.Process[*tallyNode]{Store: old.Store}, err
-			}
-			cfg.Init = raftstore.InitWith((*tallies).init)
-			n, err := raftstore.Replicate(ctx, cfg, (*tallies).apply)
-			return storetest.Process[*tallyNode]{Inside: n, Store: n.Store}, err
-		}, storetest.Options{})
+		c := upgradingCluster(t, versions)
 		upgrade := func(version uint32, nodes ...*storetest.Node[*tallyNode]) {
 			for _, n := range nodes {
 				c.Applied()
@@ -114,5 +106,63 @@ func TestTimersAndKeysWaitForTheLastMemberButNotForLaterUpgrades(t *testing.T) {
 		try("later", nil, nil)
 		wantKeyed(t, c.Nodes[0].Inside(), "first", "as the next release writes it", 1, nil)
 		wantOrder(t, c.Nodes[1].Inside(), "first key", "first timer", "later key", "later timer")
+	})
+}
+
+// upgradingCluster runs a release without timers on the nodes that have no version.
+func upgradingCluster(t *testing.T, versions map[string]uint32) *storetest.Cluster[*tallyNode] {
+	t.Helper()
+	return storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (p storetest.Process[*tallyNode], err error) {
+		if cfg.Version = versions[cfg.NodeID]; cfg.Version == 0 {
+			old, err := raftstore.Replicate(ctx, cfg, func(*struct{}, bump) (int, error) { return 0, nil })
+			return storetest.Process[*tallyNode]{Store: old.Store}, err
+		}
+		cfg.Init = raftstore.InitWith((*tallies).init)
+		n, err := raftstore.Replicate(ctx, cfg, (*tallies).apply)
+		return storetest.Process[*tallyNode]{Inside: n, Store: n.Store}, err
+	}, storetest.Options{})
+}
+
+func TestTheFirstCommandAfterAllNodesWereUpgradedTogetherCanSetATimer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		versions := map[string]uint32{}
+		c := upgradingCluster(t, versions)
+		c.Applied()
+		for _, n := range c.Nodes {
+			versions[n.ID] = 2
+		}
+		restartFromSnapshots(c)
+		do(t, c.Nodes[0].Inside(), bump{Name: "a", In: time.Second})
+		time.Sleep(2 * time.Second)
+		wantOrder(t, c.Nodes[0].Inside(), "a")
+	})
+}
+
+func TestOnlyWhatIsStoredOfTimersCounts(t *testing.T) {
+	type command struct {
+		raftstore.Timed
+		Set    bool
+		Hidden int `json:"-"`
+	}
+	type state struct {
+		Fired  []int
+		Timers raftstore.Timers[command]
+	}
+	inVirtualTime(t, func(t *testing.T) {
+		n := storetest.Replicate(t, func(s *state, c command) (int, error) {
+			if discarded := *s; c.Set {
+				discarded.Timers.Set("discarded", c.Now, command{})
+				s.Timers.Set("kept", c.Now, command{Hidden: 1})
+			} else {
+				s.Fired = append(s.Fired, c.Hidden)
+			}
+			return 0, nil
+		}, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.Version = 2 }}).Nodes[0].Inside()
+		do(t, n, command{Set: true})
+		time.Sleep(time.Second)
+		var fired []int
+		if n.Read(t.Context(), func(s *state) { fired = s.Fired }); !slices.Equal(fired, []int{0}) {
+			t.Errorf("timers fired with the hidden values %v, want [0]", fired)
+		}
 	})
 }

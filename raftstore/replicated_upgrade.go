@@ -1,9 +1,14 @@
 package raftstore
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -60,4 +65,21 @@ func (s *Store) checkFeature(f typed.Feature) error {
 		}
 	}
 	return nil
+}
+
+// settleTime is how long the members may take to find each other and to record a higher version.
+const settleTime = 5 * time.Second
+
+// awaitFeature waits briefly if all members may have just been upgraded, but MinVersion doesn't show it yet.
+func (r *Replicated[S, C, R]) awaitFeature(ctx context.Context, f typed.Feature) {
+	holdsBack := func(srv raft.Server) bool {
+		m, _ := r.liveness.Member(string(srv.ID))
+		return string(srv.ID) != r.cfg.NodeID && (m.Up && m.Hello.Version < r.cfg.Version || !m.Up && time.Since(r.opened) > settleTime)
+	}
+	const pause = 10 * time.Millisecond
+	for range settleTime / pause {
+		if r.machine.InUse(f) || r.MinVersion() >= r.cfg.Version || slices.ContainsFunc(r.node.Servers(), holdsBack) || !retry.Sleep(ctx, pause) {
+			return
+		}
+	}
 }

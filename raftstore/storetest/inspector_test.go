@@ -205,7 +205,7 @@ func TestACorrectProgramPasses(t *testing.T) {
 		for _, other := range t.c.Nodes {
 			other.Crash()
 		}
-		t.must(raftstore.RecoverPeers(n.Dir, "", raftstore.MachineOf(t.apply), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+		t.must(raftstore.RecoverPeers(n.Dir, "", raftstore.MachineOf(t.apply, n.Config().Init), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
 		n.Start()
 		t.do("add", "add")
 	})

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAJobSurvivesItsLeader(t *testing.T) {
-	c := storetest.Replicate(t, (*queue).apply, storetest.Options{Tune: configure})
+	c := storetest.Replicate(t, (*queue).apply, storetest.Options{Tune: configure, RestartFromSnapshots: true})
 	var started, crashed atomic.Bool
 	for _, n := range c.Nodes {
 		go work(t.Context(), n.Inside(), func(ctx context.Context, _ string) error {

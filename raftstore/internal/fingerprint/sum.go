@@ -2,7 +2,7 @@
 //
 // It ignores what may differ between correct nodes: the order of maps, nil versus empty, time zones, fields tagged
 // `json:"-"`, and the content of types with their own JSON methods. Fields that are zero do not count either, so
-// adding one changes nothing. Nodes exchange and store these sums, so their computation must not change.
+// adding one changes nothing. Nodes exchange these sums, so their computation must not change.
 package fingerprint
 
 import (

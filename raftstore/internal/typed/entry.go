@@ -110,6 +110,8 @@ type bookkeeping struct {
 	Lost    uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
 	TimeMs  int64              `json:"time,omitempty"` // the latest log time
 	Used    []Feature          `json:"features,omitempty"`
+	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
+	Fence string `json:"LOST,omitempty"`
 	keyTable
 }
 

@@ -42,7 +42,7 @@ func (m *Machine[S, C, R]) InUse(f Feature) bool { return slices.Contains(*m.inU
 
 func (m *Machine[S, C, R]) use(f Feature) {
 	if !m.InUse(f) {
-		m.Used = append(slices.Clip(m.Used), f)
+		m.Used, m.Fence = append(slices.Clip(m.Used), f), "needs raftstore 0.5.0"
 		m.inUse.Store(new(m.Used))
 	}
 }

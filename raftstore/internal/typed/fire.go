@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"maps"
 	"math"
 	"sync/atomic"
 	"time"
@@ -60,8 +61,11 @@ func (m *Machine[S, C, R]) fire(index uint64, now time.Time) {
 		timers := m.program.Timers(m.value)
 		command := timers.Pending[due.name].Command
 		CancelTimer(timers, due.name)
-		data, _ := m.Commands.EncodeMessage(command) // for watchers, who get an error if it fails
+		data, _ := m.Commands.EncodeMessage(command) // snapshots and watchers report a loss
 		entry := EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
+		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
+			command = stored.Command
+		}
 		if a := m.execute(index, entry, command, now); a.Error != nil && m.cfg.TimerFailed != nil {
 			m.cfg.TimerFailed(due.name, *a.Error)
 		}
@@ -75,9 +79,12 @@ const timersTooEarly = "it set a timer before all members supported timers, so t
 // withoutTimers calls apply, and drops the timers that it sets, because some members would not have them.
 func (m *Machine[S, C, R]) withoutTimers(apply func()) (dropped bool) {
 	timers := m.program.Timers(m.value)
-	before := *timers // from Init or a conversion
-	*timers = Timers[C]{}
+	before := maps.Clone(timers.Pending) // from Init or a conversion
 	apply()
-	dropped, *timers = len(timers.Pending) > 0, before
+	for name := range timers.Pending {
+		if _, old := before[name]; !old {
+			dropped = CancelTimer(timers, name)
+		}
+	}
 	return dropped
 }

@@ -130,3 +130,13 @@ func (m *Machine[S, C, R]) Checksum(limit int) (sum uint64, ok bool) {
 	defer m.mu.RUnlock()
 	return fingerprint.SumUpTo(m.value, limit)
 }
+
+// Sample returns a function that compares another machine's State with about limit values of this one's.
+func (m *Machine[S, C, R]) Sample(limit int) (agrees func(state any) bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return fingerprint.Sample(m.value, limit)
+}
+
+// State returns a pointer to the program's state. The caller must be the machine's only user.
+func (m *Machine[S, C, R]) State() any { return m.value }

@@ -10,12 +10,16 @@ import (
 // Timers is the content of a raftstore.Timers. It is plain data inside the program's state, so it is stored, checked
 // and compared like the rest. It has no exported methods, because raftstore.Timers would inherit them.
 type Timers[C any] struct {
-	Pending map[string]Timer[C] `json:"timers,omitempty"`
-	queue   timerQueue          `json:"-"` // nil until it is needed
+	// Pending is exported only for encoding/json.
+	Pending map[string]struct {
+		AtMs    int64 `json:"at"`
+		Command C     `json:"command"`
+	} `json:"timers,omitempty"`
+	queue timerQueue `json:"-"` // nil until it is needed
 }
 
-// Timer is a command that waits for its time.
-type Timer[C any] struct {
+// timer is an element of Pending.
+type timer[C any] = struct {
 	AtMs    int64 `json:"at"`
 	Command C     `json:"command"`
 }
@@ -51,12 +55,12 @@ func (t *Timers[C]) ordered() timerQueue {
 // SetTimer adds or replaces a timer.
 func SetTimer[C any](t *Timers[C], name string, at time.Time, command C) {
 	CancelTimer(t, name)
-	if t.Pending == nil {
-		t.Pending = make(map[string]Timer[C])
+	if len(t.Pending) == 0 { // replace both, so that a copy of t never shares just one
+		*t = Timers[C]{Pending: make(map[string]timer[C])}
 	}
 	atMs := at.Add(time.Millisecond - 1).UnixMilli() // never early
 	t.ordered().Set(dueTimer{atMs, name})
-	t.Pending[name] = Timer[C]{atMs, command}
+	t.Pending[name] = timer[C]{atMs, command}
 }
 
 // CancelTimer removes a timer, and reports whether there was one.
@@ -65,6 +69,9 @@ func CancelTimer[C any](t *Timers[C], name string) bool {
 	if ok {
 		t.ordered().Delete(dueTimer{timer.AtMs, name})
 		delete(t.Pending, name)
+	}
+	if len(t.Pending) == 0 {
+		*t = Timers[C]{}
 	}
 	return ok
 }
