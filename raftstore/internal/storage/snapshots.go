@@ -111,7 +111,7 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return &checkedSink{sink, s, state, filepath.Join(s.dir, sink.ID()+".tmp"), format.SnapshotChecker{}}, nil
+	return &checkedSink{sink, s, state, filepath.Join(s.dir, sink.ID()+".tmp"), format.SnapshotChecker{}, 0}, nil
 }
 
 // Open returns a snapshot's plaintext, with its position in the header.
@@ -224,11 +224,25 @@ type checkedSink struct {
 	state io.WriteCloser // encrypts
 	tmp   string
 	check format.SnapshotChecker
+
+	unsynced int // bytes
 }
+
+// syncEvery limits the unsynced bytes of a snapshot. Writes to the log wait while the disk syncs them.
+const syncEvery = 4 << 20
 
 func (s *checkedSink) Write(p []byte) (int, error) {
 	_, _ = s.check.Write(p)
-	return s.state.Write(p)
+	n, err := s.state.Write(p)
+	if s.unsynced += n; err != nil || s.unsynced < syncEvery {
+		return n, err
+	}
+	s.unsynced = 0
+	f, err := os.OpenFile(filepath.Join(s.tmp, stateFile), os.O_WRONLY, 0) // raft does not expose its own
+	if err != nil {
+		return n, err
+	}
+	return n, errors.Join(f.Sync(), f.Close())
 }
 
 func (s *checkedSink) Close() error {
