@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,8 +44,8 @@ func (b *rebuilder) snapshot() Snapshot {
 	a := b.s.applier
 	index, restores := a.applied.get(), a.restored.Load()
 	agrees := a.typed.Sample(quickChecksum)
-	return laterSnapshot(func(w io.Writer) (n int64, err error) {
-		ctx := b.s.node.Gate.Open
+	ctx := b.s.node.Gate.Open
+	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var why error
 		if buildErr := b.withCopy(ctx, index, func(second typedExtras) {
 			if why = b.compare(second, index, agrees); why == nil {
@@ -72,6 +71,20 @@ func (b *rebuilder) snapshot() Snapshot {
 		}
 		return n, err
 	})
+}
+
+// detach returns a snapshot that fails as soon as ctx ends, even if write is busy decoding. raft waits for it to shut down.
+func (b *rebuilder) detach(ctx context.Context, write laterSnapshot) laterSnapshot {
+	return func(w io.Writer) (int64, error) {
+		out, in := io.Pipe()
+		defer out.Close()
+		defer context.AfterFunc(ctx, func() { in.CloseWithError(ErrClosed) })()
+		b.s.node.Background.Go(func() {
+			_, err := write(in)
+			in.CloseWithError(err)
+		})
+		return io.Copy(w, out)
+	}
 }
 
 // compare returns an error if a copy is not what clients have seen. agrees is a sample of the live state.
@@ -129,8 +142,11 @@ func (b *rebuilder) build(ctx context.Context, index uint64) (_ typedExtras, err
 		return nil, err
 	}
 	for i := second.applied.get() + 1; i <= index; i++ {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		var l raft.Log
-		if err := cmp.Or(ctx.Err(), second.log.GetLog(i, &l)); err != nil {
+		if err := second.log.GetLog(i, &l); err != nil {
 			return nil, fmt.Errorf("read log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogCommand {

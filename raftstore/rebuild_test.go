@@ -27,7 +27,7 @@ func TestCommandsGoOnDuringABackgroundSnapshotAndSurviveACrashInIt(t *testing.T)
 			cfg.Init = raftstore.InitWith(func(s *tallies) {
 				if s.init(); slow.Swap(false) {
 					close(building)
-					time.Sleep(2 * time.Second)
+					time.Sleep(20 * time.Second) // longer than a node waits for raft to stop
 				}
 			})
 		})

@@ -27,7 +27,7 @@ type slogSink struct {
 	recent RecentMessages
 }
 
-// routine lists raft's warnings and errors that are expected at every start, stop and election, or that
+// routine lists raft's warnings and errors that are expected at every start, stop, election and snapshot, or that
 // raftstore reports itself: an unreachable member, and a leader that can't commit.
 var routine = map[string]bool{
 	"heartbeat timeout reached, starting election":     true,
@@ -35,6 +35,7 @@ var routine = map[string]bool{
 	"appendEntries rejected, sending older logs":       true,
 	"failed to get previous log":                       true,
 	"peer has newer term, stopping replication":        true,
+	"found temporary snapshot":                         true,
 	"failed to contact":                                true,
 	"failed to contact quorum of nodes, stepping down": true,
 	"failed to heartbeat to":                           true,
