@@ -93,7 +93,15 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 // transferSnapshot calls the leader, because only it can restore. During an election, it keeps looking for
 // the leader for Config.RetryFor.
 func (c *Client) transferSnapshot(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
-	body, repeatable := replay(in)
+	body, attempted := in, false
+	if file, ok := in.(io.Closer); ok {
+		body = struct{ io.Reader }{in} // net/http would close it after the first attempt
+		defer func() {
+			if attempted {
+				_ = file.Close() // it was only read
+			}
+		}()
+	}
 	for s := c.search(); ; {
 		cluster, err := c.Cluster(ctx)
 		if err != nil {
@@ -107,8 +115,9 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 			c.prefer(ctx, cluster.Leader)
 			return c.transferByProxy(ctx, method, path, in, out)
 		default:
-			err = c.transfer(ctx, cluster.Nodes[leader].REST, method, path, body(), out)
-			if !repeatable || !retryableTransfer(method, err) || c.misdirected(err) {
+			attempted = true
+			err = c.transfer(ctx, cluster.Nodes[leader].REST, method, path, body, out)
+			if !retryableTransfer(method, err) || c.misdirected(err) {
 				return err
 			}
 		}
@@ -119,6 +128,7 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 }
 
 // retryableTransfer reports whether a transfer failed without any effect, and another node might succeed.
+// An archive to restore is then still unread.
 func retryableTransfer(method string, err error) bool {
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		// An older node that is busy may restore an archive and still respond that it has not.

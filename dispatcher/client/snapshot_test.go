@@ -3,7 +3,10 @@ package client
 import (
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,7 +56,7 @@ func TestARestoreIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
 	}{
 		"leader is dead":          {first: ledBy("http://" + port.Addr(t))},
 		"stream without a leader": {first: electing, stream: true},
-		"stream to a dead leader": {first: ledBy("http://" + port.Addr(t)), stream: true, want: ErrUnavailable},
+		"stream to a dead leader": {first: ledBy("http://" + port.Addr(t)), stream: true},
 		"outcome unknown":         {first: ledBy(serve(t, unknown).URL), want: ErrOutcomeUnknown},
 		"no response":             {first: ledBy(serve(t, hangUp).URL), want: ErrOutcomeUnknown},
 		"bad archive":             {first: ledBy(serve(t, reply{409, `{"message":"damaged"}`}).URL), want: ErrConflict},
@@ -78,5 +81,44 @@ func TestARestoreThatReachedTheLeaderIsNotRepeated(t *testing.T) {
 	err := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}}).RestoreSnapshot(t.Context(), strings.NewReader(archive.body))
 	if sent := len(leader.requests()); err == nil || sent != 1 {
 		t.Errorf("got %d requests, error %v, want one and its refusal", sent, err)
+	}
+}
+
+// meteredFile counts what is read from a file, as a progress bar would.
+type meteredFile struct {
+	*strings.Reader
+	read, closed atomic.Int64
+}
+
+func (f *meteredFile) Read(p []byte) (int, error) {
+	n, err := f.Reader.Read(p)
+	f.read.Add(int64(n))
+	return n, err
+}
+
+func (f *meteredFile) Close() error {
+	f.closed.Add(1)
+	return nil
+}
+
+func TestARestoreReadsAndClosesTheCallersReader(t *testing.T) {
+	node := serve(t, ledBy("http://"+port.Addr(t)), ledBy(serve(t, reply{200, "{}"}).URL))
+	file := &meteredFile{Reader: strings.NewReader(archive.body)}
+	err := connect(t, Config{Servers: []string{node.URL}}).RestoreSnapshot(t.Context(), file)
+	if read, closed := int(file.read.Load()), file.closed.Load(); err != nil || read != len(archive.body) || closed != 1 {
+		t.Errorf("read %d bytes and closed %d times, error %v, want %d bytes and once", read, closed, err, len(archive.body))
+	}
+}
+
+func TestARestoreFromMemoryStatesItsLength(t *testing.T) {
+	leader := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if int(r.ContentLength) != len(archive.body) {
+			t.Errorf("got the length %d, want %d", r.ContentLength, len(archive.body))
+		}
+	}))
+	defer leader.Close()
+	c := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}})
+	if err := c.RestoreSnapshot(t.Context(), strings.NewReader(archive.body)); err != nil {
+		t.Error(err)
 	}
 }
