@@ -25,7 +25,7 @@ import (
 // log time, unless more than 4,096 are due at once. Watch reports their results, and the leader logs their errors.
 // Timers are part of the state, so only apply may change them.
 //
-// The release that adds this field must raise Config.Version, to at least 2. Until all members run it, a timer that
+// The release that adds this field must raise Config.Version, to at least 2. Until all members run it, a new timer that
 // apply sets is dropped and logged as an error. If the leader runs that release, Do returns ErrResultLost too.
 type Timers[C any] struct{ timers[C] }
 
