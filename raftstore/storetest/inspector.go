@@ -60,7 +60,7 @@ func (in *inspector) inspect(opaque any) {
 	e := execution{step{call.Release, call.Index, 0, fingerprint.Sum([]any{call.Entry, call.Now})}, call.Entry, call.State}
 	if last := in.swap(execution{}); last.state == e.state && last.index == e.index {
 		e.ordinal = last.ordinal + 1
-	} else if last.state == e.state && !call.Timer {
+	} else if last.state == e.state {
 		in.checkUnchanged(last, limitAt(last.index))
 	}
 	if in.reloads {

@@ -80,6 +80,8 @@ func (t *theater) apply(h *hall, o order) ([]int, error) {
 	case "later":
 		h.Timers.Set("a", o.Now, order{Op: "add"})
 		h.Timers.Set("b", o.Now, order{Op: "add"})
+	case "reopen later":
+		h.Timers.Set("a", o.Now.Add(time.Second), order{Op: "open"})
 	case "refuse", "flaky":
 		if o.Op == "refuse" || h.Noisy.Calls%2 == 0 {
 			return []int{rand.Int()}, fmt.Errorf("call %d", h.Noisy.Calls)
@@ -149,6 +151,11 @@ func TestAChangeOutsideApplyIsNamed(t *testing.T) {
 	const want = `state.Seats\[3\].Owner is "" on n\d, but "me" on n1 later; only apply`
 	write := func(t *theater) { t.read(func(h *hall) { h.Seats[3].Owner = "me" }) }
 	play(t, "overwritten by the next command", want, storetest.Options{}, func(t *theater) { write(t); t.do("open") })
+	play(t, "overwritten by a timer", want, storetest.Options{}, func(t *theater) {
+		t.do("reopen later")
+		write(t)
+		time.Sleep(2 * time.Second)
+	})
 	play(t, "at the end", want, storetest.Options{Nodes: 1}, write)
 	play(t, "before Same", `Owner"\] is "me" on the first, but ""`, storetest.Options{}, func(t *theater) { write(t); t.c.Same() })
 	play(t, "in a large state", `Owner is .*"me"`, storetest.Options{}, func(t *theater) { t.do("grow"); write(t) })

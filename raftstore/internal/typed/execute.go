@@ -18,17 +18,20 @@ type current struct {
 	replaced bool // the state was restored
 }
 
-// execute calls the program's apply function. entry is the encoded command.
-func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now time.Time) Answer {
+// execute calls the program's apply function. entry is the encoded command, and timer is the one that it is from, if any.
+func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) Answer {
 	if m.cfg.Inspect != nil {
-		return m.inspect(index, entry, command, now)
+		return m.inspect(index, entry, command, now, timer)
 	}
-	answer, _, _ := m.run(index, entry, command, now) // the answer has both
+	answer, _, _ := m.run(index, entry, command, now, timer) // the answer has both
 	return answer
 }
 
 // run executes a command, and also returns what apply has returned.
-func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.Time) (Answer, R, error) {
+func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) (Answer, R, error) {
+	if timer != nil {
+		CancelTimer(m.program.Timers(m.value), timer.name)
+	}
 	if m.program.SetTime != nil {
 		m.program.SetTime(&command, now)
 	}

@@ -58,15 +58,13 @@ func (m *Machine[S, C, R]) fire(index uint64, now time.Time) {
 		if due.atMs > m.TimeMs {
 			break
 		}
-		timers := m.program.Timers(m.value)
-		command := timers.Pending[due.name].Command
-		CancelTimer(timers, due.name)
+		command := m.program.Timers(m.value).Pending[due.name].Command
 		data, _ := m.Commands.EncodeMessage(command) // snapshots and watchers report a loss
 		entry := EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
 		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
 			command = stored.Command
 		}
-		if a := m.execute(index, entry, command, now); a.Error != nil && m.cfg.TimerFailed != nil {
+		if a := m.execute(index, entry, command, now, new(due)); a.Error != nil && m.cfg.TimerFailed != nil {
 			m.cfg.TimerFailed(due.name, *a.Error)
 		}
 	}

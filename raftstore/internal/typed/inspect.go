@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -17,7 +16,6 @@ type Call struct {
 	Entry   []byte    // the encoded command
 	Now     time.Time // its log time, if it has one
 	State   any       // a pointer
-	Timer   bool      // the command is that of a timer, which has just been removed from the state
 	// Apply makes the call. If it panics, and that is recovered, the command fails.
 	Apply func() (result any, err error)
 	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
@@ -46,14 +44,13 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine[S, C, R]) inspect(index uint64, entry []byte, command C, now time.Time) Answer {
+func (m *Machine[S, C, R]) inspect(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) Answer {
 	answer := refusal(errors.New("apply panicked"))
 	m.cfg.Inspect(Call{
 		Release: Release{m.cfg.Version, reflect.TypeOf(m), reflect.ValueOf(m.program.Apply).Pointer(), len(m.cfg.Conversions)},
 		Index:   index, Entry: entry, Now: now, State: m.value, Reload: m.reload,
-		Timer: bytes.HasPrefix(entry, []byte(`{"shape":"`+m.Commands.Shape()+`","writer":"-"`)),
 		Apply: func() (result any, err error) {
-			answer, result, err = m.run(index, entry, command, now)
+			answer, result, err = m.run(index, entry, command, now, timer)
 			return result, err
 		},
 	})

@@ -182,7 +182,7 @@ func (m *Machine[S, C, R]) applyEntry(index uint64, data []byte, c logEntry[C]) 
 		m.use(FeatureTimers)
 		m.fire(index, now)
 	}
-	execute := func() Answer { return m.execute(index, data, c.Command, now) }
+	execute := func() Answer { return m.execute(index, data, c.Command, now, nil) }
 	switch {
 	case c.fire:
 		return Answer{}
