@@ -16,6 +16,7 @@ import (
 type comparison struct {
 	message bool // see EncodeMessage
 	strict  bool // no type is trusted
+	once    bool // no reference is followed twice, at a cost in memory
 	trail
 	byValue   bool // encoding/json cannot take the address of the current value
 	enclosing int  // how many types with JSON methods enclose it
@@ -44,8 +45,12 @@ func referenceOf(v reflect.Value) reference { return reference{spanOf(v), infoOf
 // every reference would take as much memory as the state, so a second walk finds those of the shared ones.
 func compareStates(original, decoded reflect.Value, references int) (*comparison, error) {
 	c := &comparison{spans: make([]span, 0, references)}
-	if err := c.states(original, decoded); err != nil {
-		return nil, err
+	if c.states(original, decoded) != nil {
+		// The difference may be in a later copy of a shared value, which a link replaces.
+		c = &comparison{spans: c.spans[:0], once: true}
+		if err := c.states(original, decoded); err != nil {
+			return nil, err
+		}
 	}
 	shared := overlapping(c.spans)
 	if c.spans, c.shared = nil, shared; len(shared) == 0 {
@@ -160,7 +165,7 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 	switch {
 	case c.shared[r.start]:
 		c.regions = append(c.regions, newRegion(a, b, c.here()))
-	case c.enclosing == 0: // only an unmarshal method can give the copy a cycle
+	case c.enclosing == 0 && !c.once: // only an unmarshal method can give the copy a cycle
 		return true
 	}
 	if c.visited == nil {
@@ -226,11 +231,15 @@ func (c *comparison) maps(a, b reflect.Value) error {
 	if !a.IsNil() && !c.enter(a, b) {
 		return nil
 	}
-	if infoOf(a.Type().Key()).trusted && !c.strict && !hasKeys(b, a) {
+	if c.trustsKeys(a) && a.Len() != b.Len() && !hasKeys(b, a) { // keys have merged
 		c.tolerate(func() error { return c.entries(a, b) })
 		return nil
 	}
 	return c.entries(a, b)
+}
+
+func (c *comparison) trustsKeys(m reflect.Value) bool {
+	return !c.strict && infoOf(m.Type().Key()).trusted
 }
 
 // hasKeys reports whether the map m has all keys of another.
@@ -258,6 +267,10 @@ func (c *comparison) entries(a, b reflect.Value) error {
 			other = byText[e.text]
 		}
 		switch {
+		case !other.IsValid() && c.trustsKeys(a):
+			c.tolerate(c.changed)
+			c.pop()
+			continue
 		case !other.IsValid() && !utf8.ValidString(e.text):
 			return c.differs("has a key that is not valid UTF-8: encode it as hex")
 		case !other.IsValid():

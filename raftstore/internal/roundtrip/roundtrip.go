@@ -167,6 +167,9 @@ func (c Codec[T]) WriteState(to io.Writer, v *T) (Notes, error) {
 	c.warn(found.warning)
 	notes := c.Notes(v)
 	notes.Links, notes.Empty = found.restore, findEmpty(original, found.empty)
+	if found.warning != nil && len(notes.Empty) > 0 {
+		tryEmpty(original, decoded, found, notes.Empty)
+	}
 	return notes, nil
 }
 
@@ -181,6 +184,17 @@ func tryLinks(original, decoded reflect.Value, found *comparison) error {
 		return again.restore[0].failed()
 	}
 	return err
+}
+
+// tryEmpty is for a copy that differs from the original, so that a walk may meet its fields in another order.
+// If that leaves an empty field nil, all fields of that name are restored as empty, which is safe to write to.
+func tryEmpty(original, decoded reflect.Value, found *comparison, empty map[string]Empty) {
+	restoreEmpty(decoded, empty)
+	again := &comparison{shared: found.shared}
+	_ = again.states(original, decoded) // losses have been ruled out
+	for name := range again.empty {
+		empty[name] = Empty{Count: empty[name].Count}
+	}
 }
 
 // Decode decodes a document. It fails if a value that is not zero would be lost.

@@ -273,3 +273,19 @@ func TestATimeKeepsItsZone(t *testing.T) {
 		t.Errorf("six months later is %v", summer)
 	}
 }
+
+func TestASharedValueNeedsOnlyItsFirstCopyToBeComplete(t *testing.T) {
+	type User struct{ ID, Name string }
+	type session struct {
+		*User
+		ID string // hides that of the user
+	}
+	type state struct {
+		User    *User
+		Session session
+	}
+	u := &User{"u", "name"}
+	if r, err := restored(&state{u, session{u, "s"}}); err != nil || r.Session.User != r.User || *r.User != *u {
+		t.Errorf("got %+v (%v), want one shared user", r, err)
+	}
+}

@@ -91,3 +91,32 @@ func TestOnlyThePartsThatComeBackEqualAreLinked(t *testing.T) {
 		t.Errorf("got %s (shared: %v), want the stack 2, 1 and a shared 1", got, r.A == r.B)
 	}
 }
+
+func TestATrustedKeyDoesNotExcuseTheOtherEntries(t *testing.T) {
+	got := try(map[folded]string{{"A"}: "", {"b"}: "\xff"})
+	wantError(t, "a state", got.state, "V.b is not valid")
+	wantError(t, "a message", got.message, "V.b is not valid")
+}
+
+type labeled struct {
+	Labels map[string]int `json:",omitempty"`
+}
+
+// catalog does not store its index.
+type catalog struct {
+	Items []*labeled `json:"items"`
+	index map[string]*labeled
+}
+
+func (c *catalog) UnmarshalJSON(b []byte) error {
+	type plain catalog
+	return json.Unmarshal(b, (*plain)(c))
+}
+
+func TestAnEmptyMapSurvivesBesideALazyIndex(t *testing.T) {
+	empty, none := &labeled{map[string]int{}}, &labeled{}
+	r, err := restored(&catalog{[]*labeled{empty, none}, map[string]*labeled{"a": none, "b": empty}})
+	if err != nil || r.Items[0].Labels == nil {
+		t.Errorf("got a nil map (%v), want an empty one", err)
+	}
+}
