@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 )
 
 type own struct{ N int }
@@ -81,6 +82,7 @@ func TestADifferenceChangesTheSumAndIsNamed(t *testing.T) {
 		{`.Map["a"]`, "0", "missing"}: {{Map: map[string]int{"a": 0}}, {}},
 		{".Number", "empty", "0"}:     {{}, {Number: new(0)}},
 		{".Big", `"1"`, `"2"`}:        {{Big: big.NewInt(1)}, {Big: big.NewInt(2)}},
+		{".Any[0]", "1", "2"}:         {{Any: uuid.UUID{1}}, {Any: uuid.UUID{2}}},
 		{".Addr", `""`, `"::1"`}:      {{}, {Addr: netip.IPv6Loopback()}},
 	} {
 		if got := Diff(OutlineOf(pair[0]), OutlineOf(pair[1])); got == nil || *got != want || Sum(pair[0]) == Sum(pair[1]) {

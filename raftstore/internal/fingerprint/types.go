@@ -70,6 +70,8 @@ func classOf(t reflect.Type) class {
 		return opaque
 	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):
 		return text
+	case t.Kind() == reflect.Array && t.ConvertibleTo(reflect.TypeFor[[16]byte]()): // a UUID, which apply may wrongly generate
+		return plain
 	case t == reflect.TypeFor[error](), t == reflect.TypeFor[json.Number](), // "" is restored as "0"
 		implements[json.Marshaler](t), implements[json.Unmarshaler](t),
 		implements[encoding.TextMarshaler](t), implements[encoding.TextUnmarshaler](t):
