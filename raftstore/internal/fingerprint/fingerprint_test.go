@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"uuid"
+
+	"github.com/google/uuid"
 )
 
 type own struct{ N int }
