@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 )
 
@@ -31,7 +32,7 @@ $HA_DISPATCHER_SERVERS, commands ignore the default.`,
 		RunE: func(*cobra.Command, []string) error { return listContexts() },
 	}
 	use := contextVerb("use NAME", "Use this cluster by default", func(name, path string) error {
-		return writeAtomically(currentFile(path), 0o600, content([]byte(name+"\n")))
+		return durable.WriteFile(currentFile(path), []byte(name+"\n"), 0o600)
 	})
 	remove := contextVerb("remove NAME", "Remove a named cluster", func(name, path string) error {
 		if _, current := contexts(); current == name {
@@ -63,7 +64,7 @@ func newContextAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), writeAtomically(path, 0o600, content([]byte(text))))
+			return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.WriteFile(path, []byte(text), 0o600))
 		},
 	}
 	cf.registerConnection(c)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -159,7 +160,7 @@ func runMesos(ctx context.Context, opts localmesos.Options, readyFile string) er
 	}
 	if readyFile != "" {
 		raw, _ := json.Marshal(map[string]any{"url": m.URL(), "pid": os.Getpid()})
-		if err := writeAtomically(readyFile, 0o600, content(append(raw, '\n'))); err != nil {
+		if err := durable.WriteFile(readyFile, append(raw, '\n'), 0o600); err != nil {
 			m.Close()
 			return err
 		}

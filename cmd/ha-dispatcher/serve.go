@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -373,5 +374,5 @@ func (f *serveFlags) print(conf sparkconf.Conf, properties string) {
 func writeReady(path string, n *node.Node) error {
 	text := fmt.Sprintf(`{"id":%q,"pid":%d,"rest":%q,"spark":%q,"webui":%q,"pprof":%q,"at":%q}`+"\n",
 		n.ID(), os.Getpid(), n.RESTURL(), n.SparkURL(), n.WebURL(), n.PprofURL(), time.Now().Format(time.RFC3339Nano))
-	return writeAtomically(path, 0o600, content([]byte(text)))
+	return durable.WriteFile(path, []byte(text), 0o600)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -106,7 +107,7 @@ func (f *shuffleFlags) run(c *cobra.Command) error {
 	}
 	if f.readyFile != "" {
 		raw, _ := json.Marshal(addresses)
-		if err := writeAtomically(f.readyFile, 0o600, content(append(raw, '\n'))); err != nil {
+		if err := durable.WriteFile(f.readyFile, append(raw, '\n'), 0o600); err != nil {
 			return errors.Join(err, s.Close())
 		}
 	}

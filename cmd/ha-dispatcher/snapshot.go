@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -57,11 +58,11 @@ leader runs with --encryption-key-file. It replaces an earlier backup, but no ot
 	return c
 }
 
-// writeBackup is writeAtomically for a backup. It refuses to replace a file with other content.
+// writeBackup is durable.Write for a backup. It refuses to replace a file with other content.
 func writeBackup(path string, write func(*os.File) error) error {
 	st, err := os.Stat(path)
 	switch {
-	case err != nil: // a new file, or writeAtomically reports it
+	case err != nil: // a new file, or durable.Write reports it
 	case !st.Mode().IsRegular(): // a pipe or a device must be written to, not replaced
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -73,7 +74,7 @@ func writeBackup(path string, write func(*os.File) error) error {
 			return err
 		}
 	}
-	return writeAtomically(path, 0o600, write)
+	return durable.Write(path, 0o600, write)
 }
 
 // checkIsBackup returns an error unless a file starts like a backup, which may be encrypted or damaged.

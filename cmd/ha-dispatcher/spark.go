@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 var (
@@ -128,5 +129,5 @@ func cacheForSpark(extension string, data []byte) (string, error) {
 	if cached, err := os.ReadFile(path); err == nil && bytes.Equal(cached, data) {
 		return path, nil
 	}
-	return path, writeAtomically(path, 0o600, content(data))
+	return path, durable.WriteFile(path, data, 0o600)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 )
 
@@ -88,7 +89,7 @@ func createCertificates(dir string, nodes []string, valid time.Duration) error {
 		into := filepath.Join(dir, id)
 		// The key is group-readable, so that the node can read a copy in the packages' /etc/ha-dispatcher.
 		if err := errors.Join(os.MkdirAll(into, 0o700), writePair(filepath.Join(into, "node"), node, 0o640),
-			writeAtomically(filepath.Join(into, "ca.pem"), 0o644, content(ca.PEM()))); err != nil {
+			durable.WriteFile(filepath.Join(into, "ca.pem"), ca.PEM(), 0o644)); err != nil {
 			return err
 		}
 		fmt.Printf("%s  node.key node.pem ca.pem, valid until %s\n", into, until.Format(time.DateOnly))
@@ -142,5 +143,5 @@ func newCA(dir, file string) (*certs.Authority, error) {
 
 // writePair writes FILE.key, with this mode, and FILE.pem.
 func writePair(file string, p certs.Pair, mode os.FileMode) error {
-	return errors.Join(writeAtomically(file+".key", mode, content(p.Key)), writeAtomically(file+".pem", 0o644, content(p.Certificate)))
+	return errors.Join(durable.WriteFile(file+".key", p.Key, mode), durable.WriteFile(file+".pem", p.Certificate, 0o644))
 }

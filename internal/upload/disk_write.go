@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 const (
@@ -71,7 +73,7 @@ func (in *incoming) store(r io.Reader, hold time.Duration) error {
 		delete(d.outdated, in.hash)
 	}
 	d.mu.Unlock()
-	return errors.Join(err, syncDir(d.dir), syncDir(filepath.Dir(d.dir)))
+	return errors.Join(err, durable.SyncDir(d.dir), durable.SyncDir(filepath.Dir(d.dir)))
 }
 
 // write syncs each part while it receives the next.
@@ -96,12 +98,4 @@ func (in *incoming) write(f *os.File, r io.Reader) error {
 		}
 		syncing.Go(f.Sync)
 	}
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 var (
@@ -151,6 +152,7 @@ func (f *file) open() (err error) {
 		_ = os.Remove(f.path) // half a file would look damaged
 		return creationError(err)
 	}
+	_ = durable.SyncDir(filepath.Dir(f.path)) // bbolt doesn't; not every file system supports it
 	return err
 }
 

@@ -17,7 +17,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault.supervise"))
+}
 
 // clock is a clock controlled by tests.
 type clock struct{ t time.Time }

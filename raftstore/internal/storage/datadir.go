@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -90,7 +91,7 @@ type Dir struct {
 func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	if id != "" {
 		if err := os.Mkdir(path, 0o700); err == nil {
-			if err := syncDir(filepath.Dir(path)); err != nil {
+			if err := durable.SyncDir(filepath.Dir(path)); err != nil {
 				return nil, err
 			}
 		} else if !errors.Is(err, fs.ErrExist) {
@@ -244,16 +245,7 @@ func writeFileDurably(name string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(name))
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return durable.SyncDir(filepath.Dir(name))
 }
 
 // dropPartialSnapshots removes unfinished snapshots that a crash left behind.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -45,7 +46,7 @@ func (d *Dir) openFormat1Votes() (*Votes, error) {
 	if v.rec, err = s.read(); err != nil {
 		err = damage(path, "the last vote", err)
 	}
-	if err = errors.Join(err, syncDir(d.Path)); err != nil {
+	if err = errors.Join(err, durable.SyncDir(d.Path)); err != nil {
 		_ = f.Close() // err is the error to report
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -38,7 +39,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 		}
 	}
 	if err == nil {
-		err = syncDir(d.Path)
+		err = durable.SyncDir(d.Path)
 	}
 	if err == nil {
 		err = d.Update(func(m *NodeInfo) { m.Format, m.Log = formatVersion, to })

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 // LogKind is a raftstore.LogStore.
@@ -131,7 +133,7 @@ func (d *Dir) OpenLogFiles(want LogKind, log *slog.Logger) (*LogFiles, error) {
 
 // synced makes sure that newly created files stay in the directory. If it fails, it closes them.
 func (d *Dir) synced(s *LogFiles) (*LogFiles, error) {
-	if err := syncDir(d.Path); err != nil {
+	if err := durable.SyncDir(d.Path); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 // resync makes the beginning of a file durable as it reads now. Syncing again is not enough: after a failed sync,
@@ -30,7 +32,7 @@ func (r *resync) finish() error {
 		return err
 	}
 	_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, 0, r.bytes))
-	if err = errors.Join(err, f.Sync(), f.Close(), syncDir(filepath.Dir(r.path))); err == nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(r.path))); err == nil {
 		r.bytes = 0
 	}
 	return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -61,7 +62,7 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
-	return s, errors.Join(s.check(), syncDir(d.Path))
+	return s, errors.Join(s.check(), durable.SyncDir(d.Path))
 }
 
 // check reads all snapshots. raft would fall back from a damaged snapshot to an
@@ -193,7 +194,7 @@ func (s *SnapshotStore) remove(id string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil // an earlier attempt may have renamed it
 	}
-	if err = errors.Join(err, syncDir(s.dir)); err != nil {
+	if err = errors.Join(err, durable.SyncDir(s.dir)); err != nil {
 		return err
 	}
 	return s.hook.Run(WriteOp{Kind: "remove"}, func() error { return os.RemoveAll(path + ".tmp") })
@@ -246,7 +247,7 @@ func (s *checkedSink) Write(p []byte) (int, error) {
 }
 
 func (s *checkedSink) Close() error {
-	if err := errors.Join(s.check.Check(), s.state.Close(), syncDir(s.tmp)); err != nil {
+	if err := errors.Join(s.check.Check(), s.state.Close(), durable.SyncDir(s.tmp)); err != nil {
 		_ = s.Cancel() // err is the error to report
 		return err
 	}

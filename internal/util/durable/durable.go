@@ -1,0 +1,43 @@
+// Package durable writes files so that they survive a power failure.
+package durable
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// Write replaces a file atomically, so that not even a power failure leaves a partial one. It first writes a temporary
+// file named ".NAME.DIGITS" in the same directory, which only a crash leaves behind.
+func Write(path string, mode os.FileMode, write func(*os.File) error) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	if err := errors.Join(f.Chmod(mode), write(f), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	_ = SyncDir(filepath.Dir(path)) // not every file system supports it
+	return nil
+}
+
+// WriteFile is Write for data in memory.
+func WriteFile(path string, data []byte, mode os.FileMode) error {
+	return Write(path, mode, func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	})
+}
+
+// SyncDir makes the names in a directory durable.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -1,0 +1,30 @@
+package durable
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestAFailedWriteLeavesOnlyTheOldFile(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "file")
+	if err := WriteFile(path, []byte("old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := Write(path, 0o600, func(f *os.File) error {
+		_, err := f.WriteString("half")
+		return errors.Join(err, syscall.ENOSPC)
+	})
+	if !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("Write = %v, want %v", err, syscall.ENOSPC)
+	}
+	if got, err := os.ReadFile(path); string(got) != "old" {
+		t.Errorf("the file has %q (%v), want the old content", got, err)
+	}
+	if left, err := os.ReadDir(dir); len(left) != 1 {
+		t.Errorf("the directory has %v (%v), want only the file", left, err)
+	}
+}
