@@ -107,6 +107,7 @@ func (s *Server) log() string    { return filepath.Join(s.dir, "log") }
 
 func (s *Server) configure() error {
 	text := fmt.Sprintf(`tickTime=%d
+maxSessionTimeout=10000
 dataDir=%s
 clientPortAddress=127.0.0.1
 clientPort=%s
@@ -146,6 +147,15 @@ func (s *Server) Restart(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// Rebuild replaces the server by an empty one on the same port.
+func (s *Server) Rebuild(ctx context.Context) error {
+	s.Kill()
+	if err := os.RemoveAll(filepath.Join(s.dir, "data")); err != nil {
+		return err
+	}
+	return s.Restart(ctx)
 }
 
 // await waits until the server responds.

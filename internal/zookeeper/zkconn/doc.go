@@ -1,8 +1,11 @@
 // Package zkconn opens ZooKeeper sessions with bounded waits and a clean shutdown.
 //
-// The client library reconnects forever, in its own goroutines, and waits a
-// long time for a server that accepts a connection but does not respond. [Dial]
-// prevents that: it returns a connection with a session, or an error. When its
-// context ends or [Conn.Close] is called, every request returns and every
-// goroutine ends. Only this package imports the library.
+// [Dial] tries the listed servers independently, and keeps the first session that it gets. That session ends with its
+// TCP connection: requests then fail with [ErrLost], watches fire, and the caller dials again. Each new session resolves
+// the names and authenticates again.
+//
+// ZooKeeper's guide advises resuming a session instead, which preserves ephemeral nodes. Readers have none, and the
+// client library resumes badly: it resolves names only once, fails if any of them is unknown, and keeps offering its
+// session to a rebuilt ensemble, which hangs up on a client that has seen later transactions. The library therefore
+// gets one established connection, and never another. Only this package imports it.
 package zkconn

@@ -104,7 +104,7 @@ func TestElectionInARealZooKeeperIsFollowed(t *testing.T) {
 	defer cancel()
 
 	// Neither the path nor a master exists yet.
-	waiting := follow(ctx, d, nil)
+	waiting := follow(ctx, d, []string{"127.0.0.1:1"})
 	for _, path := range []string{"/prod", "/prod/mesos", "/prod/mesos/log_replicas"} {
 		if err := setup.Create(path, nil); err != nil {
 			t.Fatal(err)
@@ -143,6 +143,55 @@ func TestElectionInARealZooKeeperIsFollowed(t *testing.T) {
 	}
 }
 
+func TestAPathWithoutMastersInARealZooKeeperIsNamed(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	setup := dial(t, server, 10*time.Second)
+	defer setup.Close()
+	d := detector(t, "zk://"+server.Addr()+"/mesos", Options{})
+	for _, step := range []struct{ want, thenCreate string }{
+		{"/mesos does not exist", "/mesos"},
+		{"/mesos has no masters", "/mesos/json.info_0000000099"},
+		{"/mesos/json.info_0000000099 is invalid", "/mesos/log_replicas"},
+	} {
+		if _, err := d.Detect(t.Context(), nil); !errors.Is(err, ErrNoMaster) || !strings.Contains(err.Error(), step.want) {
+			t.Errorf("Detect returned %v, want ErrNoMaster and %q", err, step.want)
+		}
+		if err := setup.Create(step.thenCreate, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	defer stand(t, server, "/mesos/json.info_", info("127.0.0.1", 5050)).resign()
+	expect(t, follow(t.Context(), d, nil), "127.0.0.1:5050")
+}
+
+func TestARebuiltRealZooKeeperIsFollowed(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	elect := func(port, transactions int) {
+		c := dial(t, server, 10*time.Second)
+		defer c.Close()
+		err := errors.Join(c.Create("/mesos", nil), c.Create("/mesos/json.info_0000000001", info("127.0.0.1", port)))
+		for i := range transactions {
+			err = errors.Join(err, c.Create(fmt.Sprint("/other", i), nil))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	elect(5050, 50) // the new server will be behind what the detector has seen
+	d := detector(t, "zk://"+server.Addr()+"/mesos", Options{})
+	d.conn.Wait = waitTimeout
+	defer d.leave(d.join()) // keeps the session between the calls
+	leader := expect(t, follow(t.Context(), d, nil), "127.0.0.1:5050")
+	changes := follow(t.Context(), d, leader)
+	if err := server.Rebuild(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	elect(5051, 0)
+	expect(t, changes, "127.0.0.1:5051")
+}
+
 // ZooKeeper accepts 60 sessions per host, but a node may have a thousand
 // frameworks.
 func TestAnyNumberOfCallersShareARealSession(t *testing.T) {
@@ -169,6 +218,7 @@ func TestAnyNumberOfCallersShareARealSession(t *testing.T) {
 }
 
 func TestDetectionFailsWhileARealServerIsDownAndThenRecovers(t *testing.T) {
+	t.Parallel()
 	server := zkfixture.Require(t)
 	m := stand(t, server, "/json.info_", info("127.0.0.1", 5050))
 	setup := dial(t, server, time.Second)
@@ -207,7 +257,9 @@ func TestDetectionFailsWhileARealServerIsDownAndThenRecovers(t *testing.T) {
 		}
 		next := stand(t, server, "/mesos/json.info_", info("127.0.0.1", 5051))
 		defer next.resign()
-		lasting.resign()
+		if err := next.conn.Delete(lasting.node); err != nil && !errors.Is(err, zkconn.ErrNoNode) {
+			t.Fatal(err)
+		}
 		leader = expect(t, changes, "127.0.0.1:5051")
 	})
 	t.Run("session expired", func(t *testing.T) {

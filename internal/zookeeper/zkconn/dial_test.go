@@ -1,0 +1,125 @@
+package zkconn_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
+)
+
+// lookup stands in for DNS.
+func lookup(ctx context.Context, host string) ([]string, error) {
+	switch host {
+	case "gone":
+		return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+	case "slow":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return []string{"127.0.0.1"}, nil
+}
+
+// listen returns the address of a server that closes each connection after serve has returned.
+func listen(t *testing.T, serve func(net.Conn)) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			serve(c)
+			c.Close()
+		}
+	}()
+	return l.Addr().String()
+}
+
+// brokenServers maps servers to what an error should say about them.
+func brokenServers(t *testing.T) map[string]string {
+	t.Helper()
+	hang := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
+	web := func(c net.Conn) {
+		_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n")
+		hang(c)
+	}
+	return map[string]string{
+		"gone:2181":                  "the name does not resolve",
+		"slow:2181":                  "the name does not resolve",
+		listen(t, hang):              "it accepts connections but does not respond",
+		listen(t, web):               "it grants no session",
+		listen(t, func(net.Conn) {}): "it grants no session",
+	}
+}
+
+func TestDialSaysWhatIsWrongWithEachServer(t *testing.T) {
+	t.Parallel()
+	broken := brokenServers(t)
+	cfg := zkconn.Config{LookupHost: lookup}
+	for server := range broken {
+		cfg.Servers = append(cfg.Servers, server)
+	}
+	for cfg.Wait = 700 * time.Millisecond; ; cfg.Wait *= 2 { // a busy machine needs longer
+		_, err := zkconn.Dial(t.Context(), cfg)
+		complete := errors.Is(err, zkconn.ErrUnreachable)
+		for server, want := range broken {
+			complete = complete && strings.Contains(err.Error(), server+" ("+want)
+		}
+		if complete {
+			return
+		}
+		if cfg.Wait > 10*time.Second {
+			t.Fatalf("Dial returned %v, want ErrUnreachable with %q", err, broken)
+		}
+	}
+}
+
+func TestOneRealServerAmongBrokenOnesIsEnough(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	cfg := zkconn.Config{Servers: []string{strings.Replace(server.Addr(), "127.0.0.1", "moved", 1)}}
+	for broken := range brokenServers(t) {
+		cfg.Servers = append(cfg.Servers, broken)
+	}
+	// The working server's name is unknown at first, then has a wrong address, and then the right one as well.
+	var lookups atomic.Int32
+	cfg.Wait = time.Minute
+	cfg.LookupHost = func(ctx context.Context, host string) ([]string, error) {
+		if host != "moved" {
+			return lookup(ctx, host)
+		}
+		switch lookups.Add(1) {
+		case 1:
+			return lookup(ctx, "gone")
+		case 2:
+			return []string{"::1"}, nil
+		}
+		return []string{"::1", "127.0.0.1"}, nil
+	}
+	c, err := zkconn.Dial(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, changed, err := c.ChildrenW("/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.Kill()
+	<-changed
+	if _, _, err := c.Get("/"); !errors.Is(err, zkconn.ErrLost) {
+		t.Errorf("Get after the server's crash returned %v, want ErrLost", err)
+	}
+}
