@@ -143,7 +143,7 @@ func askMesos(ctx context.Context, m mesosutil.Master, frameworkID string) (bool
 		}
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
-		if hosts, err = d.Detect(ctx, nil); err != nil {
+		if hosts, err = d.Leader(ctx); err != nil {
 			return false, err
 		}
 	}

@@ -131,3 +131,19 @@ func sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// Read calls read with a new session. If that is lost, it starts over with another, at most twice.
+func Read[T any](ctx context.Context, cfg Config, read func(*Conn) (T, error)) (result T, err error) {
+	for range 3 {
+		var c *Conn
+		if c, err = Dial(ctx, cfg); err != nil {
+			break
+		}
+		result, err = read(c)
+		c.Close()
+		if !errors.Is(err, ErrLost) {
+			break
+		}
+	}
+	return result, err
+}

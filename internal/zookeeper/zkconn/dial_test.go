@@ -123,3 +123,22 @@ func TestOneRealServerAmongBrokenOnesIsEnough(t *testing.T) {
 		t.Errorf("Get after the server's crash returned %v, want ErrLost", err)
 	}
 }
+
+func TestReadStartsOverWhenARealServerCrashes(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	calls := 0
+	names, err := zkconn.Read(t.Context(), zkconn.Config{Servers: []string{server.Addr()}}, func(c *zkconn.Conn) ([]string, error) {
+		if calls++; calls == 1 {
+			server.Kill()
+			if err := server.Restart(t.Context()); err != nil {
+				return nil, err
+			}
+		}
+		names, _, err := c.Children("/")
+		return names, err
+	})
+	if err != nil || len(names) != 1 || calls != 2 {
+		t.Errorf("Read = %v, %v after %d calls, want [zookeeper] after 2", names, err, calls)
+	}
+}

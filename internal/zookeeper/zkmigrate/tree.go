@@ -81,11 +81,11 @@ const reads = 32
 
 // read fetches a tree. It fails with ErrNoTree, ctx.Err() or an error from zkconn.
 func read(ctx context.Context, s Source, progress func(done, total int)) (*Tree, error) {
-	conn, err := zkconn.Dial(ctx, zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password})
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
+	cfg := zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password}
+	return zkconn.Read(ctx, cfg, func(conn *zkconn.Conn) (*Tree, error) { return readTree(conn, s, progress) })
+}
+
+func readTree(conn *zkconn.Conn, s Source, progress func(done, total int)) (*Tree, error) {
 	t := new(Tree)
 	if _, _, err := conn.Children(s.Dir); errors.Is(err, zkconn.ErrNoNode) {
 		return nil, fmt.Errorf("%w: %s; is this the dispatcher's spark.deploy.zookeeper.dir?", ErrNoTree, s.Dir)
