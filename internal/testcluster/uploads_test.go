@@ -341,6 +341,20 @@ func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
 	})
 }
 
+func TestUnreadableCopyIsReplaced(t *testing.T) {
+	c := testcluster.New(t, testcluster.Options{})
+	n := c.Others(c.Ready())[0]
+	jobFile.upload(c)
+	awaitStored(c, jobFile.hash(), 1)
+	broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
+	c.Do(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
+	c.Do(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
+	c.Until("the copy is whole", func() bool {
+		b, err := os.ReadFile(jobFile.path(n))
+		return err == nil && bytes.HasSuffix(b, []byte(jobFile))
+	})
+}
+
 func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
 	conf := map[string]string{}
 	c := testcluster.New(t, testcluster.Options{Conf: conf})

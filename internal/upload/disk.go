@@ -38,13 +38,15 @@ type disk struct {
 	incoming map[*incoming]int64  // the bytes that each has yet to write
 	held     map[string]time.Time // until when a file stays even without a record
 	outdated map[string]bool      // files that are not encrypted with the current key
+	// unreadable files don't count as copies. They stay until they are replaced, because the error may pass.
+	unreadable map[string]bool
 }
 
 // openDisk deletes the partial files that a crash has left, and finds those that need the current key.
 func openDisk(cfg Config, keys sidecar.Keys) (*disk, error) {
 	d := &disk{
 		dir: cfg.Dir, keys: keys, minFree: cfg.Limits.MinFree, now: cfg.Clock, logger: cfg.Logger,
-		incoming: map[*incoming]int64{}, held: map[string]time.Time{}, outdated: map[string]bool{},
+		incoming: map[*incoming]int64{}, held: map[string]time.Time{}, outdated: map[string]bool{}, unreadable: map[string]bool{},
 	}
 	entries, err := d.entries()
 	for _, e := range entries {
@@ -90,7 +92,19 @@ func (d *disk) has(hash string) bool {
 	return err == nil
 }
 
-// needs reports whether a file is absent or outdated, and not on its way.
+func (d *disk) isUnreadable(hash string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.unreadable[hash]
+}
+
+// forget drops what is known about a copy that is deleted or replaced. The caller holds mu.
+func (d *disk) forget(hash string) {
+	delete(d.outdated, hash)
+	delete(d.unreadable, hash)
+}
+
+// needs reports whether a file is absent, outdated or unreadable, and not on its way.
 func (d *disk) needs(hash string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -99,7 +113,7 @@ func (d *disk) needs(hash string) bool {
 			return false
 		}
 	}
-	return d.outdated[hash] || !d.has(hash)
+	return d.outdated[hash] || d.unreadable[hash] || !d.has(hash)
 }
 
 func (d *disk) countOutdated() int {
@@ -143,7 +157,7 @@ func (d *disk) remove(hashes []string, at time.Time) (err error) {
 	maps.DeleteFunc(d.held, func(_ string, until time.Time) bool { return until.Before(at) })
 	for _, hash := range hashes {
 		if _, held := d.held[hash]; !held {
-			delete(d.outdated, hash)
+			d.forget(hash)
 			err = errors.Join(err, os.Remove(d.path(hash)))
 		}
 	}
@@ -202,16 +216,21 @@ func (f *localFile) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// failed deletes the file if err means that its contents are wrong.
+// failed deletes the file if err means that its contents are wrong, and marks it if the disk cannot read it.
 func (f *localFile) failed(err error) error {
-	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*raftstore.KeyError)) {
-		return err
-	}
-	d, path := f.disk, f.disk.path(f.info.Name())
+	d, hash, path := f.disk, f.info.Name(), f.disk.path(f.info.Name())
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now, statErr := os.Stat(path); statErr == nil && os.SameFile(now, f.info) {
-		delete(d.outdated, f.info.Name())
+	now, statErr := os.Stat(path)
+	current := statErr == nil && os.SameFile(now, f.info)
+	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*raftstore.KeyError)) {
+		if errno, ok := errors.AsType[syscall.Errno](err); ok && !errno.Temporary() && current {
+			d.unreadable[hash] = true
+		}
+		return err
+	}
+	if current {
+		d.forget(hash)
 		d.logger.Error("an uploaded file is damaged, and will be fetched from another node", "path", path, "error", errors.Join(err, os.Remove(path)))
 	}
 	return fmt.Errorf("%s is damaged: %w", path, err)

@@ -70,7 +70,7 @@ func (in *incoming) store(r io.Reader, hold time.Duration) error {
 	d.hold(hold, in.hash)
 	d.mu.Lock()
 	if err = os.Rename(f.Name(), d.path(in.hash)); err == nil {
-		delete(d.outdated, in.hash)
+		d.forget(in.hash)
 	}
 	d.mu.Unlock()
 	return errors.Join(err, durable.SyncDir(d.dir), durable.SyncDir(filepath.Dir(d.dir)))

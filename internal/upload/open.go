@@ -36,22 +36,34 @@ func (s *Store) open(ctx context.Context, f fsm.File) (io.ReadCloser, error) {
 	if !ref.ValidSHA256(f.SHA256) {
 		return nil, ErrNotFound
 	}
-	r, err := s.disk.open(f.SHA256, f.Size)
-	if err == nil {
-		return r, nil
+	members := slices.DeleteFunc(s.cfg.Log.Status().Members, func(m raftstore.Member) bool { return m.ID == s.cfg.NodeID })
+	slices.SortFunc(members, func(a, b raftstore.Member) int { return b.LastContact.Compare(a.LastContact) })
+	own := 0
+	if s.disk.isUnreadable(f.SHA256) { // it may fail halfway, so it is the last resort
+		own = len(members)
 	}
-	reasons := []string{s.cfg.NodeID + ": " + err.Error()}
-	others := slices.DeleteFunc(s.cfg.Log.Status().Members, func(m raftstore.Member) bool { return m.ID == s.cfg.NodeID })
-	slices.SortFunc(others, func(a, b raftstore.Member) int { return b.LastContact.Compare(a.LastContact) })
-	for _, m := range others {
-		p, _, err := s.call(ctx, m, request{Op: opGet, SHA256: f.SHA256, Size: f.Size})
+	var reasons []string
+	for _, m := range slices.Insert(members, own, raftstore.Member{ID: s.cfg.NodeID}) {
+		r, err := s.openOn(ctx, m, f)
 		if err == nil {
-			return struct {
-				io.Reader
-				io.Closer
-			}{verify(p, f.SHA256, f.Size), p}, nil
+			return r, nil
 		}
 		reasons = append(reasons, m.ID+": "+err.Error())
 	}
 	return nil, fmt.Errorf("%w (%s)", ErrUnavailable, strings.Join(reasons, "; "))
+}
+
+// openOn reads one member's copy.
+func (s *Store) openOn(ctx context.Context, m raftstore.Member, f fsm.File) (io.ReadCloser, error) {
+	if m.ID == s.cfg.NodeID {
+		return s.disk.open(f.SHA256, f.Size)
+	}
+	p, _, err := s.call(ctx, m, request{Op: opGet, SHA256: f.SHA256, Size: f.Size})
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{verify(p, f.SHA256, f.Size), p}, nil
 }

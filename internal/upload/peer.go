@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload/ref"
@@ -171,7 +172,7 @@ func (s *Store) serveList(p *peer) error {
 	if err := errors.Join(listErr, err); err != nil {
 		return p.answer(err)
 	}
-	return p.send(reply{Files: files, Room: room, Warning: s.ownWarning()})
+	return p.send(reply{Files: slices.DeleteFunc(files, s.disk.isUnreadable), Room: room, Warning: s.ownWarning()})
 }
 
 func (s *Store) serveGet(p *peer, q request) error {
