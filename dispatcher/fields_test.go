@@ -108,7 +108,7 @@ func TestEveryFieldOfAnImportedDriverIsPassedOn(t *testing.T) {
 func TestEveryFieldOfAnInvalidSubmissionIsKept(t *testing.T) {
 	describe := func(in *ImportedDriver) *launch.Description { return describeUnchecked(*in) }
 	fill.Reads(t, importedDriver, describe,
-		"ID SubmittedMs State Attempt TaskID AgentID FrameworkID LaunchedMs Retries WaitSeconds NotBeforeMs Last")
+		"Digest ID SubmittedMs State Attempt TaskID AgentID FrameworkID LaunchedMs Retries WaitSeconds NotBeforeMs Last")
 	fill.Written(t, describe(importedDriver()), "Command OverheadMiB GPUs Ports Constraints IgnoreFiles") // only a launch needs them
 }
 

@@ -40,6 +40,8 @@ type ImportedDriver struct {
 	WaitSeconds int32
 	NotBeforeMs int64 // earliest next launch of a retrying driver
 	Last        *fsm.Status
+
+	Digest string // for the ImportRecord; optional
 }
 
 // ImportOutcome is the result for one imported driver.
@@ -78,7 +80,10 @@ func (s *Service) Import(ctx context.Context, frameworkID string, in []ImportedD
 		out[i].DriverID = in[i].ID
 		cmd, warnings, err := s.importCommand(frameworkID, in[i])
 		if err != nil {
-			out[i].Err = err
+			// A driver that has been imported will run, even if the configuration has changed since.
+			if out[i].Known, _ = s.tryImport(frameworkID, in[i].ID); !out[i].Known {
+				out[i].Err = err
+			}
 			continue
 		}
 		out[i].Warnings = warnings
@@ -215,7 +220,7 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 	return &fsmpb.ImportDriver{
 		FrameworkId: frameworkID, Driver: submission, State: string(in.State),
 		Attempt: in.Attempt, TaskId: in.TaskID, AgentId: in.AgentID, AppId: in.FrameworkID, LaunchedMs: in.LaunchedMs,
-		Retries: in.Retries, WaitS: in.WaitSeconds, NotBeforeMs: in.NotBeforeMs, Last: in.Last,
+		Retries: in.Retries, WaitS: in.WaitSeconds, NotBeforeMs: in.NotBeforeMs, Last: in.Last, Digest: in.Digest,
 	}, warnings, nil
 }
 

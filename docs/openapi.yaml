@@ -1224,6 +1224,24 @@ paths:
         "500": {$ref: "#/components/responses/Error"}
         "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/admin/import/record:
+    get:
+      tags: [cluster]
+      operationId: importRecord
+      x-role: operate
+      summary: Show what the other dispatcher had stored when its drivers were imported.
+      responses:
+        "200":
+          description: The record, which outlasts the drivers.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ImportRecord"
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Error"}
+        "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/cluster/join:
     post:
       tags: [cluster]
@@ -2114,6 +2132,31 @@ components:
           type: array
           maxItems: 1000
           items: {$ref: "#/components/schemas/ImportDriver"}
+        leftOut:
+          type: object
+          description: Drivers that are only recorded, not imported.
+          additionalProperties: false
+          properties:
+            digests: {type: object, maxProperties: 1000, additionalProperties: {type: string, maxLength: 32}, description: The keys are driver IDs.}
+            last: {type: boolean, description: Every stored driver has now been imported or left out.}
+    ImportRecord:
+      type: object
+      required: [supported, whole, retainsAllDrivers, entries]
+      properties:
+        supported: {type: boolean, description: Whether all members can keep a record.}
+        whole: {type: boolean, description: Whether every stored driver has an entry.}
+        retainsAllDrivers: {type: boolean, description: Whether the cluster has never forgotten a driver.}
+        entries:
+          type: array
+          items:
+            type: object
+            required: [id]
+            properties:
+              id: {type: string}
+              state: {type: string}
+              attempt: {type: integer}
+              digest: {type: string}
+              leftOut: {type: boolean}
     ImportDriver:
       type: object
       required: [id, submission, state]
@@ -2144,6 +2187,7 @@ components:
         retries: {type: integer, description: The number of consecutive failed attempts.}
         waitSeconds: {type: integer}
         notBeforeMs: {type: integer, format: int64}
+        digest: {type: string, maxLength: 32, description: Identifies what the other dispatcher has stored. It is kept in the record of the import.}
         last:
           type: object
           description: The latest task status, with the numeric enum values from mesos.proto.

@@ -28,6 +28,11 @@ func applyImportDriver(t *txn, c *fsmpb.ImportDriver) *fsmpb.Result {
 // applyImportDrivers imports each driver separately, so that a refused one
 // doesn't block those after it.
 func applyImportDrivers(t *txn, c *fsmpb.ImportDrivers) *fsmpb.Result {
+	if c.LeftOut != nil && t.set >= commandset.ImportRecordSince {
+		if r := t.recordLeftOut(c.LeftOut); Code(r.Code).Refused() {
+			return r
+		}
+	}
 	r := ok()
 	for _, d := range c.Drivers {
 		code, message := t.importDriver(d)
@@ -43,16 +48,23 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 	if why := invalidImport(c); why != "" {
 		return CodeMalformed, why
 	}
+	if t.set >= commandset.ImportRecordSince && len(c.Digest) > maxImportDigest {
+		return CodeMalformed, "digest is too long"
+	}
 	fw := t.scalars.framework
 	if fw.ID != "" && fw.ID != c.FrameworkId {
 		return CodeFrameworkID, fmt.Sprintf("framework %s is committed; %s is another one", fw.ID, c.FrameworkId)
 	}
 	if _, known := t.records.driver(c.Driver.DriverId); known {
+		t.recordImport(importEntry(c)) // the import may have begun before an upgrade
 		return CodeUnchanged, ""
 	}
 	if fw.State != FrameworkNew {
 		return CodeConflict, fmt.Sprintf("driver %s is not known here and is not taken over: the framework is %s, "+
 			"and since its first subscription the driver may have ended and been forgotten", c.Driver.DriverId, fw.State)
+	}
+	if e, found := t.records.imports.Get(c.Driver.DriverId); found && !e.LeftOut && fw.ID != "" {
+		return CodeUnchanged, "" // it was killed and forgotten during the import
 	}
 	if fw.ID == "" {
 		if t.records.bySeq.Len() > 0 || t.scalars.nextFinish > 1 {
@@ -64,6 +76,7 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 	d := t.imported(c)
 	t.scalars.nextSeq++
 	t.addDriver(d, EventImport, c.TaskId)
+	t.recordImport(importEntry(c))
 	return CodeOK, ""
 }
 

@@ -4,6 +4,8 @@ import (
 	"strconv"
 
 	"github.com/tidwall/btree"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
 // trees holds the records and their indexes. The trees are copy-on-write:
@@ -40,6 +42,8 @@ type trees struct {
 
 	files     orderedMap[string, File]      // see fileKey
 	fileUsage orderedMap[string, fileUsage] // of each user and of the cluster
+
+	imports orderedMap[string, *fsmpb.ImportEntry] // by driver id
 
 	// Only Apply uses these, so a copy has none.
 	backlog   memo[uint64, *backlog]
@@ -80,6 +84,8 @@ func newTrees() trees {
 		files:     btree.NewMap[string, File](treeDegree),
 		fileUsage: btree.NewMap[string, fileUsage](treeDegree),
 
+		imports: btree.NewMap[string, *fsmpb.ImportEntry](treeDegree),
+
 		apps:      btree.NewMap[string, *App](treeDegree),
 		executors: btree.NewMap[string, *Executor](treeDegree),
 		live:      btree.NewMap[string, *Executor](treeDegree),
@@ -95,7 +101,7 @@ func (t *trees) copy() trees {
 		schedules: asMap(t.schedules).IsoCopy(), blocked: copyCounted(t.blocked), endedRuns: asMap(t.endedRuns).IsoCopy(),
 		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: countMap(asMap(t.quotas.orderedMap).IsoCopy()),
 		usage: copyCounted(t.usage), groups: copyCounted(t.groups), grouped: copyCounted(t.grouped), jobs: asSet(t.jobs).IsoCopy(),
-		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(),
+		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
 		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(), live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
 	}
 }

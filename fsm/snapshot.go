@@ -65,6 +65,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 
 func (v *View) write(w io.Writer) error {
 	out := recordWriter{w: w}
+	imports, _ := v.ImportRecord()
 	out.put(&fsmpb.Header{
 		Magic: snapshotMagic, Version: SnapshotVersion, Index: v.scalars.index,
 		NextSeq: v.scalars.nextSeq, NextFinishSeq: v.scalars.nextFinish, NextChange: v.scalars.nextChange, TimeMs: v.scalars.timeMs, ClockMs: v.scalars.clockMs,
@@ -77,6 +78,7 @@ func (v *View) write(w io.Writer) error {
 		Schedules: uint64(v.records.schedules.Len()), Quotas: uint64(v.records.quotas.Len()),
 		Apps: uint64(v.records.apps.Len()), Executors: uint64(v.records.executors.Len()), NextAppSeq: v.scalars.nextAppSeq,
 		FromArchive: v.scalars.fromArchive, CommandSet: v.scalars.set, Files: filesToPB(v), Claims: v.scalars.claims,
+		Imports: imports, ImportWhole: v.scalars.importWhole,
 	})
 	specs := make(runSpecs)
 	v.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
@@ -191,6 +193,9 @@ func readSnapshot(r *summingReader) (*State, error) {
 	}
 	tx := &txn{State: New()}
 	tx.scalars = scalarsFromPB(&h)
+	for _, e := range h.Imports {
+		tx.records.imports.Set(e.Id, e)
+	}
 	for _, f := range h.Files {
 		tx.records.setFile(fileFromPB(f))
 	}
@@ -276,7 +281,7 @@ func scalarsFromPB(h *fsmpb.Header) scalars {
 	s.index, s.timeMs, s.clockMs = h.Index, h.TimeMs, h.ClockMs
 	s.nextSeq, s.nextFinish, s.nextChange = h.NextSeq, h.NextFinishSeq, h.NextChange
 	s.nextAppSeq, s.fromArchive, s.set = max(h.NextAppSeq, 1), h.FromArchive, h.CommandSet
-	s.claims = h.Claims
+	s.claims, s.importWhole = h.Claims, h.ImportWhole
 	if h.Policy != nil {
 		s.policy = h.Policy
 	}

@@ -55,6 +55,8 @@ type scalars struct {
 	framework  Framework
 	journal    []*ClusterEvent // latest last; never changed in place
 	claims     []*Claim        // never changed in place
+	// importWhole means that the importer has named all drivers that it left out.
+	importWhole bool
 	// fromArchive is only set in what PrepareRestore returns.
 	fromArchive bool
 }

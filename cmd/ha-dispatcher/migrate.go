@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -27,6 +26,7 @@ type migrateFlags struct {
 	mesos      string
 	quarantine string
 	dryRun     bool
+	rollback   bool
 	force      bool
 }
 
@@ -40,7 +40,8 @@ into a new cluster, whose nodes run with
 --conf spark.mesos.dispatcher.awaitMigration=true. ZooKeeper is not changed.
 
 Stop the old dispatcher first; its drivers keep running. --dry-run shows what would happen.
-You can safely run the command again. See docs/migration.md.`,
+You can safely run the command again: it fails if the old dispatcher has been at work since.
+To go back with --rollback, follow the steps in docs/migration.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context()) },
 	}
@@ -51,6 +52,7 @@ You can safely run the command again. See docs/migration.md.`,
 	fl.StringVar(&f.mesos, "mesos", "", "Mesos master, as for serve --master; the command asks it whether the old dispatcher is still connected")
 	fl.StringVar(&f.quarantine, "quarantine", "", "skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
+	fl.BoolVar(&f.rollback, "rollback", false, "print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
 	return c
 }
@@ -63,10 +65,7 @@ func (f *migrateFlags) run(ctx context.Context) error {
 	if err != nil {
 		return usageError("--from-zookeeper: %v", err)
 	}
-	o := zkmigrate.Options{Source: source, DryRun: f.dryRun, Force: f.force, Partial: f.quarantine != "", Progress: progressTo(os.Stderr)}
-	if f.quarantine != "" {
-		o.Quarantined = f.keep
-	}
+	o := zkmigrate.Options{Source: source, DryRun: f.dryRun, Force: f.force, Quarantine: f.quarantine, Progress: progressTo(os.Stderr)}
 	if f.mesos != "" {
 		master, err := mesosutil.ParseMaster(f.mesos)
 		if err != nil {
@@ -75,6 +74,9 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		o.Connected = func(ctx context.Context, id string) (bool, error) { return askMesos(ctx, master, id) }
 	}
 	return withClient(&f.client, func(cl *client.Client) error {
+		if f.rollback {
+			return f.printRollback(ctx, o, cl)
+		}
 		report, err := zkmigrate.Run(ctx, o, cl)
 		print := func() error { return report.WriteText(os.Stdout) }
 		if f.client.json {
@@ -108,19 +110,16 @@ func progressTo(w io.Writer) func(step string, done, total int) {
 	}
 }
 
-// keep saves the drivers that are left out. It never overwrites a file, which
-// may be the only record of an earlier run.
-func (f *migrateFlags) keep(q []zkmigrate.Quarantined) error {
-	raw, err := json.MarshalIndent(q, "", "  ")
+// printRollback keeps standard output free of anything that zkCli.sh should not read.
+func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, cl *client.Client) error {
+	r, err := zkmigrate.PlanRollback(ctx, o, cl)
 	if err != nil {
 		return err
 	}
-	file, err := os.OpenFile(f.quarantine, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+	if f.client.json {
+		return errors.Join(printJSON(os.Stdout, r), r.WriteNotes(os.Stderr))
 	}
-	_, err = file.Write(append(raw, '\n'))
-	return errors.Join(err, file.Sync(), file.Close())
+	return errors.Join(r.WriteCommands(os.Stdout), r.WriteNotes(os.Stderr))
 }
 
 func askMesos(ctx context.Context, m mesosutil.Master, frameworkID string) (bool, error) {

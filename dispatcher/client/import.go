@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -25,4 +26,18 @@ func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportRe
 	}
 	out := new(api.ImportResponse)
 	return out, a.decode(out)
+}
+
+// ImportRecord returns what the other dispatcher had stored when its drivers were imported. For a node that is too
+// old to know, the record is empty and not Supported.
+func (c *Client) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
+	out := new(api.ImportRecord)
+	err := c.get(ctx, "/v1/admin/import/record", out)
+	if refused := new(APIError); errors.As(err, &refused) {
+		switch refused.Status {
+		case http.StatusBadRequest, http.StatusNotFound, http.StatusNotImplemented:
+			return out, nil
+		}
+	}
+	return out, err
 }

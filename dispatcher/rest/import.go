@@ -28,6 +28,10 @@ func (x *exchange) importDrivers() {
 		return
 	}
 	q, f := x.readImport()
+	var recorder importRecorder
+	if f == nil && q.LeftOut != nil {
+		recorder, f = x.s.service.importRecorder.get()
+	}
 	if f == nil {
 		f = x.admit()
 	}
@@ -51,6 +55,12 @@ func (x *exchange) importDrivers() {
 		refused = refused || o.Err != nil
 		out.Drivers = append(out.Drivers, importOutcome(o))
 	}
+	if recorder != nil && !q.DryRun {
+		if err := recorder.RecordLeftOut(x.r.Context(), q.FrameworkID, *q.LeftOut); err != nil {
+			x.failImport(err)
+			return
+		}
+	}
 	if q.Complete && !q.DryRun && !refused {
 		if err := importer.CompleteImport(x.r.Context(), q.FrameworkID); err != nil {
 			x.failImport(err)
@@ -59,6 +69,24 @@ func (x *exchange) importDrivers() {
 		out.Complete = true
 	}
 	x.replyJSON(out)
+}
+
+// importRecord handles GET /v1/admin/import/record.
+func (x *exchange) importRecord() {
+	recorder, f := x.s.service.importRecorder.get()
+	if f == nil {
+		f = x.admit()
+	}
+	if f != nil {
+		x.fail(f)
+		return
+	}
+	record, err := recorder.ImportRecord(x.r.Context())
+	if err != nil {
+		x.failWith(err)
+		return
+	}
+	x.replyJSON(record)
 }
 
 // failImport reports a framework other than the cluster's as a conflict.
@@ -88,6 +116,8 @@ func (x *exchange) readImport() (*api.ImportRequest, *failure) {
 		return nil, badRequest("the body contains more than one value")
 	case q.FrameworkID == "":
 		return nil, badRequest("'frameworkId' is missing")
+	case q.LeftOut != nil && len(q.LeftOut.Digests) > api.MaxImport:
+		return nil, badRequest("%d drivers are left out; the limit per request is %d", len(q.LeftOut.Digests), api.MaxImport)
 	case len(q.Drivers) > api.MaxImport:
 		return nil, badRequest("%d drivers; the limit per request is %d", len(q.Drivers), api.MaxImport)
 	}
@@ -104,7 +134,7 @@ func imported(d *api.ImportDriver) dispatcher.ImportedDriver {
 		},
 		Cores: d.Cores, MemoryMiB: d.MemoryMiB, Supervise: d.Supervise, State: fsm.DriverState(d.State),
 		Attempt: d.Attempt, TaskID: d.TaskID, AgentID: d.AgentID, FrameworkID: d.FrameworkID, LaunchedMs: d.LaunchedMs,
-		Retries: d.Retries, WaitSeconds: d.WaitSeconds, NotBeforeMs: d.NotBeforeMs,
+		Retries: d.Retries, WaitSeconds: d.WaitSeconds, NotBeforeMs: d.NotBeforeMs, Digest: d.Digest,
 	}
 	if l := d.Last; l != nil {
 		out.Last = &fsm.Status{

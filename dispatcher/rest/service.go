@@ -26,6 +26,7 @@ type service struct {
 	verifier          optional[Verifier]
 	replacer          optional[replacer]
 	importer          optional[Importer]
+	importRecorder    optional[importRecorder]
 	quotas            optional[Quotas]
 	tokens            optional[Tokens]
 	schedules         optional[Schedules]
@@ -48,6 +49,7 @@ func newService(d Dispatcher) *service {
 		verifier:          orUnsupported[Verifier](d, "This node cannot compare states."),
 		replacer:          orUnsupported[replacer](d, "This node cannot replace drivers."),
 		importer:          orUnsupported[Importer](d, "This node does not support imports."),
+		importRecorder:    orUnsupported[importRecorder](d, "This node keeps no record of imports."),
 		quotas:            orUnsupported[Quotas](d, "This node does not support quotas."),
 		tokens:            orUnsupported[Tokens](d, "This node does not support cluster tokens."),
 		schedules:         orUnsupported[Schedules](d, "This node does not support schedules."),
@@ -77,6 +79,10 @@ type (
 		// Replace is Submit, but the new driver takes the place of those with its name.
 		Replace(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error)
 	}
+	importRecorder interface {
+		ImportRecord(ctx context.Context) (*api.ImportRecord, error)
+		RecordLeftOut(ctx context.Context, frameworkID string, in api.ImportLeftOut) error
+	}
 	scheduleEditor interface {
 		DiffSchedule(ctx context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission) (*api.ScheduleDiff, error)
 		GiveSchedule(ctx context.Context, name, owner string, r dispatcher.Request) error
@@ -98,6 +104,7 @@ var (
 	_ userDryRunner     = (*dispatcher.Service)(nil)
 	_ onceResubmitter   = (*dispatcher.Service)(nil)
 	_ replacer          = (*dispatcher.Service)(nil)
+	_ importRecorder    = (*dispatcher.Service)(nil)
 	_ scheduleEditor    = (*dispatcher.Service)(nil)
 	_ runController     = (*dispatcher.Service)(nil)
 	_ pausedBackfiller  = (*dispatcher.Service)(nil)

@@ -92,6 +92,10 @@ func (l *leadership) session(ctx context.Context) {
 	}
 	e.setStatus(Status{Leading: true, Err: err})
 	log := e.cfg.Logger
+	if errors.Is(err, scheduler.ErrFailedOver) {
+		log = log.With("possible_cause", "a delayed older subscription, or Spark's dispatcher was restarted after a migration: "+
+			"if so, stop it and repeat 'ha-dispatcher migrate' to find the submissions that it has accepted")
+	}
 	switch {
 	case errors.Is(err, errTornDown):
 		err = l.recordEnd(ctx, fsm.FrameworkTearDown, "")
@@ -102,7 +106,7 @@ func (l *leadership) session(ctx context.Context) {
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
 	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
-		log.Warn("a delayed older subscription has taken over the framework; taking it back")
+		log.Warn("another scheduler has taken over the framework; taking it back")
 	case isLogError(err):
 		// The next session rereads the state. If leadership was lost, ctx is about to be canceled.
 		log.Warn("resubscribing after a failed write to the log", "error", err)

@@ -13,6 +13,8 @@ type ImportRequest struct {
 	// imports.
 	Complete bool           `json:"complete,omitempty"`
 	Drivers  []ImportDriver `json:"drivers,omitempty"`
+	// LeftOut may only be set if the ImportRecord is Supported.
+	LeftOut *ImportLeftOut `json:"leftOut,omitempty"`
 }
 
 // MaxImport is the maximum number of drivers per request.
@@ -41,6 +43,10 @@ type ImportDriver struct {
 	WaitSeconds int32         `json:"waitSeconds,omitempty"`
 	NotBeforeMs int64         `json:"notBeforeMs,omitempty"` // earliest next launch
 	Last        *ImportStatus `json:"last,omitempty"`
+
+	// Digest identifies what the other dispatcher has stored, in up to 32 bytes. It may only be set if the
+	// ImportRecord is Supported.
+	Digest string `json:"digest,omitempty"`
 }
 
 // ImportSubmission is the original submission.
@@ -87,4 +93,28 @@ type ImportResponse struct {
 	FrameworkID string          `json:"frameworkId"`
 	Complete    bool            `json:"complete"`
 	Drivers     []ImportOutcome `json:"drivers"`
+}
+
+// ImportLeftOut lists drivers that the other dispatcher has stored, but that are not imported.
+type ImportLeftOut struct {
+	Digests map[string]string `json:"digests,omitempty"` // by driver id; at most MaxImport
+	// Last means that every stored driver has now been either imported or listed.
+	Last bool `json:"last,omitempty"`
+}
+
+// ImportRecord is what the other dispatcher had stored when its drivers were imported: GET /v1/admin/import/record.
+type ImportRecord struct {
+	Supported         bool          `json:"supported"`         // all members can keep a record
+	Whole             bool          `json:"whole"`             // every stored driver has an entry
+	RetainsAllDrivers bool          `json:"retainsAllDrivers"` // the cluster has never forgotten a driver
+	Entries           []ImportEntry `json:"entries"`
+}
+
+// ImportEntry has the values of an ImportDriver. A driver that was left out has no State or Attempt.
+type ImportEntry struct {
+	ID      string `json:"id"`
+	State   string `json:"state,omitempty"`
+	Attempt uint32 `json:"attempt,omitempty"`
+	Digest  string `json:"digest,omitempty"`
+	LeftOut bool   `json:"leftOut,omitempty"`
 }

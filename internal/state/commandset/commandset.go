@@ -74,6 +74,8 @@ const (
 	ProgramsSince = 8
 	// ReplaceSince: a submission can replace the drivers that have its name.
 	ReplaceSince = 8
+	// ImportRecordSince: the state records what another dispatcher had stored when its drivers were imported.
+	ImportRecordSince = 8
 	// UploadsSince: drivers and schedules can refer to uploaded files.
 	UploadsSince = 8
 	// GuaranteesSince: a queue can have a guarantee.

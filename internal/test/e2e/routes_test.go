@@ -107,6 +107,7 @@ var exposures = map[string]exposure{
 	"rest POST /v1/cluster/reset-framework":               forOperate,
 	"rest POST /v1/cluster/restore":                       forOperate,
 	"rest GET /v1/cluster/snapshot":                       wholeState,
+	"rest GET /v1/admin/import/record":                    forOperate,
 	"rest POST /v1/admin/import":                          forOperate,
 	"rest GET /v1/tokens":                                 forOperate,
 	"rest POST /v1/tokens":                                forOperate,

@@ -16,6 +16,7 @@ import (
 // killing is a cluster whose leader crashes during an import. The caller never
 // learns the outcome.
 type killing struct {
+	Target  // only Cluster and Import are called
 	t       *testcluster.Cluster
 	tb      testing.TB
 	kills   int // remaining

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
 	"os"
 	"path"
@@ -244,6 +245,12 @@ func lines(all []Line) (ids []string) {
 type memory struct{ batches []int }
 
 func (m *memory) Cluster(context.Context) (*api.Cluster, error) { return &api.Cluster{}, nil }
+func (m *memory) ImportRecord(context.Context) (*api.ImportRecord, error) {
+	return &api.ImportRecord{}, nil
+}
+func (m *memory) Drivers(context.Context, client.ListOptions) iter.Seq2[api.Summary, error] {
+	return func(func(api.Summary, error) bool) {}
+}
 func (m *memory) Import(_ context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
 	m.batches = append(m.batches, len(r.Drivers))
 	if raw, _ := json.Marshal(r); len(raw) > batchBytes+batchBytes/2 {

@@ -23,6 +23,8 @@ type Plan struct {
 	Quarantine []Quarantined
 	// Notes describe contradictions in the tree.
 	Notes []string
+
+	paths map[string][]string // of each driver's nodes, starting with the one that counts
 }
 
 // Quarantined is a driver that cannot be taken over.
@@ -46,7 +48,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the framework id in %s cannot be read: %w", t.FrameworkID.Path, err)
 	}
-	p := &Plan{FrameworkID: id}
+	p := &Plan{FrameworkID: id, paths: make(map[string][]string)}
 	taken := make(map[string]string)
 	// A crash between two writes leaves a driver in two lists. The list that says that it may have run takes
 	// precedence, because a driver must not run twice.
@@ -60,6 +62,7 @@ func MakePlan(t *Tree) (*Plan, error) {
 		{t.Queued, decodeQueued, dirQueue},
 	} {
 		for _, n := range part.nodes {
+			p.paths[n.ID] = append(p.paths[n.ID], n.Path)
 			if where, twice := taken[n.ID]; twice {
 				p.Notes = append(p.Notes, fmt.Sprintf("%s is in both %s and %s; using the first", n.ID, where, part.name))
 				continue

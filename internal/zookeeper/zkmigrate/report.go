@@ -26,6 +26,8 @@ type Report struct {
 	// Gone are drivers that are unknown to a cluster that took over earlier: they have since ended and been
 	// removed, or were left out at the time.
 	Gone []Line `json:"gone,omitempty"`
+	// Differences are the reason for ErrDiverged.
+	Differences []Difference `json:"differences,omitempty"`
 	// Refused are drivers that were accepted in the dry run but refused in the
 	// import.
 	Refused  []Line   `json:"refused,omitempty"`
@@ -111,6 +113,12 @@ func (r *Report) WriteText(w io.Writer) error {
 	list("already there", r.Known)
 	list("unknown to the cluster: ended and forgotten, or left out", r.Gone)
 	list("refused", r.Refused)
+	if len(r.Differences) > 0 {
+		fmt.Fprintf(&b, "\ndifferent in ZooKeeper since the import: %d\n", len(r.Differences))
+		for _, d := range r.Differences {
+			fmt.Fprintf(&b, "  %s\n", d)
+		}
+	}
 	if len(r.Quarantine) > 0 {
 		fmt.Fprintf(&b, "\ncannot be taken over: %d\n", len(r.Quarantine))
 		for _, q := range r.Quarantine {

@@ -6,10 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
 // Errors of Run. Unless an import was interrupted, the cluster has not changed.
@@ -17,7 +18,7 @@ var (
 	// ErrAlive means that the old dispatcher is still running.
 	ErrAlive = errors.New("the old dispatcher is alive; stop it first")
 	// ErrQuarantine means that some drivers cannot be taken over, and
-	// Options.Partial is not set.
+	// Options.Quarantine is not set.
 	ErrQuarantine = errors.New("some drivers cannot be taken over")
 	// ErrInUse means that the cluster is not a new one.
 	ErrInUse = errors.New("the cluster is in use and cannot take over drivers")
@@ -27,14 +28,16 @@ var (
 type Target interface {
 	Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error)
 	Cluster(ctx context.Context) (*api.Cluster, error)
+	ImportRecord(ctx context.Context) (*api.ImportRecord, error)
+	Drivers(ctx context.Context, o client.ListOptions) iter.Seq2[api.Summary, error]
 }
 
 // Options configure Run.
 type Options struct {
 	Source Source
 	DryRun bool
-	// Partial continues without the drivers that cannot be taken over.
-	Partial bool
+	// Quarantine is the file for the drivers that cannot be taken over. If it is set, Run continues without them.
+	Quarantine string
 	// Force continues even if the old dispatcher seems to be running.
 	Force bool
 	// Watch is how long the tree must remain unchanged. Default 3 s.
@@ -42,9 +45,6 @@ type Options struct {
 	// Connected asks Mesos whether a scheduler is connected with this framework
 	// id; nil skips the check.
 	Connected func(ctx context.Context, frameworkID string) (bool, error)
-	// Quarantined receives the drivers that are left out, before the import is
-	// completed without them; an error stops the import.
-	Quarantined func([]Quarantined) error
 	// Progress reports how many drivers a step has processed. Calls do not
 	// overlap. The first call has done = 0 if the step starts with a wait.
 	// Optional.
@@ -74,7 +74,11 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		return r, err
 	}
 	r.begin(plan)
-	if r.Already, err = checkTarget(ctx, target, plan.FrameworkID); err != nil {
+	c, err := compare(ctx, target, plan)
+	if err != nil {
+		return r, err
+	}
+	if err := c.check(r); err != nil {
 		return r, err
 	}
 	// Once the cluster has taken over, the connected scheduler is the cluster
@@ -89,23 +93,45 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		return r, err
 	}
 	if o.DryRun || r.Already {
-		r.Complete = r.Already
 		return r, nil
 	}
-	if len(r.Quarantine) > 0 {
-		if !o.Partial {
-			return r, fmt.Errorf("%w: %d of %d; nothing was changed", ErrQuarantine, len(r.Quarantine), r.Drivers)
-		}
-		if o.Quarantined != nil {
-			if err := o.Quarantined(r.Quarantine); err != nil {
-				return r, fmt.Errorf("save the drivers that are left out: %w", err)
-			}
-		}
-	}
-	if err := send(ctx, target, plan.without(r.Quarantine), false, r, o.Progress); err != nil {
+	if err := importDrivers(ctx, o, target, c, r); err != nil {
 		return r, err
 	}
+	// A long import gives a supervisor time to restart the old dispatcher.
+	after, err := read(ctx, o.Source, func(int, int) {})
+	if err != nil {
+		return r, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+	}
+	if Changed(tree, after) {
+		if !o.Force {
+			return r, fmt.Errorf("%w: its ZooKeeper nodes changed during the import, which is incomplete", ErrAlive)
+		}
+		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed during the import; stop the old dispatcher and repeat the command to see how")
+	}
 	return r, complete(ctx, target, plan.FrameworkID, r)
+}
+
+// importDrivers imports the drivers that have passed the dry run, and saves the others.
+func importDrivers(ctx context.Context, o Options, target Target, c *comparison, r *Report) error {
+	if o.Quarantine != "" {
+		if err := saveQuarantine(o.Quarantine, c, r); err != nil {
+			return fmt.Errorf("save the drivers that are left out: %w", err)
+		}
+	} else if len(r.Quarantine) > 0 {
+		return fmt.Errorf("%w: %d of %d; nothing was changed", ErrQuarantine, len(r.Quarantine), r.Drivers)
+	}
+	p := c.plan.without(r.Quarantine)
+	if !c.record.Supported {
+		return send(ctx, target, p, false, r, o.Progress)
+	}
+	for i := range p.Drivers {
+		p.Drivers[i].Digest = c.now[p.Drivers[i].ID].digest
+	}
+	if err := send(ctx, target, p, false, r, o.Progress); err != nil {
+		return err
+	}
+	return recordLeftOut(ctx, target, p.FrameworkID, r.Quarantine)
 }
 
 // readSettled reads the tree twice and interprets a difference as a running
@@ -152,23 +178,6 @@ func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) er
 		return nil
 	}
 	return err
-}
-
-// checkTarget rejects a cluster that has a different framework, before anything is sent. It reports whether the
-// cluster has already taken over from this dispatcher.
-func checkTarget(ctx context.Context, target Target, frameworkID string) (already bool, err error) {
-	c, err := target.Cluster(ctx)
-	if err != nil {
-		return false, err
-	}
-	switch c.Framework.ID {
-	case "":
-		return false, nil
-	case frameworkID:
-		return c.Framework.State != string(fsm.FrameworkNew), nil
-	}
-	return false, fmt.Errorf("%w: its framework is %s, that of the old dispatcher %s. Start a new cluster with empty data directories and "+
-		"--conf spark.mesos.dispatcher.awaitMigration=true on every node", ErrInUse, c.Framework.ID, frameworkID)
 }
 
 // Batches stay below the size limit of a request.

@@ -3,6 +3,7 @@ package zkmigrate
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -106,6 +107,14 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	})
 }
 
+func quarantineIn(t *testing.T, file string) (all []Quarantined) {
+	t.Helper()
+	raw, err := os.ReadFile(file)
+	must(t, err)
+	must(t, json.Unmarshal(raw, &all))
+	return all
+}
+
 func textOf(t *testing.T, r *Report) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -159,19 +168,17 @@ func TestDriversThatCannotBeTakenOverStopARealMigrationUnlessAllowed(t *testing.
 	if text := textOf(t, r); !strings.Contains(text, "driver-bad  the node cannot be read") || !strings.Contains(text, "has not taken over") {
 		t.Errorf("want the report to say that driver-bad cannot be read and that the cluster has not taken over, got:\n%s", text)
 	}
-	o.Partial = true
-	full := errors.New("no space")
-	o.Quarantined = func([]Quarantined) error { return full }
+	o.Quarantine = filepath.Join(t.TempDir(), "missing", "left.json")
 	r, err = Run(t.Context(), o, c)
-	if !errors.Is(err, full) || r.Complete {
-		t.Fatalf("Run = %+v, %v; want an incomplete import and the error %q", r, err, full)
+	if !errors.Is(err, os.ErrNotExist) || r.Complete {
+		t.Fatalf("Run = %+v, %v; want an incomplete import and the error %q", r, err, os.ErrNotExist)
 	}
 	if n.State().Counts() != (fsm.Counts{}) {
 		t.Fatalf("counts after the quarantine could not be saved = %+v, want no drivers", n.State().Counts())
 	}
-	var kept []Quarantined
-	o.Quarantined = func(q []Quarantined) error { kept = q; return nil }
+	o.Quarantine = filepath.Join(t.TempDir(), "left.json")
 	r, err = Run(t.Context(), o, c)
+	kept := quarantineIn(t, o.Quarantine)
 	if err != nil || !r.Complete || len(kept) != len(r.Quarantine) || len(r.Imported) != r.Drivers-len(kept) {
 		t.Fatalf("Run = %+v, %v; want a complete import of all but the %d drivers that were saved in quarantine", r, err, len(kept))
 	}

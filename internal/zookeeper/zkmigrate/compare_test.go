@@ -1,0 +1,135 @@
+package zkmigrate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+// Drivers in the sample of 3.5.1.
+const (
+	runningID = "driver-20261122141143-0001"
+	queuedID  = "driver-20261122141233-0007"
+)
+
+// unrecorded is a cluster whose nodes keep no record of imports.
+type unrecorded struct{ *client.Client }
+
+func (unrecorded) ImportRecord(context.Context) (*api.ImportRecord, error) {
+	return &api.ImportRecord{}, nil
+}
+
+func compared(t *testing.T, target Target, files map[string][]byte) *comparison {
+	t.Helper()
+	p, err := MakePlan(treeOf(files))
+	must(t, err)
+	c, err := compare(t.Context(), target, p)
+	must(t, err)
+	return c
+}
+
+// importAll does what Run does before it completes the import.
+func importAll(t *testing.T, target Target, files map[string][]byte, quarantine string) error {
+	t.Helper()
+	c, r := compared(t, target, files), new(Report)
+	o := Options{Quarantine: quarantine, Progress: func(string, int, int) {}}
+	r.begin(c.plan)
+	must(t, send(t.Context(), target, c.plan, true, r, o.Progress))
+	return importDrivers(t.Context(), o, target, c, r)
+}
+
+// editedSamples returns the sample with an unreadable node, and what may become of it.
+func editedSamples(t *testing.T) map[string]map[string][]byte {
+	t.Helper()
+	files := sample(t, "3.5.1")
+	files[dirQueue+"/bad"] = []byte("garbage")
+	all := make(map[string]map[string][]byte)
+	for _, name := range []string{"same", "ended", "launched", "accepted", "tidied"} {
+		all[name] = maps.Clone(files)
+	}
+	const late = "driver-20261122141233-0099"
+	delete(all["ended"], dirQueue+"/"+queuedID)
+	delete(all["tidied"], dirQueue+"/bad")
+	all["launched"][dirLaunched+"/"+queuedID] = bytes.ReplaceAll(files[dirLaunched+"/"+runningID], []byte(runningID), []byte(queuedID))
+	all["accepted"][dirQueue+"/"+late] = bytes.ReplaceAll(files[dirQueue+"/"+queuedID], []byte(queuedID), []byte(late))
+	return all
+}
+
+func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
+	for name, c := range map[string]struct {
+		oldCommand, oldNodes bool
+		after                map[string]string
+	}{
+		"with a record":   {false, false, map[string]string{"ended": "gone", "launched": "changed", "accepted": "added"}},
+		"earlier command": {true, false, map[string]string{"ended": "gone", "launched": "changed", "accepted": "unchecked"}},
+		"earlier nodes":   {true, true, map[string]string{"launched": "changed", "accepted": "unchecked"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, cl := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
+			targets, trees := map[bool]Target{false: cl, true: unrecorded{cl}}, editedSamples(t)
+			expect := func(when string, want map[string]string) {
+				for edit, files := range trees {
+					r, got := new(Report), ""
+					err := compared(t, targets[c.oldNodes], files).check(r)
+					for _, d := range r.Differences {
+						got += d.Change
+					}
+					if strings.Contains(textOf(t, r), "could not be checked") {
+						got += "unchecked"
+					}
+					if got != want[edit] || errors.Is(err, ErrDiverged) != (len(r.Differences) > 0) {
+						t.Errorf("%s, %s: got %q, %v; want %q", when, edit, got, err, want[edit])
+					}
+				}
+			}
+			must(t, importAll(t, targets[c.oldCommand], trees["same"], filepath.Join(t.TempDir(), "left.json")))
+			expect("interrupted", map[string]string{"ended": "gone", "launched": "changed"})
+			must(t, complete(t.Context(), cl, oldUUID+"-0000", new(Report)))
+			expect("complete", c.after)
+		})
+	}
+}
+
+func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
+	t.Parallel()
+	_, cl := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
+	files, file := editedSamples(t)["same"], filepath.Join(t.TempDir(), "left.json")
+	must(t, importAll(t, cl, files, file))
+	raw, err := os.ReadFile(file)
+	must(t, err)
+	ours := string(raw)
+	for content, reused := range map[string]bool{
+		ours: true, "": true, ours[:len(ours)/2]: true, strings.ReplaceAll(ours, "cannot be read", "is odd"): true,
+		"notes": false, "null": false, ours + "notes": false, `[{"id":"bad","data":"AA=="}]`: false,
+	} {
+		must(t, os.WriteFile(file, []byte(content), 0o600))
+		err, want := importAll(t, cl, files, file), content
+		if reused {
+			want = ours
+		}
+		if got, _ := os.ReadFile(file); string(got) != want || (err == nil) != reused {
+			t.Errorf("%.40q became %.40q, %v; want reused = %t", content, got, err, reused)
+		}
+	}
+	must(t, os.WriteFile(file, raw, 0o600))
+	_, withQueue := startNode(t, "127.0.0.1:1", nil)
+	must(t, importAll(t, withQueue, files, file))
+	if got := quarantineIn(t, file); len(got) != 1 || got[0].ID != "bad" {
+		t.Errorf("after the queue was declared, the file has %+v, want only the unreadable node", got)
+	}
+}
+
+func TestDigestsAreTheSameInEveryRelease(t *testing.T) {
+	if got, want := compared(t, &memory{}, sample(t, "3.5.1")).now[runningID].digest, "c63540b910f71433"; got != want {
+		t.Errorf("digest = %s, want %s", got, want)
+	}
+}

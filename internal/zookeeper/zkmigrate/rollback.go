@@ -1,0 +1,170 @@
+package zkmigrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+)
+
+// ErrConnected means that a list of deletions could be outdated by the time that the nodes stop.
+var ErrConnected = errors.New("the cluster is still connected to Mesos, so more drivers can start or end, and would then run twice. " +
+	"Restart all nodes with --master mesos://127.0.0.1:1 and try again; for a preview, add --dry-run")
+
+// RollbackTarget is the cluster that hands its drivers back; *client.Client implements it.
+type RollbackTarget interface {
+	Target
+	Schedules(ctx context.Context) (*api.ScheduleList, error)
+	Apps(ctx context.Context) (*api.AppList, error)
+}
+
+// PlanRollback works out what to delete from ZooKeeper so that the old dispatcher runs nothing twice. It changes
+// nothing. With DryRun or Force, ErrConnected is only a warning.
+func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollback, error) {
+	if o.Progress == nil {
+		o.Progress = func(string, int, int) {}
+	}
+	checks := new(Report)
+	tree, err := readSettled(ctx, o, checks)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := MakePlan(tree)
+	if err != nil {
+		return nil, err
+	}
+	c, err := compare(ctx, target, plan)
+	if errors.Is(err, ErrInUse) {
+		return nil, fmt.Errorf("the cluster does not have the old dispatcher's framework %s; check --server and --zk-dir", plan.FrameworkID)
+	} else if err != nil {
+		return nil, err
+	}
+	r := c.rollback()
+	if !r.Final {
+		if !o.DryRun && !o.Force {
+			return nil, ErrConnected
+		}
+		r.warn("this is only a preview: while the cluster is connected to Mesos, more drivers can start or end")
+	}
+	if o.Connected != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
+		if err := checkDead(ctx, o, plan.FrameworkID, checks); err != nil {
+			return nil, err
+		}
+	}
+	r.Warnings = append(r.Warnings, checks.Warnings...)
+	if o.Source.User != "" && len(r.Deletions) > 0 {
+		r.warn("give zkCli.sh the line 'addauth digest %s:PASSWORD' before the deletions", printable(o.Source.User))
+	}
+	return r, r.addOtherWork(ctx, target)
+}
+
+func (c *comparison) rollback() *Rollback {
+	r := &Rollback{
+		FrameworkID: c.plan.FrameworkID, Final: true, Warnings: c.unchecked(),
+		Deletions: []Deletion{}, Unknown: []Line{}, Schedules: []string{}, Applications: []string{},
+	}
+	kept := make(map[string]bool)
+	for _, id := range slices.Sorted(maps.Keys(c.now)) {
+		paths, why := c.plan.paths[id], c.whyDelete(id)
+		if why == "" {
+			if c.now[id].origin != imported {
+				continue
+			}
+			kept[id] = true
+			r.Final = c.framework.State != string(fsm.FrameworkSubscribed)
+			paths, why = paths[1:], "it is also in another list"
+		} else if c.now[id].origin == uncertain {
+			r.warn("%s is among the deletions because it may have run; if it has not, remove its line", printable(id))
+		}
+		// The entry that counts goes last, so that an interruption leaves no outdated one in its place.
+		for _, path := range slices.Backward(paths) {
+			r.Deletions = append(r.Deletions, Deletion{ID: id, Path: path, Reason: why})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.known)) {
+		switch d := c.known[id]; {
+		case kept[id] && (d.State == string(fsm.DriverKilling) || d.State == string(fsm.DriverKilled)):
+			r.warn("%s was killed but may still be running; kill it again through the old dispatcher", printable(id))
+		case kept[id] || fsm.DriverState(d.State).Terminal():
+		case c.endedByOldDispatcher(&d):
+			r.warn("%s is gone from ZooKeeper, so the old dispatcher may have run or killed it; check before you submit it again", printable(id))
+		default:
+			r.Unknown = append(r.Unknown, Line{
+				ID: id, State: d.State, Name: d.Name, TaskID: d.TaskID, AgentID: d.AgentID, Submitted: instant(d.SubmittedAt.UnixMilli()),
+			})
+		}
+	}
+	for _, d := range c.differences() {
+		if d.Path != "" {
+			r.warn("%s was %s in ZooKeeper after the import; make sure that the old dispatcher is stopped", printable(d.ID), d.Change)
+		}
+	}
+	switch fsm.FrameworkState(c.framework.State) {
+	case fsm.FrameworkRemoved, fsm.FrameworkTornDown:
+		r.warn("Mesos has removed the framework, so the old dispatcher can only register once you also delete its %s", dirScheduler)
+	default:
+		if c.framework.ID == "" {
+			r.warn("this cluster has imported nothing; if its data directories were emptied, it cannot tell which drivers have run")
+		}
+	}
+	return r
+}
+
+// endedByOldDispatcher reports whether an imported driver has lost an entry that a rollback would not have deleted.
+func (c *comparison) endedByOldDispatcher(d *api.Summary) bool {
+	_, recorded := c.then[d.ID]
+	return c.now[d.ID] == nil && (!c.complete() || recorded && !fsm.DriverState(d.State).Active())
+}
+
+// whyDelete says why the old dispatcher must not see a driver's entry, or returns "". It launches every queued or
+// retrying driver that it finds, and every supervised one whose stored task Mesos no longer knows.
+func (c *comparison) whyDelete(id string) string {
+	e := c.now[id]
+	ours, known := c.known[id]
+	state := fsm.DriverState(ours.State)
+	launched := e.driver != nil && e.driver.State == string(fsm.DriverRunning)
+	switch {
+	case e.origin == uncertain && !c.record.RetainsAllDrivers:
+		return "it may have ended and been forgotten"
+	case e.origin != imported:
+		return ""
+	case !c.complete() && (launched || known && state != fsm.DriverKilling && !state.Terminal()):
+		return "" // the cluster has never talked to Mesos
+	case !known:
+		return "it has ended and been forgotten"
+	case state.Terminal():
+		return "it is " + ours.State
+	case !state.Active():
+		return "" // its next launch is still due
+	case state == fsm.DriverKilling && ours.Supervise:
+		return "it is being killed"
+	case !launched || e.driver.TaskID != ours.TaskID:
+		return "the cluster has launched it"
+	}
+	return ""
+}
+
+// addOtherWork lists what the old dispatcher has no notion of.
+func (r *Rollback) addOtherWork(ctx context.Context, target RollbackTarget) error {
+	if schedules, err := target.Schedules(ctx); err != nil {
+		r.warn("the schedules could not be listed: %v", err)
+	} else {
+		for _, s := range schedules.Schedules {
+			r.Schedules = append(r.Schedules, s.Name)
+		}
+	}
+	if apps, err := target.Apps(ctx); err != nil {
+		r.warn("the applications could not be listed: %v", err)
+	} else {
+		for _, a := range apps.Applications {
+			if a.State != api.AppStopped {
+				r.Applications = append(r.Applications, a.ID)
+			}
+		}
+	}
+	return ctx.Err()
+}

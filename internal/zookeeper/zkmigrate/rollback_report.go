@@ -1,0 +1,97 @@
+package zkmigrate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Rollback says how to return to the old dispatcher.
+type Rollback struct {
+	FrameworkID string `json:"frameworkId"`
+	// Final is false if the cluster can still launch a driver whose entry stays, or learn of its end.
+	Final     bool       `json:"final"`
+	Deletions []Deletion `json:"deletions"`
+	// Unknown are the drivers that have not ended and that the old dispatcher won't know.
+	Unknown      []Line   `json:"unknown"`
+	Schedules    []string `json:"schedules"`
+	Applications []string `json:"applications"` // that have not stopped
+	Warnings     []string `json:"warnings,omitempty"`
+}
+
+// Deletion is a node that has to be deleted from ZooKeeper.
+type Deletion struct {
+	ID     string `json:"id"`
+	Path   string `json:"path"` // including the chroot
+	Reason string `json:"reason"`
+}
+
+func (r *Rollback) warn(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+}
+
+// WriteCommands prints the deletions as input for zkCli.sh. Its error names the paths that cannot be expressed there.
+func (r *Rollback) WriteCommands(w io.Writer) error {
+	var b strings.Builder
+	var errs []error
+	for _, d := range r.Deletions {
+		if word, ok := zkCliWord(d.Path); ok {
+			fmt.Fprintf(&b, "delete %s\n", word)
+		} else {
+			errs = append(errs, fmt.Errorf("the path %q cannot be written for zkCli.sh; delete it with another client", d.Path))
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return errors.Join(append(errs, err)...)
+}
+
+// zkCliWord quotes a path for zkCli.sh, which has no escapes, and whose line editor may expand ! and \.
+func zkCliWord(path string) (word string, ok bool) {
+	switch {
+	case strings.ContainsFunc(path, unicode.IsControl) || strings.ContainsAny(path, `!\`):
+		return "", false
+	case !strings.Contains(path, " "):
+		return path, true
+	case !strings.Contains(path, `"`):
+		return `"` + path + `"`, true
+	}
+	return "'" + path + "'", !strings.Contains(path, "'")
+}
+
+// WriteNotes prints everything but the commands, for humans.
+func (r *Rollback) WriteNotes(w io.Writer) error {
+	var b strings.Builder
+	list := func(title string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(&b, "\n%s: %d\n  %s\n", title, len(lines), strings.Join(lines, "\n  "))
+		}
+	}
+	var drivers []string
+	for _, d := range r.Unknown {
+		drivers = append(drivers, fmt.Sprintf("%-9s %s  %s", d.State, printable(d.ID), printable(d.Name)))
+	}
+	list("drivers that the old dispatcher won't know", drivers)
+	list("schedules that will no longer run", r.Schedules)
+	list("applications that depend on the nodes for executors", r.Applications)
+	for _, text := range r.Warnings {
+		fmt.Fprintf(&b, "\nwarning: %s\n", text)
+	}
+	if len(r.Deletions) == 0 {
+		b.WriteString("\nNothing to delete.\n")
+	} else {
+		fmt.Fprintf(&b, "\nEntries to delete: %d. Pass the commands to 'zkCli.sh -server HOST:PORT', without a chroot. Nothing was changed.\n", len(r.Deletions))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// printable keeps a user's text on one line.
+func printable(s string) string {
+	if strings.ContainsFunc(s, unicode.IsControl) {
+		return strconv.Quote(s)
+	}
+	return s
+}

@@ -1,0 +1,59 @@
+package zkmigrate
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
+	const all, duplicate = "delete /second\ndelete /first\n", "delete /second\n"
+	for name, c := range map[string]struct {
+		origin                        origin
+		framework, stored, ours, task string
+		want                          string
+		unknown                       int
+	}{
+		"still queued":           {imported, "SUBSCRIBED", "QUEUED", "QUEUED", "", duplicate, 0},
+		"still running":          {imported, "DISCONNECTED", "RUNNING", "RUNNING", "d", duplicate, 0},
+		"due for a retry":        {imported, "DISCONNECTED", "RUNNING", "RETRYING", "d", duplicate, 0},
+		"launched":               {imported, "DISCONNECTED", "QUEUED", "LAUNCHING", "d", all, 1},
+		"relaunched":             {imported, "DISCONNECTED", "RUNNING", "RUNNING", "d-retry-1", all, 1},
+		"being killed":           {imported, "DISCONNECTED", "RUNNING", "KILLING", "d", all, 1},
+		"finished":               {imported, "DISCONNECTED", "RUNNING", "FINISHED", "d", all, 0},
+		"forgotten":              {imported, "DISCONNECTED", "QUEUED", "", "", all, 0},
+		"perhaps forgotten":      {uncertain, "DISCONNECTED", "QUEUED", "", "", all, 0},
+		"quarantined":            {leftOut, "DISCONNECTED", "QUEUED", "", "", "", 0},
+		"not yet imported":       {added, "NEW", "QUEUED", "", "", "", 0},
+		"canceled in the import": {imported, "NEW", "QUEUED", "KILLED", "", all, 0},
+		"kill never sent":        {imported, "NEW", "RUNNING", "KILLING", "d", duplicate, 0},
+	} {
+		cmp := &comparison{
+			plan:      &Plan{paths: map[string][]string{"d": {"/first", "/second"}}},
+			framework: api.Framework{ID: "fw", State: c.framework}, record: &api.ImportRecord{},
+			now: map[string]*entry{"d": {origin: c.origin, driver: &api.ImportDriver{State: c.stored, TaskID: "d"}}},
+		}
+		if c.ours != "" {
+			cmp.known = map[string]api.Summary{"d": {ID: "d", State: c.ours, TaskID: c.task, Supervise: true}}
+		}
+		var got strings.Builder
+		r := cmp.rollback()
+		must(t, r.WriteCommands(&got))
+		if final := c.framework != "SUBSCRIBED"; got.String() != c.want || len(r.Unknown) != c.unknown || r.Final != final {
+			t.Errorf("%s: %+v; want %q, %d unknown drivers and Final = %t", name, r, c.want, c.unknown, final)
+		}
+	}
+}
+
+func TestAnOddPathIsQuotedOrRefused(t *testing.T) {
+	for path, want := range map[string]string{
+		`/a"b`: `delete /a"b`, "/a b": `delete "/a b"`, `/a "b`: `delete '/a "b'`, `/a "'`: "", "/a\nls /": "",
+	} {
+		var got strings.Builder
+		err := (&Rollback{Deletions: []Deletion{{Path: path}}}).WriteCommands(&got)
+		if strings.TrimSpace(got.String()) != want || (err != nil) != (want == "") {
+			t.Errorf("%q: got %q, %v; want %q", path, &got, err, want)
+		}
+	}
+}
