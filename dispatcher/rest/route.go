@@ -61,7 +61,7 @@ func (s *Server) table() []*route {
 		{name: "snapshot", path: "/v1/cluster/snapshot", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, event: fsm.JournalSnapshotSaved},
 		{name: "restore", path: "/v1/cluster/restore", role: fsm.RoleOperate, methods: onPost((*exchange).restoreSnapshot), event: fsm.JournalSnapshotRestored},
 		{name: "import", path: "/v1/admin/import", role: fsm.RoleOperate, methods: onPost((*exchange).importDrivers), event: fsm.JournalDriversImported},
-		{name: "import-record", path: "/v1/admin/import/record", role: fsm.RoleOperate, methods: onGet((*exchange).importRecord)},
+		{name: "import-record", path: "/v1/admin/import/record", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).importRecord}},
 		{name: "tokens", path: "/v1/tokens", role: fsm.RoleOperate, methods: with(onGet((*exchange).listTokens), http.MethodPost, (*exchange).createToken)},
 		{name: "token", path: "/v1/tokens/{id}", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodDelete: (*exchange).revokeToken}},
 	}
