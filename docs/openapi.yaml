@@ -1237,6 +1237,7 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/ImportRecord"
+        "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Error"}
         "500": {$ref: "#/components/responses/Error"}

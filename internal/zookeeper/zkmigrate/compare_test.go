@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
 // Drivers in the sample of 3.5.1.
@@ -96,6 +97,32 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 			must(t, complete(t.Context(), cl, oldUUID+"-0000", new(Report)))
 			expect("complete", c.after)
 		})
+	}
+}
+
+func TestAChangeInARealZooKeeperStopsTheImportAndItsRepetition(t *testing.T) {
+	server := zkfixture.Require(t)
+	store(t, server, DefaultDir, sample(t, "3.5.1"))
+	_, cl := startNode(t, "127.0.0.1:1", nil)
+	o := options(server, DefaultDir)
+	o.Progress = func(step string, _, _ int) {
+		if step == StepImport {
+			zk := dial(t, server)
+			defer zk.Close()
+			must(t, zk.Delete(DefaultDir+"/"+dirQueue+"/"+queuedID))
+		}
+	}
+	if r, err := Run(t.Context(), o, cl); !errors.Is(err, ErrAlive) || r.Complete {
+		t.Fatalf("complete = %t, %v; want an incomplete import and ErrAlive", r.Complete, err)
+	}
+	o.Progress, o.Force = nil, true
+	for _, o.DryRun = range []bool{true, false} {
+		if r, err := Run(t.Context(), o, cl); !errors.Is(err, ErrDiverged) || r.Complete || !strings.Contains(textOf(t, r), queuedID) {
+			t.Errorf("forced repetition = %+v, %v; want ErrDiverged for %s", r, err, queuedID)
+		}
+	}
+	if r, err := PlanRollback(t.Context(), o, cl); err != nil || len(r.Deletions)+len(r.Unknown) > 0 {
+		t.Errorf("PlanRollback = %+v, %v; want nothing to delete or resubmit", r, err)
 	}
 }
 

@@ -114,9 +114,17 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 	}
 	t.Logf("leaders that crashed: %v; %d tries; the last imported %d and found %d", k.died, tries, len(r.Imported), len(r.Known))
 
+	k.kills, k.at = 1, 0
+	for recordLeftOut(ctx, k, p.FrameworkID, []Quarantined{{ID: "bad"}}) != nil {
+		c.Do(ctx.Err())
+	}
+
 	// Everything has arrived, once and in order, on every node.
 	c.Applied()
 	c.Same()
+	if entries, whole := c.Running()[0].Inside().State().View().ImportRecord(); len(entries) != len(p.Drivers)+1 || !whole {
+		t.Errorf("the record has %d entries, whole = %t; want all %d", len(entries), whole, len(p.Drivers)+1)
+	}
 	var want, got []string
 	for _, d := range p.Drivers {
 		want = append(want, d.ID)

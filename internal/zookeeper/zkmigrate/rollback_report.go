@@ -79,6 +79,9 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 	for _, text := range r.Warnings {
 		fmt.Fprintf(&b, "\nwarning: %s\n", text)
 	}
+	if r.Final { // an outage of Mesos looks the same as nodes that were cut off on purpose
+		b.WriteString("\nThis holds only as long as neither clients nor Mesos reach the nodes.\n")
+	}
 	if len(r.Deletions) == 0 {
 		b.WriteString("\nNothing to delete.\n")
 	} else {

@@ -93,6 +93,10 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 
+	if _, err := PlanRollback(ctx, o, c); !errors.Is(err, ErrConnected) {
+		t.Errorf("PlanRollback while subscribed returned %v, want ErrConnected", err)
+	}
+
 	// The adopted driver ends, and the queue moves: a retry that is due goes
 	// first, in its own order, and launched drivers keep their numbering.
 	must(t, os.WriteFile(end, nil, 0o644))
