@@ -45,3 +45,10 @@ func TestABackupIsWrittenIntoAPipe(t *testing.T) {
 		t.Errorf("read %q, %v, want %q", got, err, "new")
 	}
 }
+
+func content(data []byte) func(*os.File) error {
+	return func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	}
+}
