@@ -2798,6 +2798,17 @@ components:
             refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded, or has removed the framework."}
             problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
+        importSettings:
+          type: object
+          description: The answering node's settings for Mesos, and its limit on drivers. Only while the cluster waits for an import.
+          required: [node, role, user, maxDrivers]
+          properties:
+            node: {type: string}
+            principal: {type: string}
+            role: {type: string}
+            user: {type: string}
+            maxDrivers: {type: integer}
+            countLaunched: {type: boolean, description: Whether maxDrivers limits launched drivers instead of queued ones.}
         deadlocks:
           type: array
           description: Groups of running drivers that wait for executors, and hold the room for them themselves. Updated every few seconds.

@@ -34,6 +34,7 @@ var validAsValues = map[string][]string{
 	"cluster snapshot save": {"--with-files"},
 	"context add":           {"--upload"},
 	"kill":                  {"--wait"},
+	"migrate":               {"--conf", "--properties-file", "--rollback"},
 	"queue limit":           {"--guaranteed-cores", "--guaranteed-memory"},
 	"schedule apply":        {"--upload"},
 	"schedule backfill":     {"--ignore-pause"},

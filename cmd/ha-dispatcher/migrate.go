@@ -5,25 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"net/http"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 type migrateFlags struct {
 	client     clientFlags
 	from, dir  string
-	mesos      string
+	mesos      migrateMesosFlags
 	quarantine string
 	dryRun     bool
 	rollback   bool
@@ -49,7 +43,7 @@ To go back with --rollback, follow the steps in docs/migration.md.`,
 	fl := c.Flags()
 	fl.StringVar(&f.from, "from-zookeeper", "", "zk://[USER:PASSWORD@]HOST:PORT[,…][/CHROOT] of the old dispatcher (spark.deploy.zookeeper.url)")
 	fl.StringVar(&f.dir, "zk-dir", zkmigrate.DefaultDir, "directory in ZooKeeper (spark.deploy.zookeeper.dir)")
-	fl.StringVar(&f.mesos, "mesos", "", "Mesos master, as for serve --master; the command asks it whether the old dispatcher is still connected")
+	f.mesos.register(fl)
 	fl.StringVar(&f.quarantine, "quarantine", "", "skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false, "print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
@@ -66,12 +60,8 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		return usageError("--from-zookeeper: %v", err)
 	}
 	o := zkmigrate.Options{Source: source, DryRun: f.dryRun, Force: f.force, Quarantine: f.quarantine, Progress: progressTo(os.Stderr)}
-	if f.mesos != "" {
-		master, err := mesosutil.ParseMaster(f.mesos)
-		if err != nil {
-			return usageError("--mesos: %v", err)
-		}
-		o.Connected = func(ctx context.Context, id string) (bool, error) { return askMesos(ctx, master, id) }
+	if o.Mesos, err = f.mesos.asker(); err != nil {
+		return err
 	}
 	return withClient(&f.client, func(cl *client.Client) error {
 		if f.rollback {
@@ -84,6 +74,9 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		}
 		if report.FrameworkID != "" {
 			err = errors.Join(err, print())
+		}
+		for _, d := range report.Caveats {
+			fmt.Fprintln(os.Stderr, "warning:", plain(d.Message))
 		}
 		if errors.Is(err, zkmigrate.ErrQuarantine) {
 			err = fmt.Errorf("%w. Fix the listed problems (to declare a queue, use --conf spark.mesos.dispatcher.queue.NAME=PRIORITY "+
@@ -120,43 +113,4 @@ func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, c
 		return errors.Join(printJSON(os.Stdout, r), r.WriteNotes(os.Stderr))
 	}
 	return errors.Join(r.WriteCommands(os.Stdout), r.WriteNotes(os.Stderr))
-}
-
-func askMesos(ctx context.Context, m mesosutil.Master, frameworkID string) (bool, error) {
-	c, scheme, err := mesosHTTP()
-	if err != nil {
-		return false, err
-	}
-	defer c.CloseIdleConnections()
-	if m.Scheme != "" {
-		scheme = m.Scheme
-	}
-	hosts := slices.Clone(m.Hosts)
-	for i, h := range hosts {
-		hosts[i] = scheme + "://" + h
-	}
-	if m.ZooKeeper {
-		d, err := zkmaster.New(m, zkmaster.Options{HTTPS: scheme == "https"})
-		if err != nil {
-			return false, err
-		}
-		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-		defer cancel()
-		if hosts, err = d.Leader(ctx); err != nil {
-			return false, err
-		}
-	}
-	return zkmigrate.AskMesos(c, hosts...)(ctx, frameworkID)
-}
-
-// mesosHTTP returns a client for Mesos, and the default scheme of masters. Like
-// the nodes, it uses libprocess' variables for TLS.
-func mesosHTTP() (c *http.Client, scheme string, err error) {
-	secure, err := (&node.Config{Logger: slog.Default()}).MesosTLS()
-	if secure != nil {
-		scheme = "https"
-	} else {
-		scheme = "http"
-	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, Proxy: http.ProxyFromEnvironment}}, scheme, err
 }

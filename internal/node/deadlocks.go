@@ -165,6 +165,9 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.Deadlocks = s.deadlocks.all()
 	s.node.warnAboutUploads(c.Nodes)
+	if s.AwaitsImport() != nil {
+		c.ImportSettings = s.node.cfg.importSettings()
+	}
 	return c, err
 }
 

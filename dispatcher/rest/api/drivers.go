@@ -232,6 +232,20 @@ type Cluster struct {
 	Problem      string        `json:"problem,omitempty"`   // why the answering node is not part of the cluster
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
+	// ImportSettings is set only while the cluster waits for an import.
+	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
+}
+
+// ImportSettings are the settings of the answering node that must suit the dispatcher that it takes over from.
+type ImportSettings struct {
+	Node string `json:"node"`
+	// The node subscribes to Mesos with these.
+	Principal string `json:"principal,omitempty"`
+	Role      string `json:"role"`
+	User      string `json:"user"`
+	// MaxDrivers limits the queued drivers or, with CountLaunched, the launched ones.
+	MaxDrivers    int64 `json:"maxDrivers"`
+	CountLaunched bool  `json:"countLaunched,omitempty"`
 }
 
 // Deadlock is a group of running drivers that wait for executors, and hold the room for them themselves.

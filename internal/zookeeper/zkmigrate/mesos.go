@@ -1,37 +1,79 @@
 package zkmigrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// maxMasterState limits the response of a master about its frameworks.
-const maxMasterState = 64 << 20
+const (
+	// maxMasterState limits the response of a master about its frameworks.
+	maxMasterState = 64 << 20
+	maxRedirects   = 10
+)
 
-// AskMesos returns a function for Options.Connected that asks the masters in
-// turn, each host:port or a URL, about the framework. A standby redirects to
-// the leader.
-func AskMesos(client *http.Client, masters ...string) func(context.Context, string) (bool, error) {
-	return func(ctx context.Context, frameworkID string) (bool, error) {
+// ErrCredentials means that a master has answered with status 401 or 403.
+var ErrCredentials = errors.New("it needs the credentials of a principal that may view the framework")
+
+// Framework is what a Mesos master knows about a framework.
+type Framework struct {
+	// Listed is false if the master does not know the framework, has removed it, or hides it. The fields after
+	// Removed are then empty.
+	Listed    bool
+	Removed   bool
+	Connected bool
+	Principal string
+	User      string
+	Roles     []string
+}
+
+// AskMesos returns a function for Options.Mesos that asks the masters in turn, each host:port or a URL, about
+// the framework. A standby redirects to the leader. credentials may be nil.
+func AskMesos(client *http.Client, credentials *mesosutil.Credentials, masters ...string) func(context.Context, string) (Framework, error) {
+	following := *client
+	following.CheckRedirect = keepCredentials
+	return func(ctx context.Context, frameworkID string) (Framework, error) {
 		errs := []error{errors.New("no Mesos master responded")}
 		for _, m := range masters {
-			connected, err := askMaster(ctx, client, m, frameworkID)
+			f, err := askMaster(ctx, &following, credentials, m, frameworkID)
 			if err == nil {
-				return connected, nil
+				return f, nil
 			}
 			errs = append(errs, fmt.Errorf("%s: %w", m, err))
 		}
-		return false, errors.Join(errs...)
+		if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrCredentials) }); i >= 0 {
+			return Framework{}, errs[i]
+		}
+		return Framework{}, errors.Join(errs...)
 	}
 }
 
-func askMaster(ctx context.Context, client *http.Client, master, frameworkID string) (bool, error) {
+// keepCredentials takes the credentials along to the leader, unless that would leave TLS. By itself, net/http
+// drops them when the host changes.
+func keepCredentials(next *http.Request, via []*http.Request) error {
+	if len(via) >= maxRedirects {
+		return errors.New("the masters keep redirecting; try again when they have elected a leader")
+	}
+	previous := via[len(via)-1]
+	if principal, secret, ok := previous.BasicAuth(); ok {
+		if previous.URL.Scheme == "https" && next.URL.Scheme != "https" {
+			return errors.New("the master redirects to an address without TLS, which would expose the secret")
+		}
+		next.SetBasicAuth(principal, secret)
+	}
+	return nil
+}
+
+func askMaster(ctx context.Context, client *http.Client, credentials *mesosutil.Credentials, master, frameworkID string) (Framework, error) {
 	if !strings.Contains(master, "://") {
 		master = "http://" + master
 	}
@@ -39,34 +81,54 @@ func askMaster(ctx context.Context, client *http.Client, master, frameworkID str
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, master+"/master/frameworks", nil)
 	if err != nil {
-		return false, err
+		return Framework{}, err
+	}
+	if credentials.Secret() != "" {
+		req.SetBasicAuth(credentials.Principal(), credentials.Secret())
 	}
 	reply, err := client.Do(req)
 	if err != nil {
-		return false, err
+		return Framework{}, err
 	}
 	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		return false, fmt.Errorf("GET /master/frameworks: %s", reply.Status)
+	switch reply.StatusCode {
+	case http.StatusOK:
+		return findFramework(io.LimitReader(reply.Body, maxMasterState), frameworkID)
+	case http.StatusUnauthorized, http.StatusForbidden:
+		sent := "without a secret"
+		if credentials.Secret() != "" {
+			sent = fmt.Sprintf("for the principal %q and its secret", credentials.Principal())
+		}
+		return Framework{}, fmt.Errorf("GET /master/frameworks: %s %s; %w", reply.Status, sent, ErrCredentials)
+	}
+	return Framework{}, fmt.Errorf("GET /master/frameworks: %s", reply.Status)
+}
+
+func findFramework(body io.Reader, id string) (Framework, error) {
+	type entry struct {
+		ID        string   `json:"id"`
+		Connected *bool    `json:"connected"` // since Mesos 1.0
+		Active    bool     `json:"active"`
+		Principal string   `json:"principal"`
+		User      string   `json:"user"`
+		Role      string   `json:"role"`
+		Roles     []string `json:"roles"` // replaces Role if the framework has the capability MULTI_ROLE
 	}
 	var state struct {
-		Frameworks []struct {
-			ID        string `json:"id"`
-			Connected *bool  `json:"connected"`
-			Active    bool   `json:"active"`
-		} `json:"frameworks"`
+		Frameworks []entry `json:"frameworks"`
+		Completed  []entry `json:"completed_frameworks"`
 	}
-	if err := json.NewDecoder(io.LimitReader(reply.Body, maxMasterState)).Decode(&state); err != nil {
-		return false, fmt.Errorf("GET /master/frameworks: %w", err)
+	if err := json.NewDecoder(body).Decode(&state); err != nil {
+		return Framework{}, fmt.Errorf("GET /master/frameworks: %w", err)
 	}
-	for _, f := range state.Frameworks {
-		if f.ID != frameworkID {
-			continue
-		}
-		if f.Connected != nil {
-			return *f.Connected, nil
-		}
-		return f.Active, nil // masters before 1.0
+	wanted := func(e entry) bool { return e.ID == id }
+	i := slices.IndexFunc(state.Frameworks, wanted)
+	if i < 0 {
+		return Framework{Removed: slices.ContainsFunc(state.Completed, wanted)}, nil
 	}
-	return false, nil
+	e := state.Frameworks[i]
+	if len(e.Roles) == 0 {
+		e.Roles = []string{cmp.Or(e.Role, "*")}
+	}
+	return Framework{Listed: true, Connected: *cmp.Or(e.Connected, &e.Active), Principal: e.Principal, User: e.User, Roles: e.Roles}, nil
 }

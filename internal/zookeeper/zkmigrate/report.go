@@ -32,6 +32,10 @@ type Report struct {
 	// import.
 	Refused  []Line   `json:"refused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Caveats are for standard error, so WriteText leaves them out.
+	Caveats []Caveat `json:"caveats,omitempty"`
+
+	framework *Framework // nil if Mesos has not answered
 }
 
 // Line is one driver.

@@ -50,7 +50,7 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 		}
 		r.warn("this is only a preview: while the cluster is connected to Mesos, more drivers can start or end")
 	}
-	if o.Connected != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
+	if o.Mesos != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
 		if err := checkDead(ctx, o, plan.FrameworkID, checks); err != nil {
 			return nil, err
 		}

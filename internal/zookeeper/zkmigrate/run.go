@@ -42,9 +42,8 @@ type Options struct {
 	Force bool
 	// Watch is how long the tree must remain unchanged. Default 3 s.
 	Watch time.Duration
-	// Connected asks Mesos whether a scheduler is connected with this framework
-	// id; nil skips the check.
-	Connected func(ctx context.Context, frameworkID string) (bool, error)
+	// Mesos asks the master about the framework; nil skips the checks that need it.
+	Mesos func(ctx context.Context, frameworkID string) (Framework, error)
 	// Progress reports how many drivers a step has processed. Calls do not
 	// overlap. The first call has done = 0 if the step starts with a wait.
 	// Optional.
@@ -81,6 +80,8 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	if err := c.check(r); err != nil {
 		return r, err
 	}
+	settings := nodeSettings(ctx, target)
+	defer r.findCaveats(plan, settings)
 	// Once the cluster has taken over, the connected scheduler is the cluster
 	// itself.
 	if !r.Already {
@@ -162,15 +163,18 @@ func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 }
 
 func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) error {
-	if o.Connected == nil {
+	if o.Mesos == nil {
 		r.Warnings = append(r.Warnings, "Mesos was not asked whether the old dispatcher is still connected (--mesos); make sure that it is stopped")
 		return nil
 	}
-	alive, err := o.Connected(ctx, frameworkID)
+	framework, err := o.Mesos(ctx, frameworkID)
+	if err == nil {
+		r.framework = &framework
+	}
 	switch {
 	case err != nil:
 		err = fmt.Errorf("ask Mesos whether the old dispatcher is still connected: %w", err)
-	case alive:
+	case framework.Connected:
 		err = fmt.Errorf("%w: a scheduler is connected to Mesos with its framework %s", ErrAlive, frameworkID)
 	}
 	if err != nil && o.Force {

@@ -245,7 +245,7 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 		_, _ = w.Write([]byte(answer))
 	}))
 	defer master.Close()
-	o.Connected = AskMesos(master.Client(), "127.0.0.1:1", strings.TrimPrefix(master.URL, "http://"))
+	o.Mesos = AskMesos(master.Client(), nil, "127.0.0.1:1", strings.TrimPrefix(master.URL, "http://"))
 	if _, err := Run(t.Context(), o, untouched); !errors.Is(err, ErrAlive) {
 		t.Errorf("connected to Mesos: %v", err)
 	}
@@ -259,8 +259,8 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 		"unknown":       {`{"frameworks":[]}`, 200, false},
 	} {
 		answer, status = c.answer, c.status
-		if alive, err := o.Connected(t.Context(), oldUUID+"-0000"); err != nil || alive != c.alive {
-			t.Errorf("%s: Connected = %t, %v; want %t", name, alive, err, c.alive)
+		if f, err := o.Mesos(t.Context(), oldUUID+"-0000"); err != nil || f.Connected != c.alive {
+			t.Errorf("%s: Connected = %t, %v; want %t", name, f.Connected, err, c.alive)
 		}
 	}
 	answer, status = "no", http.StatusForbidden
@@ -272,7 +272,7 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 	}
 
 	// Something writes while the tree is being read.
-	o.Connected = nil
+	o.Mesos = nil
 	ctx, cancel := context.WithCancel(t.Context())
 	busy := make(chan struct{})
 	go func() {

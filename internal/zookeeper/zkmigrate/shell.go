@@ -1,0 +1,47 @@
+package zkmigrate
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Spark's dispatcher launches a driver with one line for the agent's /bin/sh, and quotes only some of its words.
+// The nodes pass every word as it was submitted. The functions in this file say how a word therefore changes,
+// or return "" if it does not. They never repeat the word, which may be a secret.
+
+// shellEffects lists what a shell does to text that it gets without protection.
+var shellEffects = []struct {
+	pattern *regexp.Regexp
+	change  string
+}{
+	{regexp.MustCompile(`^$`), "is empty and will no longer be dropped"},
+	{regexp.MustCompile(`['"]`), "will keep its quotes"},
+	{regexp.MustCompile(`\\`), "will keep its backslashes"},
+	{regexp.MustCompile("`" + `|\$[\w{(@*#?$!-]|^~(/|$)`), "will no longer be expanded by the shell"},
+	{regexp.MustCompile(`[\n<>&|;()]|^#`), "will no longer be read as shell syntax"},
+	{regexp.MustCompile(`[ \t]`), "will no longer be split at white space"},
+	// The rest depends on the agent. A URL or an assignment is assumed to match no file.
+	{regexp.MustCompile(`^~[a-z_][\w.-]*(/|$)`), "will no longer be expanded if it names a user of the agent"},
+	{regexp.MustCompile(`^[^:=]*([*?]|/[^:=]*\[.+\])[^:=]*$`), "will no longer be expanded if it matches files on the agent"},
+	{regexp.MustCompile(`\{[^{}]*(,|\w\.\.\w)[^{}]*\}`), "will no longer be expanded if the agent's /bin/sh is bash"},
+}
+
+// unescapedChange is for a word that Spark writes to the line as it is, as Spark 2 does with arguments.
+func unescapedChange(word string) string {
+	for _, e := range shellEffects {
+		if e.pattern.MatchString(word) {
+			return e.change
+		}
+	}
+	return ""
+}
+
+// escapedChange is for a word that Spark passes through its shellEscape: options and, since Spark 3, arguments.
+func escapedChange(word string) string {
+	quoted := len(word) > 2 && (word[0] == '"' || word[0] == '\'') && word[len(word)-1] == word[0]
+	multiline := strings.ContainsAny(word, "\n\r\u0085\u2028\u2029") // what a dot doesn't match in Java
+	if !quoted && !multiline && strings.ContainsAny(word, " '<>&|?*;!#\\()\"$`") {
+		return ""
+	}
+	return unescapedChange(word)
+}
