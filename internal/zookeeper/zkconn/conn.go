@@ -3,7 +3,6 @@ package zkconn
 import (
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/go-zookeeper/zk"
 )
@@ -86,11 +85,10 @@ func (c *Conn) CreateEphemeral(path string, data []byte) (string, error) {
 func (c *Conn) Delete(path string) error { return at("delete", path, c.zk.Delete(path, -1)) }
 
 func at(verb, path string, err error) error {
-	_, broken := errors.AsType[*net.OpError](err)
 	switch {
 	case err == nil:
 		return nil
-	case broken, errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrClosing),
+	case errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrClosing),
 		errors.Is(err, zk.ErrNoServer), errors.Is(err, zk.ErrSessionExpired):
 		err = fmt.Errorf("%w: %w", ErrLost, err)
 	case errors.Is(err, ErrNoAuth):

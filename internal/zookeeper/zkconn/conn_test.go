@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,4 +60,38 @@ func TestRequestsToARealZooKeeperEndWithTheContext(t *testing.T) {
 		t.Error("the request did not end")
 	}
 	c.Close()
+}
+
+func TestABusyRealSessionCanBeClosed(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	for round := range 20 {
+		c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{server.Addr()}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var wg sync.WaitGroup
+		for range 32 {
+			wg.Go(func() {
+				for i := range 600 {
+					if i == 3 {
+						wg.Go(c.Close)
+					}
+					if _, _, err := c.Get("/"); err != nil && !errors.Is(err, zkconn.ErrLost) {
+						t.Errorf("Get returned %v, want success or ErrLost", err)
+					}
+				}
+			})
+		}
+		ended := make(chan struct{})
+		go func() {
+			wg.Wait()
+			close(ended)
+		}()
+		select {
+		case <-ended:
+		case <-time.After(30 * time.Second):
+			t.Fatalf("in round %d, Close or a request did not return", round)
+		}
+	}
 }

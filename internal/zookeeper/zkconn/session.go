@@ -119,6 +119,15 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Write leaves it to Read to report a broken connection. The library answers a request that it cannot write twice, and
+// a third time if it is closing, which overfills the request's channel and blocks its loop forever.
+func (l *link) Write(p []byte) (int, error) {
+	if _, err := l.Conn.Write(p); err != nil {
+		l.Conn.Close()
+	}
+	return len(p), nil
+}
+
 // logger receives the library's log. Operators do not need it, because callers
 // report the consequences.
 type logger struct{ log *slog.Logger }
