@@ -2,6 +2,7 @@ package zkconn_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -140,5 +141,21 @@ func TestReadStartsOverWhenARealServerCrashes(t *testing.T) {
 	})
 	if err != nil || len(names) != 1 || calls != 2 {
 		t.Errorf("Read = %v, %v after %d calls, want [zookeeper] after 2", names, err, calls)
+	}
+}
+
+func TestDialRefusesAFollowerThatCannotCatchUp(t *testing.T) {
+	t.Parallel()
+	follower := listen(t, func(c net.Conn) {
+		// Length, protocol version, timeout, session ID and an empty password.
+		_ = binary.Write(c, binary.BigEndian, []int32{20, 0, 10_000, 0, 1, 0})
+		_, _ = io.Copy(io.Discard, c)
+	})
+	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{follower}, Wait: 300 * time.Millisecond})
+	if err == nil {
+		c.Close()
+	}
+	if !errors.Is(err, zkconn.ErrUnreachable) {
+		t.Errorf("Dial returned %v, want ErrUnreachable", err)
 	}
 }

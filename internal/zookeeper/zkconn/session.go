@@ -65,16 +65,20 @@ func (cfg Config) open(ctx context.Context, address string) (*Conn, error) {
 	return c, nil
 }
 
-// handshake waits for the session, and authenticates.
+// handshake waits for the session, authenticates, and lets the server catch up with its leader. With
+// localSessionsEnabled, even a follower that is cut off grants sessions, and would serve stale data.
 func (cfg Config) handshake(conn *zk.Conn, events <-chan Event) error {
 	for e := range events {
 		if e.State != zk.StateHasSession {
 			continue
 		}
-		if cfg.User == "" {
-			return nil
+		if cfg.User != "" {
+			if err := conn.AddAuth("digest", []byte(cfg.User+":"+cfg.Password)); err != nil {
+				return at("authenticate as", cfg.User, err)
+			}
 		}
-		return at("authenticate as", cfg.User, conn.AddAuth("digest", []byte(cfg.User+":"+cfg.Password)))
+		_, err := conn.Sync("/")
+		return at("sync with", "its leader", err)
 	}
 	return errNoSession
 }
