@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// handshakeWait is how long a server may take to grant a session. The library would wait for over a minute.
-	handshakeWait = 4 * time.Second
+	// connectWait is how long an address may take to accept a connection before the name is resolved again.
+	connectWait = 4 * time.Second
 	// maxReply limits how much memory a server can make this process allocate.
 	maxReply = 64 << 20
 )
@@ -26,9 +26,7 @@ var (
 
 // open opens and authenticates a session at one address. The session outlives ctx.
 func (cfg Config) open(ctx context.Context, address string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeWait)
-	defer cancel()
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	socket, err := (&net.Dialer{Timeout: connectWait}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
