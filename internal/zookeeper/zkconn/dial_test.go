@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-zookeeper/zk"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkconn"
 )
@@ -157,5 +159,39 @@ func TestDialRefusesAFollowerThatCannotCatchUp(t *testing.T) {
 	}
 	if !errors.Is(err, zkconn.ErrUnreachable) {
 		t.Errorf("Dial returned %v, want ErrUnreachable", err)
+	}
+}
+
+func TestAProtectedNodeIsReadableAfterARealReconnect(t *testing.T) {
+	t.Parallel()
+	server := zkfixture.Require(t)
+	owner, _, err := zk.Connect([]string{server.Addr()}, 10*time.Second, zk.WithLogInfo(false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = owner.Create("/private", []byte("state"), 0, zk.DigestACL(zk.PermAll, "spark", "se:cret"))
+	_, rootErr := owner.SetACL("/", zk.DigestACL(zk.PermAll, "admin", "other"), -1) // Dial needs no access to it
+	owner.Close()
+	if err := errors.Join(err, rootErr); err != nil {
+		t.Fatal(err)
+	}
+	calls := 0
+	read := func(c *zkconn.Conn) (string, error) {
+		if calls++; calls == 1 {
+			server.Kill()
+			if err := server.Restart(t.Context()); err != nil {
+				return "", err
+			}
+		}
+		data, _, err := c.Get("/private")
+		return string(data), err
+	}
+	cfg := zkconn.Config{Servers: []string{server.Addr()}, User: "spark", Password: "se:cret"}
+	if got, err := zkconn.Read(t.Context(), cfg, read); got != "state" || err != nil || calls != 2 {
+		t.Errorf("Read = %q, %v after %d calls, want state after 2", got, err, calls)
+	}
+	cfg.Password = "wrong"
+	if _, err := zkconn.Read(t.Context(), cfg, read); !errors.Is(err, zkconn.ErrNoAuth) {
+		t.Errorf("Read with a wrong password returned %v, want ErrNoAuth", err)
 	}
 }
