@@ -38,7 +38,7 @@ type disk struct {
 	incoming map[*incoming]int64  // the bytes that each has yet to write
 	held     map[string]time.Time // until when a file stays even without a record
 	outdated map[string]bool      // files that are not encrypted with the current key
-	// unreadable files don't count as copies. They stay until they are replaced, because the error may pass.
+	// unreadable files don't count as copies. They are replaced but not deleted, because the error may pass.
 	unreadable map[string]bool
 }
 
@@ -210,7 +210,11 @@ type localFile struct {
 
 func (f *localFile) Read(p []byte) (int, error) {
 	n, err := f.r.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) {
+		f.disk.mu.Lock()
+		delete(f.disk.unreadable, f.info.Name())
+		f.disk.mu.Unlock()
+	} else if err != nil {
 		err = f.failed(err)
 	}
 	return n, err

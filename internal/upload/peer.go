@@ -176,6 +176,9 @@ func (s *Store) serveList(p *peer) error {
 }
 
 func (s *Store) serveGet(p *peer, q request) error {
+	if s.disk.isUnreadable(q.SHA256) {
+		return p.answer(errors.New("it cannot read its copy"))
+	}
 	r, err := s.disk.open(q.SHA256, q.Size)
 	if err != nil {
 		return p.answer(err)

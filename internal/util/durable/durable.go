@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Write replaces a file atomically, so that not even a power failure leaves a partial one. It first writes a temporary
@@ -21,8 +22,10 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	_ = SyncDir(filepath.Dir(path)) // not every file system supports it
-	return nil
+	if err := SyncDir(filepath.Dir(path)); errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	return nil // not every directory can be opened or synced
 }
 
 // WriteFile is Write for data in memory.
