@@ -381,3 +381,18 @@ func TestAnEndedSubscriptionIsReportedAndRetried(t *testing.T) {
 		wait.Until(s.t, "subscribed", func() bool { st := s.leader.Status(); return st.Subscribed && st.Err == nil })
 	})
 }
+
+func TestTheLogSuspectsARestartedDispatcherWhenTheFrameworkIsTaken(t *testing.T) {
+	var log logbuffer.Buffer
+	onStage(t, func(c *dispatcher.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }, func(t *testing.T, s *stage, m *fake.Mesos) {
+		m.End <- errBroken // another cause, which must not count
+		// The leader takes the framework back at once at first, and later only after a pause.
+		for taken := range 8 {
+			m = s.subscribed()
+			if got := strings.Count(log.String(), "Spark's dispatcher was restarted"); got != taken {
+				t.Fatalf("the log names a restarted dispatcher %d times, want %d:\n%s", got, taken, log.String())
+			}
+			m.End <- scheduler.ErrFailedOver
+		}
+	})
+}
