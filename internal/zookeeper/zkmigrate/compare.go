@@ -239,7 +239,9 @@ func (c *comparison) unchecked() []string {
 // check adds the comparison to a report, and returns ErrDiverged if there are differences.
 func (c *comparison) check(r *Report) error {
 	r.Already, r.Complete, r.Differences = c.complete(), c.complete(), c.differences()
-	r.Warnings = append(r.Warnings, c.unchecked()...)
+	for _, text := range c.unchecked() {
+		r.Caveats = append(r.Caveats, Caveat{Kind: "unchecked", Message: text})
+	}
 	if len(r.Differences) == 0 {
 		return nil
 	}

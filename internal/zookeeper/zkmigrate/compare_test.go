@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -84,7 +85,10 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 					for _, d := range r.Differences {
 						got += d.Change
 					}
-					if strings.Contains(textOf(t, r), "could not be checked") {
+					if len(r.Warnings) > 0 {
+						t.Errorf("%s, %s: standard output has the warnings %q, want only caveats", when, edit, r.Warnings)
+					}
+					if strings.Contains(fmt.Sprint(r.Caveats), "could not be checked") {
 						got += "unchecked"
 					}
 					if got != want[edit] || errors.Is(err, ErrDiverged) != (len(r.Differences) > 0) {
