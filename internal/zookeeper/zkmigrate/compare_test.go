@@ -159,8 +159,15 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 	}
 }
 
+// Digests are computed from decoded drivers, so a change of the decoder could alter them too.
 func TestDigestsAreTheSameInEveryRelease(t *testing.T) {
-	if got, want := compared(t, &memory{}, sample(t, "3.5.1")).now[runningID].digest, "c63540b910f71433"; got != want {
-		t.Errorf("digest = %s, want %s", got, want)
+	all := make(map[string]string)
+	for _, version := range []string{"2.4.8", "3.5.1", "3.5.1-scala2.13"} {
+		for id, e := range compared(t, &memory{}, sample(t, version)).now {
+			all[version+"/"+id] = e.digest
+		}
+	}
+	if got, want := digest(nil, fmt.Append(nil, all)), "b107772a802a47d6"; got != want {
+		t.Errorf("digest of all digests = %s, want %s; they are %v", got, want, all)
 	}
 }
