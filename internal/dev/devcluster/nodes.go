@@ -24,6 +24,13 @@ func (c *Cluster) Use(i int, binary string) {
 	p.args[slices.Index(p.args, "serve")-1] = binary
 }
 
+// UseMaster sets the --master that node i gets the next time it starts.
+func (c *Cluster) UseMaster(i int, master string) {
+	p := c.nodes[i]
+	p.args = slices.Clone(p.args)
+	p.args[slices.Index(p.args, "--master")+1] = master
+}
+
 // Kill sends SIGKILL to node i and waits for it to exit.
 func (c *Cluster) Kill(i int) error { return c.Signal(i, syscall.SIGKILL, true) }
 

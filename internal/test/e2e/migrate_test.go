@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
@@ -33,14 +35,26 @@ while [ ! -e "$last" ]; do sleep 0.1; done
 // oldWorld is Spark's own dispatcher, registered with a real Mesos through
 // libmesos, with its drivers in a real ZooKeeper.
 type oldWorld struct {
-	mesos string // URL
+	mesos *realmesos.Mesos // authenticates reads
 	zk    *zkfixture.Server
 	home  string // of the fake Spark, on the agents
 	*upstream.Dispatcher
 }
 
-func startOldWorld(t *testing.T, mesos string) *oldWorld {
+var mesosReader = url.UserPassword("reader", "hunter2")
+
+func asMesosReader(master string) string {
+	return "http://" + mesosReader.String() + "@" + address(master)
+}
+
+func startOldWorld(t *testing.T) *oldWorld {
 	t.Helper()
+	credentials := filepath.Join(t.TempDir(), "credentials")
+	if err := os.WriteFile(credentials, []byte(`{"credentials":[{"principal":"reader","secret":"hunter2"}]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mesos := realmesos.Require(t, realmesos.Options{Agents: 2, Resources: agentResources, Standby: true, Reader: mesosReader, Env: []string{
+		"MESOS_AUTHENTICATE_HTTP_READONLY=true", "MESOS_CREDENTIALS=file://" + credentials, "MESOS_HTTP_CREDENTIALS=file://" + credentials}})
 	w := &oldWorld{mesos: mesos, zk: zkfixture.Require(t), home: shortDir(t)}
 	submit := filepath.Join(w.home, "bin", "spark-submit")
 	if err := os.MkdirAll(filepath.Dir(submit), 0o755); err != nil {
@@ -49,10 +63,27 @@ func startOldWorld(t *testing.T, mesos string) *oldWorld {
 	if err := os.WriteFile(submit, []byte(standIn), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	w.Dispatcher = upstream.Require(t, upstream.Options{
-		Master: strings.TrimPrefix(mesos, "http://"), ZooKeeper: w.zk.Addr(), Dir: "/chroot/old", WorkDir: w.home,
-	})
+	w.startDispatcher(t)
 	return w
+}
+
+func (w *oldWorld) startDispatcher(t *testing.T) {
+	t.Helper()
+	w.Dispatcher = upstream.Require(t, upstream.Options{
+		Master: w.mesos.Addr(), ZooKeeper: w.zk.Addr(), Dir: "/chroot/old", WorkDir: w.home,
+	})
+}
+
+// zkCli passes commands to ZooKeeper's own client.
+func (w *oldWorld) zkCli(t *testing.T, commands string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "/usr/share/zookeeper/bin/zkCli.sh", "-server", w.zk.Addr())
+	cmd.Dir, cmd.Stdin = t.TempDir(), strings.NewReader(commands)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("zkCli.sh: %v\n%s", err, out)
+	}
 }
 
 // submit submits a driver that runs until its file is created.
@@ -110,7 +141,7 @@ type framework struct {
 func (w *oldWorld) frameworks(t *testing.T, u *user) []framework {
 	t.Helper()
 	var got struct{ Frameworks []framework }
-	if err := u.get(t.Context(), w.mesos+"/master/frameworks", &got); err != nil {
+	if err := u.get(t.Context(), asMesosReader(w.mesos.URL())+"/master/frameworks", &got); err != nil {
 		t.Fatal(err)
 	}
 	return got.Frameworks
@@ -139,13 +170,12 @@ func touch(t *testing.T, file string) {
 	}
 }
 
-// migrate runs the program and decodes its --json output; said is the rest of
-// the output.
-func migrate(t *testing.T, args []string) (code int, r zkmigrate.Report, said string) {
+// runApart is like run, but keeps standard output and standard error apart. It kills the program when ctx ends.
+func runApart(ctx context.Context, t *testing.T, args []string) (code int, stdout, stderr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary(t), append(args, "--json")...)
+	cmd := exec.CommandContext(ctx, binary(t), args...)
 	cmd.Dir = t.TempDir()
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
@@ -153,10 +183,18 @@ func migrate(t *testing.T, args []string) (code int, r zkmigrate.Report, said st
 	if err := cmd.Run(); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
 	}
-	if out.Len() > 0 {
-		if err := json.Unmarshal(out.Bytes(), &r); err != nil {
-			t.Fatalf("%v in\n%s", err, out.Bytes())
+	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+}
+
+// migrate runs the program and decodes its --json output; said is the rest of
+// the output.
+func migrate(t *testing.T, args []string) (code int, r zkmigrate.Report, said string) {
+	t.Helper()
+	code, out, said := runApart(t.Context(), t, append(args, "--json"))
+	if out != "" {
+		if err := json.Unmarshal([]byte(out), &r); err != nil {
+			t.Fatalf("%v in\n%s", err, out)
 		}
 	}
-	return cmd.ProcessState.ExitCode(), r, errs.String()
+	return code, r, said
 }

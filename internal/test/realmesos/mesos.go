@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,8 @@ type Options struct {
 	// "MESOS_AGENT_PING_TIMEOUT=1secs"; MESOS_* variables are flags of master
 	// and agent.
 	Env []string
+	// Reader has the credentials with which Start waits for the agents, if Env makes Mesos authenticate reads.
+	Reader *url.Userinfo
 }
 
 // AgentOptions override Options for one agent; empty fields have no effect.
@@ -62,6 +65,7 @@ type Mesos struct {
 	keepWork bool
 	master   *process // the whole Mesos, if agents is empty
 	agents   []*process
+	reader   *url.Userinfo
 	standby  *process // nil without Options.Standby
 	want     int      // number of agents
 	client   http.Client
@@ -87,6 +91,7 @@ func Start(ctx context.Context, options Options) (*Mesos, error) {
 func (p *Programs) start(ctx context.Context, options Options) (*Mesos, error) {
 	m := &Mesos{
 		want:   max(options.Agents, len(options.PerAgent), 1),
+		reader: options.Reader,
 		client: http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second},
 	}
 	if err := m.makeWorkDir(options.WorkDir); err != nil {
@@ -379,6 +384,7 @@ func (m *Mesos) get(ctx context.Context, url string, out any) error {
 	if err != nil {
 		return err
 	}
+	request.URL.User = m.reader
 	response, err := m.client.Do(request)
 	if err != nil {
 		return err
