@@ -183,7 +183,7 @@ func (s *Store) connectParts() {
 
 func (s *Store) openRaft() (err error) {
 	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped)
-	log := workaround.NewLog(s.node, s.storage, s.stop)
+	log := workaround.NewLog(s.transport, s.storage, s.stop)
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
 	defer func() {

@@ -16,6 +16,7 @@ func (t Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q 
 		}
 		limitAppend(&part)
 		err := t.NetworkTransport.AppendEntries(id, target, &part, &answer)
+		t.idle.answered(id, &part, err == nil && answer.Success)
 		if sent > 0 && (err != nil || !answer.Success) {
 			q.Entries = all[:sent]
 			return nil

@@ -32,6 +32,9 @@ type pipeline struct {
 
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	limitAppend(q) // raft looks at q afterwards and sends the rest next
+	if len(q.Entries) == 0 {
+		p.transport.idle.hold(p.id, p.transport.node.Stopped)
+	}
 	return p.AppendPipeline.AppendEntries(q, r)
 }
 
@@ -41,6 +44,7 @@ func (p *pipeline) pump() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
+			p.transport.idle.answered(p.id, f.Request(), f.Response().Success)
 			p.transport.acknowledged(p.id, f.Request(), f.Response())
 			select {
 			case p.answers <- f:

@@ -17,6 +17,7 @@ type Transport struct {
 	node   *raftnode.Node
 	stored func(id string, end format.Position)
 	inbox  chan raft.RPC // see inbox.go
+	idle   *idleness
 }
 
 // NewTransport returns a node's transport. It calls stored whenever a follower acknowledges entries.
@@ -25,7 +26,7 @@ func NewTransport(node *raftnode.Node, stream raft.StreamLayer, timeout time.Dur
 		Stream: chunkedStream{stream, storage.TimeFor(max(appendBytes, maxCommandBytes))}, MaxPool: 3, Timeout: timeout,
 		Logger: telemetry.RaftLogger(node.Log), MsgpackUseNewTimeFormat: true,
 	})
-	return Transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC)}
+	return Transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC), idle: &idleness{followers: map[raft.ServerID]rest{}}}
 }
 
 // Consumer returns the messages that have passed through the Inbox.

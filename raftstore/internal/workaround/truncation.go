@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -21,6 +20,7 @@ type Log struct {
 	retrier *storage.Retrier
 	applied func() uint64 // raft's AppliedIndex
 	stop    func(error)   // stops the node and doesn't return
+	idle    *idleness
 
 	truncated atomic.Bool // raft has deleted conflicting entries and is about to append
 	// marker is an entry that seems to conflict with the log, and that is not stored; see Inbox.rewind.
@@ -28,8 +28,8 @@ type Log struct {
 }
 
 // NewLog wraps a node's log. stop stops the node and doesn't return.
-func NewLog(node *raftnode.Node, disk *storage.Storage, stop func(error)) *Log {
-	return &Log{LogStore: disk.Log, retrier: &disk.Dir.Retrier, stop: stop, applied: func() uint64 { return node.Raft.AppliedIndex() }}
+func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
+	return &Log{LogStore: disk.Log, retrier: &disk.Dir.Retrier, stop: stop, idle: t.idle, applied: func() uint64 { return t.node.Raft.AppliedIndex() }}
 }
 
 var _ raft.MonotonicLogStore = (*Log)(nil)
@@ -75,6 +75,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if end, err := l.LastIndex(); err == nil && entries[0].Index > max(end, l.applied())+1 {
 		l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", entries[0].Index))
 	}
+	l.idle.appended(entries[len(entries)-1].Index) // first, so that a held append is out of the way once the disk is done
 	if !l.truncated.Swap(false) {
 		return l.LogStore.StoreLogs(entries)
 	}
