@@ -1,6 +1,10 @@
 package raftstore
 
-import "github.com/hashicorp/raft"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {
@@ -72,4 +76,9 @@ func AppendOffline(dir, command string, n int) error {
 		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}
 	}
 	return o.files.Log.StoreLogs(entries)
+}
+
+// HeartbeatTimeout returns raft's current setting.
+func (s *Store) HeartbeatTimeout() time.Duration {
+	return s.node.Raft.ReloadableConfig().HeartbeatTimeout
 }

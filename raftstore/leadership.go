@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
@@ -28,6 +29,7 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 	for {
 		select {
 		case leads = <-s.node.Raft.LeaderCh():
+			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))
 			if !leads {
 				s.node.Leadership.Stop()
 				continue

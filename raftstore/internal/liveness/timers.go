@@ -15,6 +15,15 @@ func (p Timers) String() string {
 	return fmt.Sprintf("%s(%s/%s)", p.Name, p.Heartbeat, p.Election)
 }
 
+// Timeouts returns raft's settings for a leader or a follower. A leader has no heartbeat timeout, but sends a heartbeat
+// after every 10 to 20 % of that setting. Heartbeats are most of an idle cluster's work, and three per lease are enough.
+func (p Timers) Timeouts(leads bool) (heartbeat, election time.Duration) {
+	if leads {
+		p.Heartbeat = max(p.Heartbeat, p.Lease*3/2)
+	}
+	return p.Heartbeat, max(p.Election, p.Heartbeat)
+}
+
 // Matches compares two profiles, ignoring the lease, which only affects the leader itself.
 func (p Timers) Matches(q Timers) bool {
 	return p.Heartbeat == q.Heartbeat && p.Election == q.Election

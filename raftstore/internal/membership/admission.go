@@ -94,12 +94,7 @@ func (m *Manager) Admit(a Admission) error {
 func (m *Manager) participate() {
 	m.participating.Store(true)
 	m.monitor.RenewHello()
-	err := m.node.Reconfigure(func(c *raft.ReloadableConfig) {
-		c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.Profile.Heartbeat, m.cfg.Profile.Election
-	})
-	if err != nil {
-		m.node.Log.Error("raftstore: could not set the timers; restart this node", "error", err)
-	}
+	m.node.SetTimeouts(m.cfg.Profile.Timeouts(false))
 	m.node.Leadership.Wake()
 }
 

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -68,4 +69,12 @@ func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
 	c := n.Raft.ReloadableConfig()
 	change(&c)
 	return n.Raft.ReloadConfig(c)
+}
+
+// SetTimeouts changes raft's heartbeat and election timeouts.
+func (n *Node) SetTimeouts(heartbeat, election time.Duration) {
+	err := n.Reconfigure(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election })
+	if err != nil {
+		n.Log.Error("raftstore: could not set the timers; restart this node", "error", err)
+	}
 }
