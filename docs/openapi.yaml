@@ -2775,6 +2775,18 @@ components:
               problem: {type: string, description: What is wrong with the node.}
               differs: {type: boolean, description: The node's state was found to differ from that of the others.}
               warning: {type: string, description: "A condition that needs attention even though the node is healthy, such as an incorrect clock or a file that it cannot reload."}
+        backups:
+          type: array
+          description: The latest automatic backup of each member that has `--backup-dir`. Failures are reported in the node's `warning`.
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, intervalSeconds]
+            properties:
+              node: {type: string}
+              latest: {type: string, format: date-time, description: When it was taken. Absent if the node has none.}
+              file: {type: string, description: Its path on the node's host.}
+              intervalSeconds: {type: integer}
         certificates:
           type: array
           description: The certificates that the nodes use, including their CAs.

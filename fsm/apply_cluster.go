@@ -91,6 +91,9 @@ func applyUpsertNode(t *txn, c *fsmpb.UpsertNode) *fsmpb.Result {
 	if t.set < BootstrapSince {
 		c.Node.PluginSha256 = nil
 	}
+	if t.set < commandset.NodeStorageSince {
+		c.Node.Storage = nil
+	}
 	if t.set < commandset.UnusableFilesSince {
 		c.Node.Warnings = nil
 	}

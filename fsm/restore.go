@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
@@ -43,7 +45,19 @@ func PrepareRestore(r io.Reader) (*View, error) {
 	}
 	s.markSchedulesRestored()
 	s.markDriversUnconfirmed()
+	s.forgetNodeStorage()
 	return s.View(), nil
+}
+
+// forgetNodeStorage drops what an archive says about the nodes' keys and backups, which may have changed since.
+// The nodes announce both again.
+func (s *State) forgetNodeStorage() {
+	s.View().Nodes(func(n *Node) bool {
+		next := proto.CloneOf(n)
+		next.Storage = nil
+		s.records.nodes.Set(next.Id, next)
+		return true
+	})
 }
 
 // markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been

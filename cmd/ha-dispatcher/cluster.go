@@ -187,13 +187,20 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	}
 	spare := healthy - majority
 	if asJSON {
-		err = printJSON(os.Stdout, map[string]any{
+		report := map[string]any{
 			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": healthy, "canLose": max(spare, 0), "problems": problems, "warnings": warnings,
 			"queueFull": cl.QueueFull, "deadlocks": append([]api.Deadlock{}, cl.Deadlocks...),
-		})
+		}
+		if len(cl.Backups) > 0 {
+			report["backups"] = cl.Backups
+		}
+		err = printJSON(os.Stdout, report)
 	} else {
 		if cl.Problem == "" {
 			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, healthy, voters, max(spare, 0))
+		}
+		for _, b := range cl.Backups {
+			fmt.Println("latest backup:", plain(describeBackup(b)))
 		}
 		for _, p := range problems {
 			fmt.Println("problem:", p)

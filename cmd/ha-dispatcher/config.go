@@ -84,7 +84,7 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 		return withPositions(file, err)
 	}
 	cfg.Logger = slog.New(slog.NewTextHandler(f.out, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if err := joinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkCertificates(cfg)); err != nil {
+	if err := joinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkBackupDir(cfg.Backup.Dir), checkCertificates(cfg)); err != nil {
 		return withPositions(file, err)
 	}
 	for _, w := range cfg.Exposed() {
@@ -100,14 +100,19 @@ func checkDataDir(dir string) error {
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		existing = filepath.Dir(dir)
 	}
+	return checkWritable("--data-dir", dir, existing)
+}
+
+// checkWritable checks existing, which is the directory of a flag or the one in which that would be created.
+func checkWritable(flag, dir, existing string) error {
 	st, err := os.Stat(existing)
 	switch {
 	case err != nil:
-		return fmt.Errorf("--data-dir %s: %w", dir, err)
+		return fmt.Errorf("%s %s: %w", flag, dir, err)
 	case !st.IsDir():
-		return fmt.Errorf("--data-dir %s: %s is not a directory", dir, existing)
+		return fmt.Errorf("%s %s: %s is not a directory", flag, dir, existing)
 	case unix.Access(existing, unix.W_OK|unix.X_OK) != nil:
-		return fmt.Errorf("--data-dir %s: this user may not write to %s", dir, existing)
+		return fmt.Errorf("%s %s: this user may not write to %s", flag, dir, existing)
 	}
 	return nil
 }

@@ -35,6 +35,7 @@ type serveFlags struct {
 	master     string
 	zk         string
 	properties propertyFlags
+	backups    backupFlags
 	verbose    bool
 	out        io.Writer // for --verbose
 
@@ -136,6 +137,7 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.raftKey, "raft-key", "", "private key for --raft-cert")
 	fl.StringVar(&f.raftCA, "raft-ca", "", "CA of the other nodes' certificates (PEM)")
 	fl.StringVar(&f.encryptionKeys, keyFileFlag, "", "file of keys for the log, snapshots and backups, one per line; the first is used to encrypt, and all to decrypt")
+	f.backups.register(fl)
 	fl.StringVar(&f.publicHost, "public-host", "", "host name to advertise to others (default $SPARK_PUBLIC_DNS, otherwise --host, otherwise the host name)")
 
 	fl.StringVar(&f.webCert, "webui-cert", "", "certificate of the web UI (PEM); enables HTTPS")
@@ -241,7 +243,7 @@ func (f *serveFlags) config() (node.Config, error) {
 	} else {
 		cfg.PprofAddr = f.pprof
 	}
-	if err := joinErrors(append(wrong, f.replication(&cfg, host), f.access(&cfg))...); err != nil {
+	if err := joinErrors(append(wrong, f.replication(&cfg, host), f.access(&cfg), f.backups.apply(&cfg))...); err != nil {
 		return cfg, err
 	}
 	if f.verbose {

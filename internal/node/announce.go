@@ -39,6 +39,9 @@ func (n *Node) describe() *fsm.Node {
 	if set >= fsm.BootstrapSince {
 		self.PluginSha256 = pluginHash()
 	}
+	if set >= commandset.NodeStorageSince {
+		self.Storage = n.storageOf(n.cfg.ID)
+	}
 	return self
 }
 
@@ -65,8 +68,8 @@ func (n *Node) announce(ctx context.Context) error {
 }
 
 // awaitChange waits until the announced description is out of date, restarted is closed or ctx is done. The
-// description changes when a certificate is renewed, and when the command set rises as the cluster forms or is
-// upgraded.
+// description changes when a certificate is renewed or a backup is saved, and when the command set rises as the
+// cluster forms or is upgraded.
 func (n *Node) awaitChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
 	ticker := time.NewTicker(announceInterval)
 	defer ticker.Stop()

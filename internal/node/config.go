@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -48,6 +49,9 @@ type Config struct {
 	SnapshotEntries  uint64
 	SnapshotInterval time.Duration
 	RaftTLS          *raftstore.TLSConfig
+
+	// Backup configures automatic backups.
+	Backup backup.Options
 
 	// RESTAddr and WebUIAddr are host:port; port 0 selects a free port.
 	RESTAddr, WebUIAddr string

@@ -165,6 +165,7 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.Deadlocks = s.deadlocks.all()
 	s.node.warnAboutUploads(c.Nodes)
+	s.node.reportStorage(&c)
 	if s.AwaitsImport() != nil {
 		c.ImportSettings = s.node.cfg.importSettings()
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/agents"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -40,6 +41,8 @@ type Node struct {
 	agents   *agents.List
 	enforcer *enforcer
 	uploads  *upload.Store
+	backups  *backup.Saver
+	encrypts bool // it has an encryption key
 	// deadlocks is the latest result of watchDeadlocks.
 	deadlocks deadlocks
 	// assembled is closed once service, leader and host are set. The node may win an election before then.
@@ -125,6 +128,9 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	undo = append(undo, n.store.Crash)
 	if err := n.openUploads(rc.DataDir, dc.Clock); err != nil {
+		return nil, err
+	}
+	if err := n.openBackups(rc); err != nil {
 		return nil, err
 	}
 	n.handover = framework.Handover{
@@ -240,6 +246,7 @@ func (n *Node) run() {
 		}
 	}()
 	n.workers.Go(func() error { n.uploads.Run(ctx); return nil })
+	n.workers.Go(func() error { n.backups.Run(ctx); return nil })
 	n.workers.Go(func() error { return n.announce(ctx) })
 	n.workers.Go(func() error { n.service.WriteEvents(ctx); return nil })
 	n.workers.Go(func() error { return ignoreClosed(n.rest.Serve(n.restLn)) })

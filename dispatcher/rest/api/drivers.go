@@ -232,6 +232,8 @@ type Cluster struct {
 	Problem      string        `json:"problem,omitempty"`   // why the answering node is not part of the cluster
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
+	// Backups has an entry for each member that saves automatic backups.
+	Backups []Backup `json:"backups,omitempty"`
 	// ImportSettings is set only while the cluster waits for an import.
 	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
 }
@@ -285,6 +287,14 @@ type ClusterNode struct {
 	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
 	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
 	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
+}
+
+// Backup describes a node's latest automatic backup. Failures are reported in ClusterNode.Warning.
+type Backup struct {
+	Node            string    `json:"node"`
+	Latest          time.Time `json:"latest,omitzero"` // zero if it has none
+	File            string    `json:"file,omitempty"`  // on the host of the node
+	IntervalSeconds int64     `json:"intervalSeconds"`
 }
 
 // Certificate is a file with a certificate.

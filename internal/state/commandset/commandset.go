@@ -78,6 +78,8 @@ const (
 	ImportRecordSince = 8
 	// UploadsSince: drivers and schedules can refer to uploaded files.
 	UploadsSince = 8
+	// NodeStorageSince: nodes announce whether they encrypt their data, and their latest backup.
+	NodeStorageSince = 8
 	// GuaranteesSince: a queue can have a guarantee.
 	GuaranteesSince = 8
 	// QueueAccessSince: a queue can be restricted to some users, and an application in client mode can name a queue.

@@ -97,7 +97,7 @@ func TestNoDriverFromABackupRunsTwiceOnARealMesos(t *testing.T) {
 	if err := m.RestartMaster(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	c.runbook(t, "Restore a backup", 1)
+	c.onHost(t, 1, commands(t, "Restore a backup")[1])
 	c.ready(t)
 	added := submit("new", "1", "RUNNING") // the drivers from the backup would have come first
 	if d := c.waitState(t, u, waiting, "QUEUED"); d.Waiting == nil || !strings.Contains(d.Waiting.Reason, "may still run") {

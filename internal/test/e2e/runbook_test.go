@@ -69,7 +69,7 @@ func followRestoreRunbook(t *testing.T, opts devcluster.Options) {
 	if out := c.shell(t, "ha-dispatcher cluster snapshot restore "+c.operator(t, 1)+"/backup.snap", false); !strings.Contains(out, "--yes") {
 		t.Errorf("want an unconfirmed restore to ask for --yes, got:\n%s", out)
 	}
-	if out := c.runbook(t, "Restore a backup", 1); !strings.Contains(out, "3 running") {
+	if out := c.onHost(t, 1, commands(t, "Restore a backup")[1]); !strings.Contains(out, "3 running") {
 		t.Errorf("want the restore to report '3 running', got:\n%s", out)
 	}
 	c.ready(t)

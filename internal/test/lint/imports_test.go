@@ -41,7 +41,7 @@ var layers = map[string][]string{
 	"backend/host":                {"fsm", "raftstore", "mesosutil", "backend", "dispatcher/rest/api", "dispatcher/schedule", "dispatcher/specpb", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf"},
 	"dispatcher/rest/api":         {},
 	"examples":                    {"fsm", "raftstore", "mesosutil", "backend", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/sparkconf"},
-	"internal/mesos/agents":       {"fsm", "mesosutil", "dispatcher/rest/api", "dispatcher/schedule", "dispatcher/specpb", "internal/state/deadlock", "internal/state/guarantee", "internal/state/query", "internal/util/wording", "internal/sparkconf"},
+	"internal/mesos/agents":       {"fsm", "mesosutil", "dispatcher/rest/api", "dispatcher/schedule", "dispatcher/specpb", "internal/state/deadlock", "internal/state/guarantee", "internal/backup", "internal/state/query", "internal/util/wording", "internal/sparkconf"},
 	"internal/state/claim":        {"fsm"},
 	"internal/state/guarantee":    {"fsm", "mesosutil"},
 	"internal/state/deadlock":     {"fsm", "mesosutil", "dispatcher/rest/api", "internal/util/wording"},
@@ -49,7 +49,8 @@ var layers = map[string][]string{
 	"internal/util/wording":       {"dispatcher/rest/api"},
 	"internal/spark/secret":       {},
 	"internal/sparkconf":          {},
-	"internal/node":               {"fsm", "raftstore", "mesosutil", "internal/spark/bootstrap", "internal/upload", "dispatcher", "backend", "shuffle", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn", "internal/util/certs"},
+	"internal/backup":             {},
+	"internal/node":               {"fsm", "raftstore", "mesosutil", "internal/spark/bootstrap", "internal/upload", "dispatcher", "backend", "shuffle", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/backup", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn", "internal/util/certs"},
 	"internal/zookeeper/zkconn":   {},
 	"internal/zookeeper/zkmaster": {"mesosutil", "internal/zookeeper/zkconn"},
 	"internal/zookeeper/javaser":  {},
@@ -83,13 +84,13 @@ var layers = map[string][]string{
 	"dispatcher/node":             wholeNode,
 	"dispatcher/node/nodetest":    slices.Concat(wholeNode, testMesos, []string{"internal/test/mesosproxy"}),
 	"internal/testcluster": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle",
-		"internal/test/mesosproxy", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/spark/bootstrap", "internal/upload", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/node", "internal/mesos/localmesos", "internal/util/certs", "internal/util/port", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn"},
+		"internal/test/mesosproxy", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/backup", "internal/spark/bootstrap", "internal/upload", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/node", "internal/mesos/localmesos", "internal/util/certs", "internal/util/port", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn"},
 }
 
 // What the public fronts of internal packages wrap.
 var (
 	testMesos = []string{"raftstore", "internal/util/certs", "internal/mesos/localmesos", "internal/util/port"}
-	wholeNode = []string{"fsm", "raftstore", "mesosutil", "internal/spark/bootstrap", "internal/upload", "dispatcher", "backend", "shuffle", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/spark/classdata", "internal/spark/container", "internal/framework",
+	wholeNode = []string{"fsm", "raftstore", "mesosutil", "internal/spark/bootstrap", "internal/upload", "dispatcher", "backend", "shuffle", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/backup", "internal/spark/classdata", "internal/spark/container", "internal/framework",
 		"internal/util/certs", "internal/node", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn"}
 )
 

@@ -41,7 +41,7 @@ var systemd237 = map[string]string{
 	"Service.ProtectKernelModules":     boolValue,
 	"Service.ProtectKernelTunables":    boolValue,
 	"Service.ProtectSystem":            `yes|no|full|strict`,
-	"Service.ReadWritePaths":           `/.*`,
+	"Service.ReadWritePaths":           `-?/.*`,
 	"Service.RemoveIPC":                boolValue,
 	"Service.Restart":                  `always|on-failure`,
 	"Service.RestartPreventExitStatus": `\d+`,

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+)
+
+// backupFlags are the flags of serve for automatic backups.
+type backupFlags struct {
+	backup.Options
+	flags *pflag.FlagSet
+}
+
+func (f *backupFlags) register(fl *pflag.FlagSet) {
+	f.flags = fl
+	fl.StringVar(&f.Dir, "backup-dir", "", "directory in which this node saves backups; nodes and clusters can share one (default: no automatic backups)")
+	fl.DurationVar(&f.Interval, "backup-interval", time.Hour, "how often to save a backup, at least 1s")
+	fl.IntVar(&f.Keep, "backup-keep", 24, "how many of this node's backups to keep")
+	fl.BoolVar(&f.WithFiles, "backup-with-files", false, "include the uploaded files in each backup")
+}
+
+// apply sets cfg.Backup. It does not touch the directory, so that a node starts even if that hangs.
+func (f *backupFlags) apply(cfg *node.Config) error {
+	var wrong []error
+	if f.Dir == "" {
+		for _, name := range []string{"backup-interval", "backup-keep", "backup-with-files"} {
+			if f.flags.Changed(name) {
+				wrong = append(wrong, usageError("--%s needs --backup-dir, the directory for the backups", name))
+			}
+		}
+		return joinErrors(wrong...)
+	}
+	if f.Interval < time.Second {
+		wrong = append(wrong, usageError("--backup-interval %s: must be at least 1s", f.Interval))
+	}
+	if f.Keep < 1 {
+		wrong = append(wrong, usageError("--backup-keep %d: must be at least 1", f.Keep))
+	}
+	dir, dirErr := filepath.Abs(f.Dir)
+	data, dataErr := filepath.Abs(cfg.DataDir)
+	if below, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(below) {
+		wrong = append(wrong, usageError("--backup-dir %s: must be outside the data directory, which is emptied before a restore", f.Dir))
+	}
+	cfg.Backup = f.Options
+	cfg.Backup.Dir = dir
+	return joinErrors(append(wrong, dirErr, dataErr)...)
+}
+
+// checkBackupDir returns an error if a node could not use or create its directory for backups.
+func checkBackupDir(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	for existing := dir; ; existing = filepath.Dir(existing) {
+		if _, err := os.Lstat(existing); !os.IsNotExist(err) {
+			return checkWritable("--backup-dir", dir, existing)
+		}
+	}
+}
+
+// describeBackup returns the line of 'cluster health' about a node's latest backup.
+func describeBackup(b api.Backup) string {
+	if b.Latest.IsZero() {
+		return b.Node + ": none yet"
+	}
+	return fmt.Sprintf("%s: %s ago, %s", b.Node, max(0, time.Since(b.Latest)).Truncate(time.Second), b.File)
+}

@@ -1,0 +1,5 @@
+// Package backup saves a node's backups to a directory at an interval, and deletes the old ones.
+//
+// The directory is the only record: the names of its files say which backups are this node's, in which order they
+// were saved, and when the next one is due. So restarts change nothing, and nodes and clusters can share a directory.
+package backup

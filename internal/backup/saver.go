@@ -1,0 +1,186 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+)
+
+const (
+	firstRetry = 250 * time.Millisecond
+	// maxPause limits the time until a retry, and until a deleted backup or a jump of the clock is noticed.
+	maxPause = 30 * time.Second
+	// stopWait is how long a stopping node waits for its partial file to be deleted.
+	stopWait = time.Second
+	// A round is reported as stuck once it has taken a whole interval, within these limits.
+	minStuck, maxStuck = 10 * time.Second, 10 * time.Minute
+)
+
+// Options are the operator's choices. Without Dir, there are no automatic backups.
+type Options struct {
+	Dir       string
+	Interval  time.Duration // at least a second
+	Keep      int           // at least 1
+	WithFiles bool
+}
+
+// Config configures a Saver.
+type Config struct {
+	Options
+	NodeID string
+	// MinFree bytes, but no more than a quarter of the disk, are left free if Dir is on the disk of DataDir.
+	DataDir string
+	MinFree int64
+	Logger  *slog.Logger
+}
+
+// Source is the node whose state is saved.
+type Source interface {
+	// Cluster returns the id of the cluster, or "" if it has none yet.
+	Cluster() string
+	// Ready catches up with the cluster, and returns an error if no backup may be saved now.
+	Ready(ctx context.Context) error
+	// Empty reports whether the state holds nothing that users have put there.
+	Empty() bool
+	Write(ctx context.Context, w io.Writer) error
+	Verify(path string) error
+}
+
+// Status describes a node's backups.
+type Status struct {
+	Latest  time.Time // when the latest backup was begun; zero if there is none
+	File    string    // its path
+	Problem string
+}
+
+// Saver saves the backups of one node.
+type Saver struct {
+	cfg      Config
+	source   Source
+	pruneErr error // from the latest attempt to delete old backups
+
+	mu        sync.Mutex // never held during I/O
+	status    Status
+	busySince time.Time // zero between rounds
+}
+
+// New returns a Saver. It does not touch the directory.
+func New(cfg Config, source Source) *Saver { return &Saver{cfg: cfg, source: source} }
+
+// Status returns at once, even if the directory hangs.
+func (s *Saver) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status := s.status
+	if limit := min(max(s.cfg.Interval, minStuck), maxStuck); !s.busySince.IsZero() && time.Since(s.busySince) > limit {
+		status.Problem = fmt.Sprintf("its backup has taken more than %s; check that %s responds", limit, s.cfg.Dir)
+	}
+	return status
+}
+
+// Run saves backups until ctx ends. It then returns even if the directory hangs.
+func (s *Saver) Run(ctx context.Context) {
+	if s.cfg.Dir == "" {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.loop(ctx)
+	}()
+	<-ctx.Done()
+	select {
+	case <-done:
+	case <-time.After(stopWait):
+	}
+}
+
+func (s *Saver) loop(ctx context.Context) {
+	for backoff := firstRetry; ctx.Err() == nil; {
+		began := time.Now()
+		s.setBusy(began)
+		err := s.round(ctx)
+		s.setBusy(time.Time{})
+		pause := time.Until(s.Status().Latest.Add(s.cfg.Interval))
+		if err != nil && ctx.Err() == nil {
+			s.setProblem(fmt.Sprintf("it cannot save a backup in %s: %v", s.cfg.Dir, err))
+			pause, backoff = backoff, min(2*backoff, s.cfg.Interval, maxPause)
+		} else {
+			backoff = firstRetry
+		}
+		retry.Sleep(ctx, min(max(pause, time.Since(began)), maxPause)) // slow backups must not run back to back
+	}
+}
+
+// round saves a backup if one is due, and then deletes the old ones.
+func (s *Saver) round(ctx context.Context) error {
+	own := series{s.source.Cluster(), s.cfg.NodeID}
+	if own.cluster == "" {
+		return errors.New("the node has not joined a cluster yet, or the cluster has no id")
+	}
+	found, err := own.list(s.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	partialErr := remove(s.cfg.Dir, found.partial)
+	latest := found.latest()
+	s.setLatest(own, latest)
+	if age := time.Since(latest.at); age < 0 || age >= s.cfg.Interval { // negative if the clock was set back
+		if err := s.source.Ready(ctx); err != nil {
+			return err
+		}
+		if len(found.saved) == 0 && found.otherClusters && s.source.Empty() {
+			return errors.New("this cluster is empty, and the directory has backups of another; backups begin after a restore or the first submission")
+		}
+		next := entry{latest.number + 1, time.Now().Truncate(time.Second)}
+		if err := s.write(ctx, filepath.Join(s.cfg.Dir, own.name(next))); err != nil {
+			return err
+		}
+		s.setLatest(own, next)
+		s.cfg.Logger.Info("saved a backup", "file", s.Status().File)
+		var old []string
+		for _, e := range found.saved[:max(0, len(found.saved)+1-s.cfg.Keep)] {
+			old = append(old, own.name(e))
+		}
+		s.pruneErr = remove(s.cfg.Dir, old)
+	}
+	problem := ""
+	if err := cmp.Or(s.pruneErr, partialErr); err != nil {
+		problem = fmt.Sprintf("it cannot delete an old backup: %v", err)
+	}
+	s.setProblem(problem)
+	return nil
+}
+
+func (s *Saver) setBusy(since time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.busySince = since
+}
+
+func (s *Saver) setLatest(own series, e entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.status.Latest, s.status.File = e.at, ""
+	if !e.at.IsZero() {
+		s.status.File = filepath.Join(s.cfg.Dir, own.name(e))
+	}
+}
+
+func (s *Saver) setProblem(problem string) {
+	s.mu.Lock()
+	before := s.status.Problem
+	s.status.Problem = problem
+	s.mu.Unlock()
+	if problem != "" && problem != before {
+		s.cfg.Logger.Warn("this node has a problem with automatic backups, and will try again", "problem", problem)
+	}
+}

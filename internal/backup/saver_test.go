@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type fakeSource struct {
+	cluster string
+	empty   bool
+	write   func(io.Writer) error
+	fault   func(step string) error
+}
+
+func (f *fakeSource) Cluster() string             { return f.cluster }
+func (f *fakeSource) Empty() bool                 { return f.empty }
+func (f *fakeSource) Ready(context.Context) error { return f.fault("ready") }
+func (f *fakeSource) Verify(string) error         { return f.fault("verify") }
+func (f *fakeSource) Write(_ context.Context, w io.Writer) error {
+	return errors.Join(f.write(w), f.fault("write"))
+}
+
+var own = series{"c1", "n1"}
+
+func newSaver(dir string) (*Saver, *fakeSource) {
+	source := &fakeSource{
+		cluster: own.cluster,
+		write:   func(w io.Writer) error { _, err := io.WriteString(w, "state"); return err },
+		fault:   func(string) error { return nil },
+	}
+	options := Options{Dir: dir, Interval: time.Hour, Keep: 2}
+	return New(Config{Options: options, NodeID: own.node, DataDir: dir, Logger: slog.New(slog.DiscardHandler)}, source), source
+}
+
+func runFor(t *testing.T, s *Saver, d time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	s.Run(ctx)
+}
+
+func directoryWith(t *testing.T, names ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range names {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("state"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func wantBackups(t *testing.T, dir string, want ...uint64) {
+	t.Helper()
+	l, err := own.list(dir)
+	var got []uint64
+	for _, e := range l.saved {
+		got = append(got, e.number)
+	}
+	if err != nil || !slices.Equal(got, want) || len(l.partial) > 0 {
+		t.Errorf("got backups %v, partial files %v and error %v, want only backups %v", got, l.partial, err, want)
+	}
+}
+
+func wantProblem(t *testing.T, s *Saver, want string) {
+	t.Helper()
+	if got := s.Status().Problem; !strings.Contains(got, want) || want == "" && got != "" {
+		t.Errorf("problem = %q, want %q", got, want)
+	}
+}
+
+func TestOnlyOwnOldAndPartialBackupsAreDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := entry{1, time.Now().Add(-time.Hour)}
+		name, neighbor := own.name(old), series{"c1", "n1-2"}.name(old)
+		others := []string{
+			"notes", name + ".bak", "." + name + ".rsync", strings.Replace(name, "1999", "1998", 1),
+			neighbor, "." + neighbor + ".123", series{"c2", "n1"}.name(old),
+		}
+		dir := directoryWith(t, append(others, name, "."+name+".123")...)
+		s, _ := newSaver(dir)
+		runFor(t, s, 3*time.Hour+time.Second)
+		wantBackups(t, dir, 4, 5)
+		for _, name := range others {
+			if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestTheIntervalSurvivesACrashLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for range 12 {
+			s, _ := newSaver(dir)
+			runFor(t, s, 7*time.Minute)
+		}
+		wantBackups(t, dir, 1, 2)
+	})
+}
+
+func TestTheNewestBackupStaysWhenTheClockGoesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		future := time.Now().AddDate(1, 0, 0)
+		dir := directoryWith(t, own.name(entry{1, future}), own.name(entry{2, future}))
+		s, _ := newSaver(dir)
+		runFor(t, s, time.Hour+time.Second)
+		wantBackups(t, dir, 3, 4)
+	})
+}
+
+func TestAFailureDeletesNothingAndIsRetriedSoon(t *testing.T) {
+	for _, failing := range []string{"ready", "write", "verify"} {
+		synctest.Test(t, func(t *testing.T) {
+			past := time.Now().Add(-time.Hour)
+			dir := directoryWith(t, own.name(entry{1, past}), own.name(entry{2, past}))
+			s, source := newSaver(dir)
+			var repaired atomic.Bool
+			source.fault = func(step string) error {
+				if step == failing && !repaired.Load() {
+					return errors.New(step + " failed")
+				}
+				return nil
+			}
+			go s.Run(t.Context())
+			time.Sleep(time.Minute)
+			wantBackups(t, dir, 1, 2)
+			wantProblem(t, s, failing+" failed")
+			repaired.Store(true)
+			time.Sleep(maxPause)
+			wantBackups(t, dir, 2, 3)
+			wantProblem(t, s, "")
+		})
+	}
+}
+
+func TestAnEmptyClusterSavesNothingBesideAnotherClustersBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for other, want := range map[series][]uint64{{"c1", "n2"}: {1}, {"c2", "n1"}: nil} {
+			dir := directoryWith(t, other.name(entry{1, time.Now()}))
+			s, source := newSaver(dir)
+			source.empty = true
+			runFor(t, s, time.Minute)
+			wantBackups(t, dir, want...)
+		}
+	})
+}
+
+func TestAHungDirectoryBlocksNeitherStatusNorShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, source := newSaver(t.TempDir())
+		release := make(chan error)
+		source.fault = func(string) error { return <-release }
+		runFor(t, s, time.Hour)
+		wantProblem(t, s, "has taken more than")
+		release <- io.EOF
+	})
+}
+
+// A store cannot close while it writes a backup.
+func TestShutdownReleasesASourceWhoseFileHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, source := newSaver(t.TempDir())
+		released := make(chan error, 1)
+		source.write = func(w io.Writer) error {
+			_, err := w.Write(make([]byte, 4<<20))
+			released <- err
+			return err
+		}
+		unread, hung := io.Pipe()
+		defer unread.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go func() { _ = s.stream(ctx, hung) }()
+		if err := <-released; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the source got %v, want the context's error", err)
+		}
+	})
+}
