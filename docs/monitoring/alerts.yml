@@ -158,3 +158,15 @@ groups:
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: Clients and other nodes will reject the node once the certificate expires. 'ha-dispatcher cluster health' shows how to renew it.
+      - alert: HaDispatcherBackupOverdue
+        # The timestamp is 0 if the node has no backup, and the interval is 0 without --backup-dir.
+        expr: |
+          (
+            ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher"} == 0
+              or time() - ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher"} > ha_dispatcher_backup_interval_seconds + 300
+          ) and ha_dispatcher_backup_interval_seconds > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} has {{ if eq $value 0.0 }}no backup{{ else }}saved no backup for {{ $value | humanizeDuration }}{{ end }}."
+          description: Run 'ha-dispatcher cluster health' to see why.

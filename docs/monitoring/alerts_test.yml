@@ -206,3 +206,27 @@ tests:
             exp_annotations:
               summary: The states of all nodes have not been compared for over an hour.
               description: Run 'ha-dispatcher cluster verify' to see which node is skipped, and why.
+  - name: backups stop on n1, never begin on n2, work on n3 and are off on n4
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher",instance="n1"}', values: 60x90}
+      - {series: 'ha_dispatcher_backup_interval_seconds{job="ha-dispatcher",instance="n1"}', values: 3600x90}
+      - {series: 'ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher",instance="n2"}', values: 0x90}
+      - {series: 'ha_dispatcher_backup_interval_seconds{job="ha-dispatcher",instance="n2"}', values: 3600x90}
+      - {series: 'ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher",instance="n3"}', values: 1x59 3600x30}
+      - {series: 'ha_dispatcher_backup_interval_seconds{job="ha-dispatcher",instance="n3"}', values: 3600x90}
+      - {series: 'ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher",instance="n4"}', values: 0x90}
+      - {series: 'ha_dispatcher_backup_interval_seconds{job="ha-dispatcher",instance="n4"}', values: 0x90}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HaDispatcherBackupOverdue}
+      - eval_time: 81m
+        alertname: HaDispatcherBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, instance: n1}
+            exp_annotations:
+              summary: Node n1 has saved no backup for 1h 20m 0s.
+              description: Run 'ha-dispatcher cluster health' to see why.
+          - exp_labels: {severity: warning, job: ha-dispatcher, instance: n2}
+            exp_annotations:
+              summary: Node n2 has no backup.
+              description: Run 'ha-dispatcher cluster health' to see why.
