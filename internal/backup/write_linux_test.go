@@ -4,22 +4,32 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
+
+// RequireMountNamespace skips the test if it cannot mount, unless namespaces are required.
+func RequireMountNamespace(t *testing.T) {
+	t.Helper()
+	err := exec.Command("unshare", "--map-root-user", "--mount", "true").Run()
+	if err != nil && !strings.Contains(os.Getenv(fixture.RequireEnv), "netns") {
+		t.Skip("needs a mount namespace:", err)
+	}
+}
 
 func TestAFullDiskHarmsNeitherEarlierBackupsNorTheLog(t *testing.T) {
 	dir := os.Getenv("BACKUP_TEST_DISK")
 	if dir == "" { // run again in a mount namespace
-		if err := exec.Command("unshare", "--map-root-user", "--mount", "true").Run(); err != nil {
-			t.Skip("needs a mount namespace:", err)
-		}
+		RequireMountNamespace(t)
 		cmd := exec.Command("unshare", "--map-root-user", "--mount", os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), "BACKUP_TEST_DISK="+t.TempDir())
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v:\n%s", err, out)
+			t.Fatalf("the test failed in its namespace: %v\n%s", err, out)
 		}
 		return
 	}
