@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
 // scheduleDraft is a schedule that is about to be set.
@@ -215,4 +216,23 @@ func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[
 // GiveSchedule makes a schedule, and the runs that it starts from now on, belong to another user.
 func (s *Service) GiveSchedule(ctx context.Context, name, owner string, req Request) error {
 	return s.change(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
+}
+
+// submissionChange describes the changes to the submission for the journal, without secrets.
+func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
+	if d.old == nil {
+		return ""
+	}
+	var texts []string
+	timing := settingsOf(d.schedule, launch.Submission{}, nil) // the state machine describes these
+	for _, c := range d.changes(pattern) {
+		switch field := strings.TrimPrefix(c.Field, "sparkProperties."); {
+		case timing[c.Field] != "":
+		case c.New == nil:
+			texts = append(texts, "removed "+field)
+		default:
+			texts = append(texts, field+"="+wording.Clip(*c.New))
+		}
+	}
+	return fsm.Clip(strings.Join(texts, ", "), 2000) // the journal keeps no more
 }

@@ -52,7 +52,8 @@ func (s *Service) SetSchedule(ctx context.Context, name string, when ScheduleTim
 	if err != nil {
 		return nil, err
 	}
-	return d.warnings, s.change(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, &fsmpb.SetSchedule{Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule})
+	cmd := &fsmpb.SetSchedule{Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction())}
+	return d.warnings, s.change(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
 }
 
 // change writes a command that clients may retry with the same request key.

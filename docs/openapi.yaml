@@ -2745,7 +2745,8 @@ components:
               subject: {type: string, description: "The driver, application or token that the event concerns. If the entry covers several, this is the most recent."}
               user: {type: string, description: "The user who performed the action, if known."}
               message: {type: string}
-              count: {type: integer, description: The number of events in this entry. Events of the same kind within 5 minutes of each other are combined.}
+              change: {type: string, description: 'The values that an administrative change has set, such as "running 3 (was 2)". Only operators see those of tokens.'}
+              count: {type: integer, description: "The number of events in this entry. Events of the same kind within 5 minutes of each other are combined, except for administrative changes."}
               since: {type: string, format: date-time, description: When the first of the combined events happened.}
     Cluster:
       type: object

@@ -52,7 +52,7 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	}
 	next.Name, next.Cron, next.Timezone, next.Overlap = want.Name, want.Cron, want.Timezone, want.Overlap
 	next.CatchUpMs, next.JitterMs, next.Keep, next.Driver = want.CatchUpMs, want.JitterMs, want.Keep, want.Driver
-	t.revise(&next, JournalScheduleSet, want.User)
+	t.revise(&next, JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
 	t.forgetRuns(next.Name)
 	if t.set >= commandset.ScheduleRunsSince {
 		t.startRuns(next.Name) // the overlap rule may have changed
@@ -69,7 +69,7 @@ func (t *txn) restart(s *Schedule, atMs, phaseMs int64) {
 }
 
 // revise stores a user's change under a new revision, which invalidates the leader's in-flight proposals.
-func (t *txn) revise(s *Schedule, what, user string) {
+func (t *txn) revise(s *Schedule, what, user, change string) {
 	s.Revision, s.User, s.ChangedMs = t.index, user, t.timeMs
 	t.record(s, func(r *outcome.Record) {
 		if old, found := t.records.schedules.Get(s.Name); found {
@@ -79,7 +79,7 @@ func (t *txn) revise(s *Schedule, what, user string) {
 		}
 	})
 	t.setSchedule(s)
-	t.appendEvent(&ClusterEvent{What: what, Subject: s.Name, User: user, Message: s.Note})
+	t.appendEvent(&ClusterEvent{What: what, Subject: s.Name, User: user, Message: s.Note, Change: change})
 	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: what})
 }
 
@@ -112,7 +112,7 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 		t.record(&next, func(r *outcome.Record) { r.Dismiss(outcome.Undecided, MaxTimeMs) })
 	}
 	next.Blocked = next.Blocked && len(next.WaitingMs) > 0
-	t.revise(&next, what, c.User)
+	t.revise(&next, what, c.User, "")
 	if t.set >= commandset.ScheduleRunsSince {
 		t.holdBackfill(&next)
 		t.startRuns(s.Name)

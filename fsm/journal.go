@@ -55,7 +55,8 @@ const (
 	// alikeWithinMs is the interval, in log time, within which similar events are merged into one entry, so
 	// that a bulk operation or a flapping node doesn't push everything else out.
 	alikeWithinMs = 300_000
-	maxEventText  = 500 // bytes per field
+	maxEventText  = 500  // bytes per field
+	maxChangeText = 2000 // bytes of ClusterEvent.Change
 )
 
 func applyRecordEvent(t *txn, c *fsmpb.RecordEvent) *fsmpb.Result {
@@ -83,21 +84,61 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 // appendEvent adds an event to the journal, merging recent similar events into it, and returns the entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	text := func(s string) string { return Clip(s, maxEventText) }
+	change, detailed := Clip(e.Change, maxChangeText), t.set >= commandset.JournalChangesSince
 	e = &ClusterEvent{
 		What: text(e.What), Node: text(e.Node), Subject: text(e.Subject), User: text(e.User), Message: text(e.Message),
 		Count: 1, FirstMs: t.timeMs, LastMs: t.timeMs, ClockMs: t.logMs(),
 	}
+	if detailed {
+		e.Change = change
+	}
 	journal := make([]*ClusterEvent, 0, len(t.scalars.journal)+1)
 	for _, old := range t.scalars.journal {
-		if old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < alikeWithinMs {
+		alike := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < alikeWithinMs
+		if alike && (!detailed || !administrative(e) && !administrative(old)) {
 			e.Count, e.FirstMs = e.Count+old.Count, old.FirstMs
 		} else {
 			journal = append(journal, old)
 		}
 	}
 	journal = append(journal, e)
+	if detailed && len(journal) > maxJournal {
+		i := expendable(journal)
+		journal = slices.Delete(journal, i, i+1)
+	}
 	t.scalars.journal = journal[max(len(journal)-maxJournal, 0):]
 	return e
+}
+
+// administrative reports whether an entry records an administrative change. Those are never merged.
+func administrative(e *ClusterEvent) bool {
+	switch e.What {
+	case JournalQuotaSet, JournalTokenCreated, JournalTokenRevoked, JournalNodeAdded, JournalNodeRemoved, JournalHostAdmitted,
+		JournalScheduleSet, JournalSchedulePaused, JournalScheduleResumed, JournalScheduleDeleted, JournalScheduleGiven,
+		JournalBackfillCancelled, JournalFrameworkReset, JournalSnapshotRestored:
+		return true
+	}
+	return e.Change != ""
+}
+
+// expendable returns the index of the entry that a full journal drops: the oldest, unless one user's changes fill more
+// than half of it. Then it is the oldest of that user's most frequent kind, so that a script displaces its own entries.
+func expendable(journal []*ClusterEvent) int {
+	type kind struct{ user, what string }
+	byUser, byKind := map[string]int{}, map[kind]int{}
+	for _, e := range journal {
+		if administrative(e) {
+			byUser[e.User]++
+			byKind[kind{e.User, e.What}]++
+		}
+	}
+	index, most := 0, 0
+	for i, e := range journal {
+		if n := byKind[kind{e.User, e.What}]; n > most && byUser[e.User] > maxJournal/2 {
+			index, most = i, n
+		}
+	}
+	return index
 }
 
 // recordFrameworkEvent adds a change in the connection to Mesos to the journal. Call it after updating the

@@ -24,7 +24,7 @@ func applyGiveSchedule(t *txn, c *fsmpb.GiveSchedule) *fsmpb.Result {
 	next := *s
 	next.Driver, next.OwnerRevoked = cloneSubmission(s.Driver), false
 	next.Driver.User = c.Owner
-	t.revise(&next, JournalScheduleGiven, c.User)
+	t.revise(&next, JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
 	return ok()
 }
 

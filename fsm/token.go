@@ -50,7 +50,7 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	}
 	t.records.tokens.Set(string(k.Hash), k)
 	t.flagSchedulesOf(k)
-	t.publishEvent(&ClusterEvent{What: JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role})
+	t.publishEvent(&ClusterEvent{What: JournalTokenCreated, Subject: k.Name, User: k.Creator, Message: "role " + k.Role, Change: tokenChange(k, c.ValidMs)})
 	return ok()
 }
 

@@ -50,6 +50,10 @@ func (x *exchange) verify() {
 
 func (x *exchange) join() {
 	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
+		x.changed = "voter at " + c.Raft
+		if c.NonVoter {
+			x.changed = "non-voter at " + c.Raft
+		}
 		return a.Join(ctx, c.ID, c.Raft, !c.NonVoter)
 	}, "id", "raft")
 }

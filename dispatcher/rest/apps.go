@@ -71,6 +71,7 @@ func (a appExchange) Decode(v any) error       { return a.x.readInto(v).err() }
 func (a appExchange) Enter() error             { return a.x.admit().err() }
 func (a appExchange) Leave()                   { a.x.releaseSlot() }
 func (a appExchange) SetDetail(text string)    { a.x.detail = text }
+func (a appExchange) SetChange(text string)    { a.x.changed = text }
 func (a appExchange) Reply(v any)              { a.x.replyJSON(v) }
 
 func (a appExchange) RequireLogin() error { return a.x.requireLogin().err() }

@@ -36,6 +36,7 @@ type exchange struct {
 	framework string      // the only one that this driver may register; empty: any
 	outcome   api.Outcome // set if the status code is not enough to tell
 	detail    string      // for the journal
+	changed   string      // the new values, likewise
 }
 
 var jsonContentType = []string{"application/json;charset=utf-8"}

@@ -31,7 +31,7 @@ func (x *exchange) record() {
 	if unsupported != nil || x.route.event == "" || x.result() != done || secret.IsOfApp(bearer(x.r)) {
 		return
 	}
-	e := &fsm.ClusterEvent{What: x.route.event, User: x.user, Message: x.detail}
+	e := &fsm.ClusterEvent{What: x.route.event, User: x.user, Message: x.detail, Change: x.changed}
 	if strings.HasPrefix(x.route.path, "/v1/cluster/") {
 		e.Node = x.arg
 	} else {

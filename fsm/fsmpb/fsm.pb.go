@@ -2530,12 +2530,13 @@ func (x *Token) GetExpiresMs() int64 {
 
 // SetSchedule creates a schedule, or replaces the settings of an existing one.
 type SetSchedule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`      // without the fields that Apply sets, except the user
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`     // of the schedule to replace; 0: the name must not be in use
-	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"` // the time on which most members agree; since command set 7
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Schedule         *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`                                         // without the fields that Apply sets, except the user
+	Revision         uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`                                        // of the schedule to replace; 0: the name must not be in use
+	AtMs             int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`                                    // the time on which most members agree; since command set 7
+	SubmissionChange string                 `protobuf:"bytes,4,opt,name=submission_change,json=submissionChange,proto3" json:"submission_change,omitempty"` // for the journal, without secrets; since command set 8
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetSchedule) Reset() {
@@ -2587,6 +2588,13 @@ func (x *SetSchedule) GetAtMs() int64 {
 		return x.AtMs
 	}
 	return 0
+}
+
+func (x *SetSchedule) GetSubmissionChange() string {
+	if x != nil {
+		return x.SubmissionChange
+	}
+	return ""
 }
 
 // PauseSchedule pauses or resumes a schedule. Runs that fall due while it is paused are skipped.
@@ -3583,6 +3591,7 @@ type ClusterEvent struct {
 	FirstMs       int64                  `protobuf:"varint,7,opt,name=first_ms,json=firstMs,proto3" json:"first_ms,omitempty"`
 	LastMs        int64                  `protobuf:"varint,8,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
 	ClockMs       int64                  `protobuf:"varint,9,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // last_ms in log time
+	Change        string                 `protobuf:"bytes,10,opt,name=change,proto3" json:"change,omitempty"`                  // the settings that were changed, with their values; since command set 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3678,6 +3687,13 @@ func (x *ClusterEvent) GetClockMs() int64 {
 		return x.ClockMs
 	}
 	return 0
+}
+
+func (x *ClusterEvent) GetChange() string {
+	if x != nil {
+		return x.Change
+	}
+	return ""
 }
 
 // Result is the result of a command.
@@ -8322,11 +8338,12 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\n" +
 	"created_ms\x18\x06 \x01(\x03R\tcreatedMs\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\a \x01(\x03R\texpiresMs\"y\n" +
+	"expires_ms\x18\a \x01(\x03R\texpiresMs\"\xa6\x01\n" +
 	"\vSetSchedule\x129\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1d.hadispatcher.fsm.v1.ScheduleR\bschedule\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"x\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12+\n" +
+	"\x11submission_change\x18\x04 \x01(\tR\x10submissionChange\"x\n" +
 	"\rPauseSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x12\n" +
@@ -8420,7 +8437,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\"F\n" +
 	"\vRecordEvent\x127\n" +
-	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xe3\x01\n" +
+	"\x05event\x18\x01 \x01(\v2!.hadispatcher.fsm.v1.ClusterEventR\x05event\"\xfb\x01\n" +
 	"\fClusterEvent\x12\x12\n" +
 	"\x04what\x18\x01 \x01(\tR\x04what\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -8430,7 +8447,9 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05count\x18\x06 \x01(\rR\x05count\x12\x19\n" +
 	"\bfirst_ms\x18\a \x01(\x03R\afirstMs\x12\x17\n" +
 	"\alast_ms\x18\b \x01(\x03R\x06lastMs\x12\x19\n" +
-	"\bclock_ms\x18\t \x01(\x03R\aclockMs\"\xe6\x02\n" +
+	"\bclock_ms\x18\t \x01(\x03R\aclockMs\x12\x16\n" +
+	"\x06change\x18\n" +
+	" \x01(\tR\x06change\"\xe6\x02\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x1b\n" +
 	"\tdriver_id\x18\x02 \x01(\tR\bdriverId\x12\x18\n" +

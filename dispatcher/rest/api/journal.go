@@ -12,7 +12,7 @@ type Journal struct {
 }
 
 // ClusterEvent is an entry of the journal. Events of the same kind in quick succession share one
-// entry.
+// entry, except for administrative changes.
 type ClusterEvent struct {
 	At      time.Time  `json:"at"`
 	Event   string     `json:"event"`             // such as "leader elected"
@@ -21,7 +21,8 @@ type ClusterEvent struct {
 	User    string     `json:"user,omitempty"`    // who did it, if known
 	Message string     `json:"message,omitempty"`
 	Count   int        `json:"count"`
-	Since   *time.Time `json:"since,omitempty"` // the first of several
+	Since   *time.Time `json:"since,omitempty"`  // the first of several
+	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
 }
 
 // String returns the event as a human-readable line, without its time.
@@ -31,7 +32,7 @@ func (e *ClusterEvent) String() string {
 		text += " by " + e.User
 	}
 	var about []string
-	for _, s := range []string{e.Node, e.Subject, e.Message} {
+	for _, s := range []string{e.Node, e.Subject, e.Message, e.Change} {
 		if s != "" {
 			about = append(about, s)
 		}

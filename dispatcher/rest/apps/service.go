@@ -259,6 +259,13 @@ func (s *Service) Exclude(x Exchange) error {
 	var e api.AppExclude
 	return s.change(x, &e, func(r api.Request) error {
 		x.SetDetail(e.Host)
+		if journal, ok := x.(interface{ SetChange(text string) }); ok {
+			period := "permanently"
+			if e.DurationMs > 0 {
+				period = "for " + (time.Duration(e.DurationMs) * time.Millisecond).String()
+			}
+			journal.SetChange(period)
+		}
 		return s.host.Exclude(x.Context(), x.ID(), e, r)
 	})
 }

@@ -72,6 +72,8 @@ const (
 	QuotaRequestsSince = 8
 	// ProgramsSince: a backend can share the log of a program, whose tasks have keys and results.
 	ProgramsSince = 8
+	// JournalChangesSince: each administrative change has a journal entry of its own, with the values.
+	JournalChangesSince = 8
 	// ReplaceSince: a submission can replace the drivers that have its name.
 	ReplaceSince = 8
 	// ImportRecordSince: the state records what another dispatcher had stored when its drivers were imported.

@@ -13,7 +13,7 @@ func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 	v.Journal(func(e *fsm.ClusterEvent) bool {
 		out := clusterEvent(e)
 		if !operator && strings.HasPrefix(e.What, "token ") {
-			out.Subject = ""
+			out.Subject, out.Change = "", "" // its user may be the name of another token
 		}
 		events = append(events, out)
 		return true
@@ -24,6 +24,7 @@ func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 func clusterEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 	out := api.ClusterEvent{
 		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Text(e.Subject), User: e.User, Message: Text(e.Message), Count: int(e.Count),
+		Change: Text(e.Change),
 	}
 	if e.Count > 1 {
 		out.Since = OptionalTime(e.FirstMs)
