@@ -285,6 +285,9 @@ func (p *driverPolicy) declineFor(refuse time.Duration, why string, ids []string
 }
 
 func (p *driverPolicy) reject(ctx context.Context, id, reason string) error {
+	if d, found := p.leader.svc.state.Driver(id); found {
+		reason = p.leader.svc.redact(d.Spec, reason)
+	}
 	p.leader.logger.Warn("driver can never be launched", "driver", id, "reason", reason)
 	_, err := p.session.Writer().Write(ctx, fsm.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: fsm.Clip(reason, reasonLimit)})
 	return err

@@ -92,7 +92,7 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(p)
+	return json.Marshal(l.svc.redactPlacement(d, p))
 }
 
 // reasons returns what blocks each driver's launch, ignoring the drivers ahead of it.
@@ -104,7 +104,7 @@ func (l *Leader) reasons(ctx context.Context, ids []string) map[string]string {
 		}
 		if d, found := l.svc.state.Driver(id); found {
 			if p, err := l.holdsBack(d, sharing); err == nil {
-				out[id] = p.Reason
+				out[id] = l.svc.redact(d.Spec, p.Reason)
 			}
 		}
 	}

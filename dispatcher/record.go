@@ -46,6 +46,9 @@ func (r record) Statuses(all []*fsm.Status) (fsm.Number, proto.Message) {
 		case a.StartedMs == 0 && (drained || d.Drops < maxFailedStarts && r.interrupted(d, st)):
 			st.State = int32(fsm.TaskDropped)
 		}
+		if st.State != int32(fsm.TaskFinished) { // Mesos may quote a URI, an image or a volume
+			st.Message = r.svc.redact(d.Spec, st.Message)
+		}
 	}
 	return fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: all}
 }

@@ -32,10 +32,18 @@ func textsOf(sub launch.Submission) *launch.Description {
 	}
 }
 
-// redacted returns a submission as the API shows it.
+// redacted returns a submission as the API shows it, but with its real keys.
 func redacted(pattern *regexp.Regexp, sub launch.Submission) launch.Submission {
-	shown := textsOf(sub).Display(pattern)
-	sub.AppResource, sub.MainClass, sub.Args = shown.AppResource, query.Text(sub.MainClass), shown.Args
+	d := textsOf(sub)
+	shown := d.Display(pattern)
+	for i, p := range d.Properties {
+		shown.Properties[i].Key = p.Key
+	}
+	for i, p := range d.Environment {
+		shown.Environment[i].Key = p.Key
+	}
+	sub.ClientSparkVersion = d.WithoutSecrets(pattern, sub.ClientSparkVersion)
+	sub.AppResource, sub.MainClass, sub.Args = shown.AppResource, query.Text(d.WithoutSecrets(pattern, sub.MainClass)), shown.Args
 	sub.Properties, sub.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
 	return sub
 }
@@ -44,6 +52,7 @@ func redacted(pattern *regexp.Regexp, sub launch.Submission) launch.Submission {
 func eachText(sub launch.Submission, visit func(field, text string)) {
 	visit("appResource", sub.AppResource)
 	visit("mainClass", sub.MainClass)
+	visit("clientSparkVersion", sub.ClientSparkVersion)
 	for i, arg := range sub.Args {
 		visit(fmt.Sprintf("appArgs[%d]", i), arg)
 	}
@@ -65,6 +74,11 @@ func textsByField(sub launch.Submission) map[string]string {
 // certain only if the text is exactly as the API shows it, so anything else is an *launch.InvalidError: a password
 // must not follow an edited URL to another host. So is a secret that would no longer be redacted in its new place.
 func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
+	for _, p := range slices.Concat(sortedPairs(given.Properties), sortedPairs(given.Environment)) {
+		if redactionMark.MatchString(p.Key) {
+			return given, &launch.InvalidError{Key: p.Key, Reason: "this name has a redacted part; write the real name, or use 'ha-dispatcher schedule update'"}
+		}
+	}
 	var marked []string
 	eachText(given, func(field, text string) {
 		if redactionMark.MatchString(text) {
@@ -91,6 +105,7 @@ func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) 
 	out := given
 	out.AppResource = restore(given.AppResource, shown.AppResource, stored.AppResource)
 	out.MainClass = restore(given.MainClass, shown.MainClass, stored.MainClass)
+	out.ClientSparkVersion = restore(given.ClientSparkVersion, shown.ClientSparkVersion, stored.ClientSparkVersion)
 	out.Args = withStoredArgs(given.Args, shown.Args, stored.Args)
 	out.Properties = restoreAll(given.Properties, shown.Properties, stored.Properties)
 	out.Environment = restoreAll(given.Environment, shown.Environment, stored.Environment)
@@ -138,12 +153,11 @@ func withStoredArgs(given, shown, stored []string) []string {
 
 // secretsOf returns the secrets of submissions that are too long to be ordinary words, the longest first.
 func secretsOf(pattern *regexp.Regexp, subs ...launch.Submission) (secrets []string) {
-	const shortest = 6 // as in launch.Description.Display
 	for _, sub := range subs {
 		secrets = append(secrets, textsOf(sub).Secrets(pattern)...)
 	}
 	slices.SortStableFunc(secrets, func(a, b string) int { return len(b) - len(a) })
-	return slices.DeleteFunc(secrets, func(s string) bool { return len(s) < shortest })
+	return sparkconf.Repeatable(secrets)
 }
 
 // withoutSecrets redacts an error about a submission, which may quote stored values that the client has never seen.

@@ -234,5 +234,6 @@ func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
 			texts = append(texts, field+"="+wording.Clip(*c.New))
 		}
 	}
-	return fsm.Clip(strings.Join(texts, ", "), 2000) // the journal keeps no more
+	keys := sparkconf.NewRedactor(nil, secretsOf(pattern, d.sub, d.oldSub)) // the values are redacted already
+	return fsm.Clip(keys.Known(strings.Join(texts, ", ")), 2000)            // the journal keeps no more
 }

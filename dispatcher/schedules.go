@@ -70,6 +70,15 @@ func (s *Service) change(ctx context.Context, n fsm.Number, kind string, req Req
 // PauseSchedule stops a schedule from starting runs until it is resumed. Runs that fall due in the
 // meantime are skipped.
 func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Request) error {
+	if note != "" { // the journal keeps it even after the schedule and its secrets are gone
+		v, err := s.View(ctx, Linearizable)
+		if err != nil {
+			return err
+		}
+		if paused, found := v.Schedule(name); found {
+			note = s.redact(paused.Driver.Spec, note)
+		}
+	}
 	if s.log.Status().MinVersion < commandset.ScheduleRunsSince { // release 0.3.0 cannot restore a schedule with the longest notes
 		note = fsm.Clip(note, 2500)
 	}

@@ -137,7 +137,7 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 		TimeLimits: limits.times,
 		IdPrefix:   "driver-" + s.cfg.Clock().In(s.cfg.Location).Format("20060102150405") + "-",
 		Name:       s.storedName(d),
-		MainClass:  wording.Clip(query.Text(d.MainClass)),
+		MainClass:  wording.Clip(query.Text(d.WithoutSecrets(s.Redaction(), d.MainClass))),
 		Queue:      queue,
 		Priority:   priority,
 		Cores:      d.Cores,

@@ -20,7 +20,7 @@ func (l *Leader) impossible(ctx context.Context) map[string]string {
 	found, known, now := make(map[string]string), l.explainer().Known(), l.svc.cfg.LogTime()
 	l.findImpossible(known, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
 		if found[d.ID] = tooLarge; tooLarge == "" {
-			found[d.ID] = known.Explain(need, placement.Hold{}, now).Reason
+			found[d.ID] = l.svc.redact(d.Spec, known.Explain(need, placement.Hold{}, now).Reason)
 		}
 		return ctx.Err() == nil
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"regexp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -94,6 +95,9 @@ type Config struct {
 	LogTime    func() time.Time // as in backend.Config; default Clock
 	Logger     *slog.Logger     // default slog.Default()
 	Registerer prometheus.Registerer
+
+	// Redaction matches the names of secret properties. Default: that of spark.redaction.regex.
+	Redaction *regexp.Regexp
 }
 
 func (c Config) withDefaults() (Config, error) {

@@ -19,18 +19,27 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 	if !found || !a.Hosted() {
 		return api.Placement{}, ErrNotFound
 	}
+	p, redact := h.placement(a), h.redactor(a) // it quotes the constraints and the role
+	p.Reason = redact(p.Reason)
+	for i := range p.HeldBack {
+		p.HeldBack[i].Needs = redact(p.HeldBack[i].Needs)
+	}
+	return p, nil
+}
+
+func (h *Host) placement(a *fsm.App) api.Placement {
 	e := h.known(a)
 	switch {
 	case a.Stopped:
-		return api.Placement{}, nil
+		return api.Placement{}
 	case e == nil:
-		return api.Placement{Reason: "this leader has not started with the application yet"}, nil
+		return api.Placement{Reason: "this leader has not started with the application yet"}
 	case e.err != nil:
-		return api.Placement{Reason: e.err.Error()}, nil
+		return api.Placement{Reason: e.err.Error()}
 	}
 	s, set := e.backend.Shortage(), e.backend.Settings()
 	if s == nil {
-		return api.Placement{}, nil
+		return api.Placement{}
 	}
 	largest := ""
 	if s.Largest != (backend.Room{}) {
@@ -63,7 +72,7 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 		first = append(first, out.Reason)
 	}
 	out.Reason = strings.Join(first, "; ")
-	return out, nil
+	return out
 }
 
 // overLimit explains which limit has no room for an application's next launch.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fill"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -19,8 +20,9 @@ func TestEveryFieldOfAnExecutorIsShown(t *testing.T) {
 		e.State, e.Last.State, e.Dropped = fsm.ExecutorFailed, int32(fsm.TaskFailed), false
 		return e
 	}
-	fill.Reads(t, failed, executor, "AppID FrameworkID StartedMs EndSeq Dropped Last.TaskId Last.ExecutorId Last.Uuid Last.Result RunningClockMs KillClockMs Name First Key")
-	fill.Written(t, new(executor(failed())), "")
+	fill.Reads(t, failed, func(e *fsm.Executor) any { return executor(e, query.Text) },
+		"AppID FrameworkID StartedMs EndSeq Dropped Last.TaskId Last.ExecutorId Last.Uuid Last.Result RunningClockMs KillClockMs Name First Key")
+	fill.Written(t, new(executor(failed(), query.Text)), "")
 }
 
 type leaderless struct{ Log }

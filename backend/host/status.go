@@ -75,8 +75,9 @@ func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
 			Cores: wholeCores(x.Cpus), MemMiB: x.MemMib, LaunchedAt: query.Time(x.SinceMs),
 		})
 	}
+	redact := h.redactor(a)
 	v.Executors(id, func(e *fsm.Executor) bool {
-		out.Executors = append(out.Executors, executor(e))
+		out.Executors = append(out.Executors, executor(e, redact))
 		return true
 	})
 	return out, nil
@@ -85,10 +86,15 @@ func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
 // Event converts a change to an event for its application's stream. It returns false if the change
 // does not concern a hosted application.
 func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
-	out := api.AppEvent{Change: c.Number, At: query.Time(c.TimeMs), Event: c.Event, From: c.From, To: c.To, Reason: query.Text(c.Reason)}
+	app := c.App
+	if c.Executor != nil {
+		app, _ = h.cfg.State.App(c.Executor.AppID)
+	}
+	redact := h.redactor(app)
+	out := api.AppEvent{Change: c.Number, At: query.Time(c.TimeMs), Event: c.Event, From: c.From, To: c.To, Reason: redact(c.Reason)}
 	switch {
 	case c.Executor != nil:
-		e := executor(c.Executor)
+		e := executor(c.Executor, redact)
 		out.Type, out.Executor = api.EventExecutor, &e
 	case c.App != nil && c.App.Hosted():
 		st := h.status(h.cfg.State.View(), c.App)
@@ -103,15 +109,19 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 // older or newer than the record.
 func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	counts, problem := h.counts(v, a)
+	redact := h.redactor(a)
 	out := api.AppStatus{
-		ID: a.ID, ApplicationID: a.Framework.ID, Name: query.Text(a.Name), State: stateOf(a), User: a.User, RegisteredBy: query.Text(a.RegisteredBy), Reason: query.Text(a.StopReason), Expired: strings.HasPrefix(a.StopReason, silentFor),
+		ID: a.ID, ApplicationID: a.Framework.ID, Name: redact(a.Name), State: stateOf(a), User: a.User, RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, silentFor),
 		RegisteredAt: query.Time(a.RegisteredMs), StoppedAt: query.OptionalTime(a.StoppedMs),
 		HeardAt: query.Time(a.HeardMs), FailoverTimeoutMs: a.FailoverTimeoutMs, FineGrained: a.FineGrained, Checkpoint: a.Checkpoint,
-		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a),
+		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a, redact),
 		Live: counts.Live, Running: counts.Running, Draining: counts.Draining, Cores: counts.Cores + wholeCores(counts.CPUs), GPUs: counts.GPUs,
 		AgentExecutors: len(counts.AgentExecutors), Queue: a.Owner.GetQueue(),
 	}
 	out.WebUIURL, out.HistoryURL = query.AppLinks(a, h.cfg.HistoryServerURL)
+	if redact(out.WebUIURL) != out.WebUIURL {
+		out.WebUIURL = ""
+	}
 	if d, _ := v.DriverOfFramework(a.Framework.ID); d != nil {
 		out.DriverID = d.ID
 	}
@@ -135,7 +145,7 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 		}
 	}
 	if problem != nil {
-		out.Problem = query.Text(problem.Error())
+		out.Problem = redact(problem.Error())
 	}
 	return out
 }
@@ -156,7 +166,7 @@ func (h *Host) counts(v *fsm.View, a *fsm.App) (backend.Status, error) {
 }
 
 // exclusions returns the active exclusions, with their expiry converted to this node's clock.
-func (h *Host) exclusions(a *fsm.App) []api.AppExclusion {
+func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclusion {
 	out := []api.AppExclusion{}
 	now := h.cfg.LogTime()
 	ahead := h.cfg.Clock().Sub(now)
@@ -168,7 +178,7 @@ func (h *Host) exclusions(a *fsm.App) []api.AppExclusion {
 		if until != nil {
 			*until = until.Add(ahead).Truncate(time.Millisecond)
 		}
-		shown := api.AppExclusion{Host: x.Host, AgentID: x.AgentId, Until: until, Reason: query.Text(x.Reason), ByDriver: x.Reason == api.DriverAway}
+		shown := api.AppExclusion{Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redact(x.Reason), ByDriver: x.Reason == api.DriverAway}
 		if x.AgentId == backend.AnyHost {
 			shown.Host, shown.AgentID = backend.AnyHost, ""
 		}
@@ -184,13 +194,16 @@ func (h *Host) exclusions(a *fsm.App) []api.AppExclusion {
 // is a rounding error.
 func wholeCores(cpus float64) int64 { return int64(math.Ceil(cpus - 1e-6)) }
 
-func executor(e *fsm.Executor) api.AppExecutor {
+func executor(e *fsm.Executor, redact func(string) string) api.AppExecutor {
 	out := api.AppExecutor{
 		ID: e.TaskID(), State: string(e.State), Profile: e.Profile, AgentID: e.AgentID, Host: e.Host,
 		Cores: e.Cores + wholeCores(e.CPUs), MemMiB: e.MemMiB, GPUs: e.GPUs,
 		LaunchedAt: query.Time(e.LaunchedMs), RunningAt: query.OptionalTime(e.RunningMs), EndedAt: query.OptionalTime(e.EndedMs),
-		Reason: query.Text(e.Reason), Status: query.Status(e.Last), MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
-		LeaveReason: query.Text(e.LeaveReason), LeaveBy: query.OptionalTime(e.LeaveByMs), PreemptedBy: e.PreemptedBy,
+		Reason: redact(e.Reason), Status: query.Status(e.Last), MaintenanceAt: query.OptionalTime(e.MaintenanceMs),
+		LeaveReason: redact(e.LeaveReason), LeaveBy: query.OptionalTime(e.LeaveByMs), PreemptedBy: e.PreemptedBy,
+	}
+	if out.Status != nil {
+		out.Status.Message = redact(out.Status.Message)
 	}
 	if exit, failed := backend.ExitOf(e); failed {
 		out.ExitCode, out.CausedByApp = &exit.Code, exit.CausedByApp

@@ -90,12 +90,15 @@ type Display struct {
 // Display returns the description with its secrets redacted; pattern matches their names. A value that
 // is secret in one place is redacted everywhere.
 func (d *Description) Display(pattern *regexp.Regexp) Display {
-	redactor := sparkconf.NewRedactor(pattern, d.repeatedSecrets(pattern))
+	secrets := d.repeatedSecrets(pattern)
+	redactor := sparkconf.NewRedactor(pattern, secrets)
+	// A password such as "driver" is not repeated by the keys that have this word.
+	keys := sparkconf.NewRedactor(nil, slices.DeleteFunc(secrets, keyWords.MatchString))
 	text, words := redactor.Text, redactor.Words
 	pairs := func(in []KV) []KV {
 		out := make([]KV, 0, len(in))
 		for _, p := range in {
-			out = append(out, KV{p.Key, redactor.Value(p.Key, p.Value)})
+			out = append(out, KV{keys.Known(p.Key), redactor.Value(p.Key, p.Value)})
 		}
 		return out
 	}
@@ -106,14 +109,15 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	}
 }
 
+// keyWords matches what may be an ordinary part of a property's or a variable's name.
+var keyWords = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+)$`)
+
 // repeatedSecrets returns the secrets that are redacted wherever they appear.
 func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
-	return slices.DeleteFunc(d.Secrets(pattern), func(s string) bool { return len(s) < repeatedLength })
+	return sparkconf.Repeatable(d.Secrets(pattern))
 }
 
-// repeatedLength is the minimum length of a secret that is also redacted wherever else it appears. A shorter
-// one may be an ordinary word.
-const repeatedLength = 6
+const repeatedLength = sparkconf.RepeatedLength
 
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.

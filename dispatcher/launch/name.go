@@ -13,14 +13,25 @@ func (d *Description) DisplayName(pattern *regexp.Regexp) string {
 	if len(d.Name) < repeatedLength {
 		return sparkconf.Redact(pattern, d.Name)
 	}
-	return sparkconf.Redact(pattern, d.Name, d.repeatedInName().repeatedSecrets(pattern)...)
+	return sparkconf.Redact(pattern, d.Name, d.repeatedIn(d.Name).repeatedSecrets(pattern)...)
 }
 
-// repeatedInName returns the parts of the description from which the name may repeat a secret. Every submission and
+// WithoutSecrets redacts those of the description's secrets that a text repeats, such as a label or a message about the driver.
+func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string {
+	if len(text) < repeatedLength {
+		return text
+	}
+	if !strings.Contains(text, `\`) { // which may escape a part of a secret
+		d = d.repeatedIn(text)
+	}
+	return sparkconf.NewRedactor(nil, d.repeatedSecrets(pattern)).Known(text)
+}
+
+// repeatedIn returns the parts of the description from which a text may repeat a secret. Every submission and
 // launch needs the name, and searching all parts for secrets would double their cost.
-func (d *Description) repeatedInName() *Description {
+func (d *Description) repeatedIn(shown string) *Description {
 	var pieces substringFilter
-	pieces.add(d.Name)
+	pieces.add(shown)
 	related := func(text string) bool { return pieces.anyIn(text) || strings.Contains(text, "%") } // a password in a URL is also decoded
 	out := &Description{Command: d.Command}
 	if slices.ContainsFunc(d.Args, related) {

@@ -37,7 +37,8 @@ func (x *exchange) listDrivers() {
 	if q.Stuck != nil {
 		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil)}
 	}
-	list := driverList(v, q.Page(v))
+	q.Redactor = x.redactor()
+	list := x.driverList(v, q.Page(v))
 	if q.Why {
 		x.explain(list.Drivers)
 	}
@@ -80,13 +81,15 @@ func parseListQuery(v url.Values) (q query.Drivers, f *failure) {
 	return q, nil
 }
 
-func driverList(v *fsm.View, p query.Page) api.DriverList {
+func (x *exchange) redactor() query.Redactor { return dispatcher.SpecRedactor(x.s.service.Redaction()) }
+
+func (x *exchange) driverList(v *fsm.View, p query.Page) api.DriverList {
 	list := api.DriverList{
 		Drivers: make([]api.Summary, 0, len(p.Drivers)), Index: v.Index(), Change: v.NextChange() - 1,
 		Counts: api.Counts(v.Counts()),
 	}
 	for _, d := range p.Drivers {
-		list.Drivers = append(list.Drivers, query.Summary(d))
+		list.Drivers = append(list.Drivers, query.Summary(d, x.redactor()))
 	}
 	if p.Older > 0 {
 		list.NextCursor = encodeCursor(p.Older)
@@ -132,11 +135,14 @@ func (x *exchange) getDriver() {
 		return
 	}
 	shown := desc.Display(x.s.service.Redaction())
-	out := query.Driver(d)
+	out := query.Driver(d, x.redactor())
 	out.AppResource, out.AppArgs = shown.AppResource, shown.Args
 	out.Properties, out.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
 	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil { // at least as new as d
 		out.WebUIURL, out.HistoryURL = query.DriverLinks(v, d, desc.Property, x.s.cfg.HistoryServerURL)
+	}
+	if desc.WithoutSecrets(x.s.service.Redaction(), out.WebUIURL) != out.WebUIURL {
+		out.WebUIURL = ""
 	}
 	out.Waiting = x.s.service.Waiting(x.r.Context(), d)
 	out.Reason = x.withLostFile(out.Reason, d)

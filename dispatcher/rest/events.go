@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sse"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -96,7 +97,7 @@ func (clusterView) Reset(st *sse.Stream) {
 
 func (v clusterView) Show(st *sse.Stream, c *fsm.Change) {
 	st.AppendEncoded(c.Number, v.encoded.Get(c, func(c *fsm.Change) []byte {
-		e := event(c)
+		e := event(c, dispatcher.SpecRedactor(v.service.Redaction()))
 		return sse.Encode(e.Type, e)
 	}))
 }
@@ -111,13 +112,13 @@ func (v clusterView) Beat(st *sse.Stream) {
 	st.Done = v.service.Leader() == ""
 }
 
-func event(c *fsm.Change) api.Event {
+func event(c *fsm.Change, r query.Redactor) api.Event {
 	e := api.Event{
 		Type: changeTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
 		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Text(c.Reason),
 	}
 	if c.Driver != nil {
-		s := query.Summary(c.Driver)
+		s := query.Summary(c.Driver, r)
 		e.Driver, e.Reason = &s, cmp.Or(e.Reason, s.Reason)
 	}
 	return e

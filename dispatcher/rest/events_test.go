@@ -219,7 +219,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 func TestARetryHasItsReason(t *testing.T) {
 	last := &fsm.Status{State: int32(fsm.TaskFailed), Message: "exited"}
 	d := &fsm.Driver{State: fsm.DriverRetrying, Attempts: []*fsm.Attempt{{Last: last}}, NextAttempt: 1}
-	if e := event(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}); e.Reason != "exited" {
+	if e := event(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}, nil); e.Reason != "exited" {
 		t.Errorf("got %+v, want the reason 'exited'", e)
 	}
 }

@@ -20,8 +20,9 @@ func TestEveryFieldOfAChangeIsShown(t *testing.T) {
 		return c
 	}
 	// Package query tests the driver. Applications have an event stream of their own.
-	fill.Reads(t, change, event, "Driver App Executor")
-	fill.Written(t, new(event(change())), "Driver.Schedule Driver.Held Driver.Labels")
+	show := func(c *fsm.Change) api.Event { return event(c, nil) }
+	fill.Reads(t, change, show, "Driver App Executor")
+	fill.Written(t, new(show(change())), "Driver.Schedule Driver.Held Driver.Labels")
 }
 
 func TestEveryFieldOfAnImportIsPassedOn(t *testing.T) {

@@ -40,10 +40,12 @@ func (x *exchange) scheduleDefinition() {
 		x.failWith(err)
 		return
 	}
-	shown := d.Display(x.s.service.Redaction())
+	pattern := x.s.service.Redaction()
+	shown := d.Display(pattern)
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
-		Action: api.ActionCreate, ClientSparkVersion: d.ClientSparkVersion, AppResource: shown.AppResource, MainClass: query.Text(d.MainClass),
+		Action: api.ActionCreate, ClientSparkVersion: d.WithoutSecrets(pattern, d.ClientSparkVersion),
+		AppResource: shown.AppResource, MainClass: query.Text(d.WithoutSecrets(pattern, d.MainClass)),
 		AppArgs: shown.Args, SparkProperties: launch.AsMap(shown.Properties), EnvironmentVariables: launch.AsMap(shown.Environment),
 	}})
 }

@@ -27,7 +27,7 @@ func (x *exchange) listSchedules() {
 			x.failWith(err)
 			return
 		}
-		out.Schedules = append(out.Schedules, query.Schedule(v, s))
+		out.Schedules = append(out.Schedules, query.Schedule(v, s, x.redactor()))
 	}
 	x.replyJSON(out)
 }
@@ -48,7 +48,7 @@ func (x *exchange) getSchedule() {
 }
 
 func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule, error) {
-	out := query.Schedule(v, s)
+	out := query.Schedule(v, s, x.redactor())
 	desc, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
@@ -65,6 +65,6 @@ func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule,
 func (x *exchange) scheduleRuns() {
 	v, s, ok := x.readSchedule()
 	if ok {
-		x.replyJSON(driverList(v, query.Page{Drivers: query.Runs(v, s)}))
+		x.replyJSON(x.driverList(v, query.Page{Drivers: query.Runs(v, s)}))
 	}
 }

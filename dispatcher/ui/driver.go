@@ -105,6 +105,9 @@ func (v *pageRequest) driver() (any, error) {
 		body.Undecoded, desc = err.Error(), &launch.Description{}
 	}
 	body.WebUIURL, body.HistoryURL = query.DriverLinks(v.view, d, desc.Property, v.cfg.HistoryServerURL)
+	if desc.WithoutSecrets(v.d.Redaction(), body.WebUIURL) != body.WebUIURL {
+		body.WebUIURL = ""
+	}
 	v.waiting(body, d, desc)
 	v.attempts(body, d)
 	v.launched(body, d)
@@ -142,7 +145,7 @@ func (v *pageRequest) waiting(body *driverBody, d *fsm.Driver, desc *launch.Desc
 		body.Needs += ", " + strconv.FormatInt(desc.GPUs, 10) + " gpus"
 	}
 	if desc.Constraints != "" {
-		body.Needs += ", with " + query.Text(desc.Constraints)
+		body.Needs += ", with " + query.Text(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints))
 	}
 	body.Needs += "."
 }
@@ -278,14 +281,14 @@ func (v *pageRequest) properties(body *driverBody, d *fsm.Driver, desc *launch.D
 	if d.User != "" {
 		body.Properties = append(body.Properties, pair{Name: "Submitted by", Value: d.User, Link: v.driversWith("user", d.User)})
 	}
-	add("Constraints", query.Text(desc.Constraints))
+	add("Constraints", query.Text(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints)))
 	if desc.GPUs > 0 {
 		add("GPUs", strconv.FormatInt(desc.GPUs, 10))
 	}
 	if len(desc.Ports) > 0 {
 		add("Ports", strings.Trim(fmt.Sprint(desc.Ports), "[]"))
 	}
-	add("Client Spark version", desc.ClientSparkVersion)
+	add("Client Spark version", desc.WithoutSecrets(v.d.Redaction(), desc.ClientSparkVersion))
 }
 
 func (v *pageRequest) retryLimit(d *fsm.Driver) string {

@@ -16,12 +16,13 @@ const maxSearch = 200
 
 // parseListQuery parses the parameters of the list. Links to other pages
 // contain a driver's position in the order of acceptance.
-func parseListQuery(v url.Values) (query.Drivers, error) {
+func parseListQuery(v url.Values, r query.Redactor) (query.Drivers, error) {
 	q, err := query.ParseDrivers(v)
 	if err != nil {
 		return q, &problem{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
 			Link: "drivers", LinkTo: "All drivers"}
 	}
+	q.Redactor = r
 	if len(q.Text) > maxSearch {
 		return q, tooLong("drivers", "All drivers")
 	}
@@ -71,7 +72,7 @@ type choice struct {
 
 func (v *pageRequest) drivers() (any, error) {
 	v.title = "All drivers"
-	q, err := parseListQuery(v.r.URL.Query())
+	q, err := parseListQuery(v.r.URL.Query(), v.redactor())
 	if err != nil {
 		return nil, err
 	}

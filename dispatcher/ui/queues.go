@@ -110,7 +110,7 @@ func (v *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	link := v.root() + "drivers?" + filter.Encode()
 	r := accountRow{
 		Name: u.Queue + u.User, About: about, Link: link, QueuedLink: link + "&state=QUEUED",
-		Paused: q.Paused, Note: q.Note, Waiting: u.Waiting, Held: u.Held,
+		Paused: q.Paused, Note: query.Text(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
 			meterOf("Drivers", float64(u.Running), float64(q.Running), number),
 			meterOf("Driver cores", u.Cores, q.Cores, number),

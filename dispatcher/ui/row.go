@@ -78,7 +78,7 @@ func (v *pageRequest) tags(d *fsm.Driver) (all [3][]tag) {
 	}
 	add(0, "Queue", "queue", query.Queue(d), query.Queue(d))
 	add(1, "User", "user", d.User, d.User)
-	for _, l := range query.Labels(d) {
+	for _, l := range query.Labels(d, v.redactor()) {
 		add(2, "Labels", "label", l, query.JoinLabels([]string{l}))
 	}
 	return all
@@ -206,3 +206,5 @@ func (r *reasonCache) evict(ids []string) {
 		delete(r.texts, id)
 	}
 }
+
+func (v *pageRequest) redactor() query.Redactor { return dispatcher.SpecRedactor(v.d.Redaction()) }

@@ -73,7 +73,7 @@ func (v *pageRequest) scheduleTable(page query.SchedulePage) scheduleTable {
 }
 
 func (v *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
-	d, zone := query.Schedule(v.view, s), zoneOf(s)
+	d, zone := query.Schedule(v.view, s, v.redactor()), zoneOf(s)
 	r := scheduleRow{Schedule: d, State: stateOf(&d), Link: v.root() + "schedule?id=" + url.QueryEscape(d.Name), Next: v.atIn(s.NextMs, zone)}
 	if s.Backfill.InProgress() {
 		r.Progress = wording.Backfill(d.Backfill, d.Paused)

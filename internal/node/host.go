@@ -46,7 +46,7 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 			}
 			return r.WithTLS(shuffleTLS), nil
 		},
-		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(),
+		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
 		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
 	}
 	if c.TuneHost != nil {

@@ -81,3 +81,26 @@ func (d dictionary) find(text string) (secrets []span) {
 	}
 	return secrets
 }
+
+// RepeatedLength is the minimum length of a secret that is also redacted wherever else it appears. A shorter
+// one may be an ordinary word.
+const RepeatedLength = 6
+
+var labelEscaper = strings.NewReplacer(",", `\,`, ":", `\:`)
+
+// Repeatable returns those secrets that are redacted wherever they appear, also as they are written in a label.
+func Repeatable(secrets []string) (out []string) {
+	for _, secret := range secrets {
+		if len(secret) < RepeatedLength {
+			continue
+		}
+		out = append(out, secret)
+		if escaped := labelEscaper.Replace(secret); escaped != secret {
+			out = append(out, escaped)
+		}
+	}
+	return out
+}
+
+// Known redacts only the known secrets in a text.
+func (r Redactor) Known(text string) string { return hide(text, r.known.find(text)) }

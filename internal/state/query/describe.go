@@ -10,11 +10,11 @@ import (
 )
 
 // Summary returns a driver as shown in lists.
-func Summary(d *fsm.Driver) api.Summary {
+func Summary(d *fsm.Driver, r Redactor) api.Summary {
 	d = Shown(d)
 	s := api.Summary{
 		ID: d.ID, State: string(d.State), SparkState: d.State.Spark(), Name: d.Name, MainClass: d.MainClass,
-		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User, Labels: JoinLabels(Labels(d)),
+		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User, Labels: JoinLabels(Labels(d, r)),
 		SubmittedAt: Time(d.SubmittedMs), ChangedAt: Time(d.ChangedMs), FinishedAt: OptionalTime(d.FinishedMs),
 		AttemptCount: int(d.NextAttempt), Retries: int(d.Retries), NextRetryAt: OptionalTime(d.NotBeforeMs),
 		Reason: Reason(d), Cause: Cause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind), Held: d.Run.Held && !d.State.Terminal(),
@@ -34,9 +34,9 @@ func Summary(d *fsm.Driver) api.Summary {
 
 // Driver returns everything that the state knows about a driver, except the
 // submission, which is in the driver's specification.
-func Driver(d *fsm.Driver) api.Driver {
+func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	out := api.Driver{
-		Summary: Summary(d), MaxRetries: int(d.MaxRetries), WaitSeconds: int(d.WaitSeconds),
+		Summary: Summary(d, r), MaxRetries: int(d.MaxRetries), WaitSeconds: int(d.WaitSeconds),
 		Attempts: make([]api.Attempt, 0, len(d.Attempts)), AttemptsForgotten: int(d.AttemptsForgotten),
 		MaxRunTimeMs: d.TimeLimits.GetRunMs(), MaxQueueTimeMs: d.TimeLimits.GetQueueMs(),
 		LastStatus: Status(d.LastStatus()),

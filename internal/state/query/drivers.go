@@ -19,6 +19,7 @@ type Drivers struct {
 	Queue, Name   string
 	User          string
 	Labels        []string // all must match; each is key:value, or just a key
+	Redactor      Redactor // labels match as they are shown, so that a filter cannot confirm a secret
 	Cause         string   // see Cause
 	Text          string   // substring of the ID, name, main class or user; case-insensitive
 	SinceMs       int64    // submitted at this time or later
@@ -239,7 +240,7 @@ func (q Drivers) Matches(v *fsm.View, d *fsm.Driver) bool {
 		q.UntilMs != 0 && d.SubmittedMs >= q.UntilMs:
 		return false
 	}
-	if q.Stuck != nil && !q.Stuck.stuck(v, d) || !labelled(d, q.Labels) || q.Cause != "" && q.Cause != Cause(d) {
+	if q.Stuck != nil && !q.Stuck.stuck(v, d) || !labelled(d, q.Labels, q.Redactor) || q.Cause != "" && q.Cause != Cause(d) {
 		return false
 	}
 	return q.Text == "" || q.in(d.ID) || q.in(d.Name) || q.in(d.MainClass) || q.in(d.User)

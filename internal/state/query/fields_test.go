@@ -19,13 +19,14 @@ func TestEveryFieldOfADriverIsShown(t *testing.T) {
 		d.Run.Detached = false
 		return d
 	}
-	fill.Reads(t, driver, Driver, "Seq Spec Files Exclusive FinishSeq Drops DueMs WaitingMs Origin TimeLimits.KeepMs FinishedClockMs TimedOut Run.Cron Run.Timezone Run.Held Run.Uncertain "+
+	show := func(d *fsm.Driver) api.Driver { return Driver(d, nil) }
+	fill.Reads(t, driver, show, "Seq Spec Files Exclusive FinishSeq Drops DueMs WaitingMs Origin TimeLimits.KeepMs FinishedClockMs TimedOut Run.Cron Run.Timezone Run.Held Run.Uncertain "+
 		"ExecutorCores ExecutorMemMiB Attempts.LaunchedClockMs Attempts.StartedClockMs Attempts.SecretHash Attempts.FetchHash Attempts.Restored Unconfirmed Attempts.Last.TaskId Attempts.Last.ExecutorId Attempts.Last.Uuid Attempts.Last.Result")
-	fill.Written(t, new(Driver(driver())), "Summary.Labels Summary.Held AppResource AppArgs Properties Environment WebUIURL HistoryURL Waiting")
+	fill.Written(t, new(Driver(driver(), nil)), "Summary.Labels Summary.Held AppResource AppArgs Properties Environment WebUIURL HistoryURL Waiting")
 }
 
 func TestEveryFieldOfAScheduleIsShown(t *testing.T) {
-	show := func(s *fsm.Schedule) api.Schedule { return Schedule(fsm.New().View(), s) }
+	show := func(s *fsm.Schedule) api.Schedule { return Schedule(fsm.New().View(), s, nil) }
 	// Runs are shown only if the drivers exist.
 	fill.Reads(t, fill.New[fsm.Schedule], show, "Driver Runs Restored HandledMs SinceMs PhaseMs Former Outcomes")
 	fill.Written(t, new(show(fill.New[fsm.Schedule]())), "LatestRun AppResource MainClass AppArgs Properties "+

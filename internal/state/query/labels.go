@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -14,9 +15,9 @@ import (
 const LabelsKey = "spark.mesos.driver.labels"
 
 // Labels returns the labels of a driver's task, each as key:value.
-func Labels(d *fsm.Driver) []string {
+func Labels(d *fsm.Driver, r Redactor) []string {
 	if value := labelsProperty(d); len(value) > 0 {
-		return LabelsIn(string(value))
+		return LabelsIn(r.text(d.Spec, string(value)))
 	}
 	return nil
 }
@@ -61,17 +62,17 @@ func HasLabels(labels, wanted []string) bool {
 }
 
 // labelled reports whether a driver has all wanted labels. It parses them only if they could match.
-func labelled(d *fsm.Driver, wanted []string) bool {
+func labelled(d *fsm.Driver, wanted []string, r Redactor) bool {
 	if len(wanted) == 0 {
 		return true
 	}
 	value := labelsProperty(d)
 	for _, w := range wanted {
-		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) {
+		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) && !strings.Contains(w, sparkconf.RedactedText) {
 			return false
 		}
 	}
-	return HasLabels(LabelsIn(string(value)), wanted)
+	return HasLabels(Labels(d, r), wanted)
 }
 
 // labelsProperty returns a driver's value of LabelsKey, or nil.

@@ -25,7 +25,7 @@ func Quotas(v *fsm.View) api.QuotaList {
 func quota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
-		Paused: q.Paused, Note: q.Note, ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
+		Paused: q.Paused, Note: Text(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
 		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib,
 	}
 	if len(q.AllowedUsers) > 0 {
@@ -156,7 +156,7 @@ func whyBlocked(v *fsm.View, s *fsm.Schedule) string {
 func Limits(q *fsm.Quota) string {
 	var all []string
 	if q.GetPaused() {
-		all = append(all, strings.TrimSuffix("paused: "+q.Note, ": "))
+		all = append(all, strings.TrimSuffix("paused: "+Text(q.Note), ": "))
 	}
 	if n := q.GetRunning(); n > 0 {
 		all = append(all, wording.Count(float64(n), "driver"))

@@ -109,7 +109,7 @@ func TestABlockedScheduleNamesTheLimit(t *testing.T) {
 		prepare(n)
 		n.queue(2, "etl", "ann")
 		s := &fsm.Schedule{Blocked: true, Driver: &fsmpb.SubmitDriver{Queue: "etl", User: "ann", Cores: 1, MemMib: 1024}}
-		if got := Schedule(n.state.View(), s).Problem; !strings.Contains(got, want) {
+		if got := Schedule(n.state.View(), s, nil).Problem; !strings.Contains(got, want) {
 			t.Errorf("%q does not say %q", got, want)
 		}
 	}
@@ -185,7 +185,7 @@ func TestBlockedSchedulesShareOneCountOfTheQueue(t *testing.T) {
 			n.queue(1, "", fmt.Sprint("user", i))
 		}
 		v, s := n.state.View(), &fsm.Schedule{Blocked: true, Driver: &fsmpb.SubmitDriver{User: "ann", Cores: 1, MemMib: 1024}}
-		return testing.AllocsPerRun(2, func() { Schedule(v, s) })
+		return testing.AllocsPerRun(2, func() { Schedule(v, s, nil) })
 	}
 	if few, many := allocations(5), allocations(500); many > few+20 {
 		t.Errorf("each schedule makes %v allocations if 5 users wait, and %v if 500 do", few, many)

@@ -20,3 +20,14 @@ func Shown(d *fsm.Driver) *fsm.Driver {
 	shown.Name, shown.MainClass, shown.Reason = name, class, reason
 	return &shown
 }
+
+// Redactor redacts the secrets of a stored submission wherever a text repeats them; see dispatcher.SpecRedactor.
+// Text cannot recognize those. A nil Redactor knows none.
+type Redactor func(spec []byte, text string) string
+
+func (r Redactor) text(spec []byte, text string) string {
+	if r == nil {
+		return text
+	}
+	return r(spec, text)
+}

@@ -14,11 +14,11 @@ import (
 )
 
 // Schedule describes a schedule, without its submission.
-func Schedule(v *fsm.View, s *fsm.Schedule) api.Schedule {
+func Schedule(v *fsm.View, s *fsm.Schedule, r Redactor) api.Schedule {
 	out := api.Schedule{
 		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User, ChangedBy: s.User, ChangedAt: Time(s.ChangedMs),
 		ScheduleTimes: api.ScheduleTimes{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep)},
-		Paused:        s.Paused, Note: s.Note, NextAt: OptionalTime(s.NextMs),
+		Paused:        s.Paused, Note: Text(r.text(s.Driver.Spec, s.Note)), NextAt: OptionalTime(s.NextMs),
 		LastSuccessAt: OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped, LastMissedAt: OptionalTime(s.MissedMs), DoubtfulAt: OptionalTime(s.DoubtfulMs),
 		AppName: Text(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: times(Uncertain(s)),
 		Waiting: times(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),
@@ -33,7 +33,7 @@ func Schedule(v *fsm.View, s *fsm.Schedule) api.Schedule {
 		}
 	}
 	for _, d := range LatestRuns(v, s, 1) {
-		out.LatestRun = new(Summary(d))
+		out.LatestRun = new(Summary(d, r))
 	}
 	return out
 }

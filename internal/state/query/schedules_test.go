@@ -24,7 +24,7 @@ func TestProblemsDoNotHideEachOther(t *testing.T) {
 		Name: "job", Driver: &fsmpb.SubmitDriver{User: "ann"}, FailedRun: "gone", FailedForMs: 1000, DoubtfulMs: 2000,
 		Backfill: &fsm.Backfill{FailedMs: []int64{3000}}, Blocked: true, OwnerRevoked: true,
 	}
-	got := Schedule(v, s)
+	got := Schedule(v, s, nil)
 	for _, want := range []string{"00:00:01 UTC failed", "backfill job --failed", "schedule resume job", "runs wait", "schedule give"} {
 		if !strings.Contains(got.Problem, want) {
 			t.Errorf("%q lacks %q", got.Problem, want)
@@ -73,10 +73,10 @@ func TestFailuresOfAnEarlierReleaseAreFound(t *testing.T) {
 
 func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	d := &fsm.Driver{State: fsm.DriverQueued, Run: fsm.Run{Schedule: "job", TimeMs: 1000, Held: true}}
-	if (Now{Ms: 1 << 40}).stuck(fsm.New().View(), d) || !Summary(d).Held {
+	if (Now{Ms: 1 << 40}).stuck(fsm.New().View(), d) || !Summary(d, nil).Held {
 		t.Error("a held run is stuck, or not shown as held")
 	}
-	if d.Run.Detached = true; Summary(d).Schedule != "" {
+	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")
 	}
 }
@@ -91,7 +91,7 @@ func TestARetryingBackfillRunStaysAProblemAfterItHasGivenWay(t *testing.T) {
 	n.launch(n.run(2000), fsm.TaskFinished)
 	v := n.state.View()
 	s, _ := v.Schedule("job")
-	if got := Schedule(v, s).Problem; !strings.Contains(got, "being retried") || !Failing(v, s) {
+	if got := Schedule(v, s, nil).Problem; !strings.Contains(got, "being retried") || !Failing(v, s) {
 		t.Errorf("got the problem %q and failing = %t, want both to report the retries", got, Failing(v, s))
 	}
 }

@@ -245,7 +245,7 @@ func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
 type scene struct {
 	ports     map[string]string
 	tokens    map[audience]string
-	drivers   []string // running, finished, killed and failed
+	drivers   []string // running, finished, killed, failed, queued and never started
 	executors []string // failed, killed and running
 	http      *http.Client
 	seen      sync.Map
@@ -292,19 +292,41 @@ esac
 	}
 	// Only the variable tells that the argument is a secret, and the driver is named after its command.
 	flags := func(end string) string {
-		return fmt.Sprintf("--env DB_PASSWORD=%[1]s --command '%s %s %[1]s'", secretMarker, program, end)
+		return fmt.Sprintf("--env DB_PASSWORD=%[1]s --command '%s %s %[1]s' --conf spark.mesos.driver.labels=team:etl,copy:%[1]s,%[1]s:key "+
+			"--conf spark.mesos.driver.webui.url=http://127.0.0.1/%[1]s", secretMarker, program, end)
 	}
 	for _, end := range []string{"run", "finish", "run", "fail"} {
 		s.drivers = append(s.drivers, strings.Fields(c.asAnn(t, "ha-dispatcher submit "+flags(end)+" 2>/dev/null"))[0])
 	}
 	c.asAnn(t, "ha-dispatcher schedule set nightly --cron '0 2 1 1 *' -- "+flags("fail")+"; ha-dispatcher schedule run nightly")
+	// One driver waits for an agent with the secret, and Mesos quotes the missing file of another.
+	for _, more := range []string{
+		flags("run") + " --conf spark.mesos.driver.constraints=rack:%[1]s --conf spark.copy.%[1]s=1",
+		"--env DB_PASSWORD=%[1]s --conf spark.mesos.executor.home=/missing --class org.%[1]s " + c.rest(0) + "/%[1]s.jar",
+	} {
+		s.drivers = append(s.drivers, strings.Fields(c.asAnn(t, "ha-dispatcher submit "+fmt.Sprintf(more, secretMarker)+" 2>/dev/null"))[0])
+	}
+	c.asAnn(t, fmt.Sprintf("set -e; ha-dispatcher schedule update nightly --conf spark.copy=%[1]s; ha-dispatcher schedule pause nightly --note 'rotating %[1]s'; "+
+		"ha-dispatcher queue pause default --note password=%[1]s; ha-dispatcher queue resume default", secretMarker))
+	await("/v1/cluster/events", "spark.copy=")
+	if out := c.asAnn(t, "ha-dispatcher schedule export > exported && ha-dispatcher schedule apply exported"); !strings.Contains(out, "unchanged") {
+		t.Errorf("applying an export printed %q, want the schedule unchanged", out)
+	}
+	for label, want := range map[string]bool{"team:etl": true, "copy": true, "copy:" + secretMarker: false, secretMarker: false} {
+		for _, list := range []string{c.rest(0) + "/v1/drivers", s.ports["web"] + "/drivers"} {
+			if _, body, err := s.ask(t.Context(), "GET", list+"?label="+label, annsToken); err != nil || strings.Contains(body, s.drivers[0]) != want {
+				t.Errorf("%s with the label %s: %v, want a match: %t\n%.300s", list, label, err, want, body)
+			}
+		}
+	}
 	h := host(t, c, api.Application{
-		ID: "app", Name: "app", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7000", SparkHome: home,
+		ID: "app", Name: "app " + secretMarker, WebUIURL: "http://127.0.0.1/" + secretMarker,
+		DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7000", SparkHome: home,
 		Properties: map[string]string{"spark.dynamicAllocation.enabled": "true", "spark.executor.cores": "1", "spark.executorEnv.DB_PASSWORD": secretMarker},
 	})
 	h.scale(2)
 	s.executors = []string{"0", "1", "2"}
-	for _, id := range s.drivers {
+	for _, id := range s.drivers[:4] {
 		await("/v1/drivers/"+id+"/logs?stream=stderr", outputMarker)
 	}
 	for _, id := range s.executors {
@@ -316,6 +338,7 @@ esac
 	await("/v1/drivers/"+s.drivers[1], `"FINISHED"`)
 	await("/v1/drivers/"+s.drivers[2], `"finishedAt"`)
 	await("/v1/drivers/"+s.drivers[3], failureMarker)
+	await("/v1/drivers/"+s.drivers[5], `"finishedAt"`)
 	return s
 }
 
@@ -356,7 +379,7 @@ func (s *scene) targets(path string) []string {
 	}
 	query := map[string]string{
 		"/driver": "?id={id}", "/driver/": "?id={id}", "/schedule": "?id={id}", "/app": "?id={id}&executor={executor}",
-		"/v1/events": "?since=1", "/live": "?since=1", "/debug/pprof/": "{profile}?debug=1", "/debug/pprof/profile": "?seconds=1", "/debug/pprof/trace": "?seconds=0.1",
+		"/v1/drivers": "?why=true", "/v1/events": "?since=1", "/live": "?since=1", "/debug/pprof/": "{profile}?debug=1", "/debug/pprof/profile": "?seconds=1", "/debug/pprof/trace": "?seconds=0.1",
 	}[path]
 	if strings.HasSuffix(path, "/logs") {
 		query = "?stream={stream}"
