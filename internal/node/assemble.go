@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
-
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
@@ -69,12 +67,13 @@ func (c *Config) mesosFactory(webURL string) dispatcher.MesosFactory {
 		if err != nil {
 			return nil, err
 		}
-		return c.newDriver(info, credentials, gate)
+		return c.newDriver(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate})
 	}
 }
 
-func (c *Config) newDriver(info *mesos.FrameworkInfo, credentials *mesosutil.Credentials, gate func(context.Context) error) (*scheduler.Client, error) {
-	dc, err := c.driverConfig(scheduler.Config{Framework: info, Suppressed: true, ReadOnlyOffers: true, Credentials: credentials, Gate: gate})
+func (c *Config) newDriver(dc scheduler.Config) (*scheduler.Client, error) {
+	dc.Suppressed, dc.ReadOnlyOffers = true, true
+	dc, err := c.driverConfig(dc)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (c *Config) appMesos(f scheduler.Framework, credentials *mesosutil.Credenti
 	if err != nil {
 		return nil, err
 	}
-	d, err := c.newDriver(info, credentials, gate)
+	d, err := c.newDriver(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate, Secondary: true})
 	if err != nil {
 		return nil, err
 	}

@@ -274,9 +274,7 @@ func (d *Client) finish(ctx context.Context, s *subscription, call *scheduler.Ca
 	if len(s.offers) == 0 && len(taken) > 0 {
 		s.offers = make(map[string]offerUse) // a map never shrinks
 	}
-	if s == d.current {
-		d.metrics.offersHeld.Set(float64(len(s.offers)))
-	}
+	d.updateGauges()
 	return err
 }
 

@@ -35,7 +35,8 @@ type Client struct {
 	mu          sync.Mutex
 	frameworkID string
 	current     *subscription // nil when not subscribed
-	subscribed  bool          // has ever been subscribed
+	share       gaugeShare
+	subscribed  bool // has ever been subscribed
 	tornDown    teardownState
 	lastLeader  string // endpoint of the last subscription
 	lastErr     error

@@ -326,6 +326,30 @@ func TestConfigurationIsChecked(t *testing.T) {
 	}
 }
 
+func TestAClientChangesOnlyItsShareOfTheGauges(t *testing.T) {
+	reg := prometheus.NewRegistry()
+	var clients []*running
+	for _, secondary := range []bool{true, false, false, true} {
+		d, stream := subscribed(t, startMaster(t), func(c *Config) { c.Registerer, c.Secondary = reg, secondary })
+		stream.send(offersEvent("o1"))
+		expect[EventOffers](d)
+		clients = append(clients, d)
+	}
+	for ended, want := range []float64{1, 1, 1, 0} {
+		families, err := reg.Gather()
+		must(t, err)
+		got := map[string]float64{}
+		for _, f := range families {
+			got[strings.TrimPrefix(f.GetName(), "ha_dispatcher_mesos_")] = f.Metric[0].GetGauge().GetValue()
+		}
+		if offers := float64(len(clients) - ended); got["subscribed"] != want || got["offers_held"] != offers {
+			t.Errorf("after %d clients ended: %v, want subscribed:%v and offers_held:%v", ended, got, want, offers)
+		}
+		clients[ended].cancel()
+		_ = clients[ended].end()
+	}
+}
+
 func TestDriversShareMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	m := startMaster(t)

@@ -42,6 +42,9 @@ type Config struct {
 	// Registerer registers the metrics; nil disables them. Clients may share
 	// one.
 	Registerer prometheus.Registerer
+	// Secondary leaves this client out of ha_dispatcher_mesos_subscribed, which is 1 while any other client of
+	// the Registerer is subscribed. Set it for frameworks that run beside the one that you monitor.
+	Secondary bool
 
 	// HeartbeatMisses is the number of missed heartbeats (sent by Mesos every
 	// 15 s) after which the client reconnects: 1 to 100, default 3.

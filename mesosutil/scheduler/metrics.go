@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -10,9 +11,10 @@ import (
 )
 
 // metrics are shared by all clients on one Registerer, because a node creates a
-// new client each time it becomes the leader.
+// new client each time it becomes the leader, and one for each application. A client must therefore only add to a
+// gauge and subtract from it, and never set it.
 type metrics struct {
-	subscribed    prometheus.Gauge
+	subscribed    *anyGauge
 	subscriptions *prometheus.CounterVec
 	events        *prometheus.CounterVec
 	calls         *prometheus.CounterVec
@@ -20,9 +22,38 @@ type metrics struct {
 	offersHeld    prometheus.Gauge
 }
 
+// anyGauge is 1 while its count is positive, and otherwise 0.
+type anyGauge struct {
+	prometheus.GaugeFunc
+	count atomic.Int64
+}
+
+func newAnyGauge(opts prometheus.GaugeOpts) *anyGauge {
+	g := new(anyGauge)
+	g.GaugeFunc = prometheus.NewGaugeFunc(opts, func() float64 { return float64(min(g.count.Load(), 1)) })
+	return g
+}
+
+// gaugeShare is what one client has added to the gauges.
+type gaugeShare struct{ subscribed, offers int }
+
+// updateGauges brings the client's share up to date. The caller must hold d.mu.
+func (d *Client) updateGauges() {
+	var now gaugeShare
+	if d.current != nil {
+		now.offers = len(d.current.offers)
+		if !d.cfg.Secondary {
+			now.subscribed = 1
+		}
+	}
+	d.metrics.subscribed.count.Add(int64(now.subscribed - d.share.subscribed))
+	d.metrics.offersHeld.Add(float64(now.offers - d.share.offers))
+	d.share = now
+}
+
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
-		subscribed: prometheus.NewGauge(prometheus.GaugeOpts{
+		subscribed: newAnyGauge(prometheus.GaugeOpts{
 			Name: "ha_dispatcher_mesos_subscribed", Help: "1 while the scheduler is subscribed to a Mesos master.",
 		}),
 		subscriptions: prometheus.NewCounterVec(prometheus.CounterOpts{

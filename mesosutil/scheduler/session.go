@@ -228,9 +228,9 @@ func (d *Client) subscribedTo(ctx context.Context, s *subscription, sub *schedul
 	again, tornDown := d.subscribed, d.tornDown
 	d.frameworkID, d.current, d.subscribed, d.lastLeader = id, s, true, s.endpoint
 	d.lastErr, d.since = nil, time.Now()
+	d.updateGauges()
 	d.mu.Unlock()
 	d.metrics.subscriptions.WithLabelValues("subscribed").Inc()
-	d.metrics.subscribed.Set(1)
 	d.log.Debug("subscribed to Mesos", "framework", id, "master", baseURL(s.endpoint), "again", again)
 	if tornDown == teardownSent { // the call was lost, or the master has forgotten the framework since
 		return 0, d.Teardown(ctx)
@@ -267,8 +267,7 @@ func (d *Client) disconnected(s *subscription) {
 	defer d.mu.Unlock()
 	if d.current == s {
 		d.current, d.since = nil, time.Now()
-		d.metrics.subscribed.Set(0)
-		d.metrics.offersHeld.Set(0)
+		d.updateGauges()
 	}
 }
 
@@ -327,5 +326,5 @@ func (d *Client) track(s *subscription, ev Event) {
 	case EventRescind:
 		delete(s.offers, ev.OfferID)
 	}
-	d.metrics.offersHeld.Set(float64(len(s.offers)))
+	d.updateGauges()
 }
