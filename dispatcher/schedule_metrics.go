@@ -54,6 +54,8 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 	}
 	add("last_success_timestamp_seconds", "When the latest successful run of the schedule finished.", gauge, 0,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.SuccessMs) / 1000 })
+	add("last_missed_timestamp_seconds", "The latest scheduled time whose run was missed or skipped.", gauge, 0,
+		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.MissedMs) / 1000 })
 	add("missed_runs_total", "Runs missed because no node could start them.", counter, math.MaxInt,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Missed) })
 	add("skipped_runs_total", "Runs skipped because an earlier run was still in progress.", counter, math.MaxInt,

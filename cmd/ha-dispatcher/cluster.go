@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
@@ -139,18 +140,11 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 			return err
 		}
 	}
-	voters, healthy := 0, 0
 	problems, warnings := []string{}, []string{} // [] in JSON, not null
 	if cl.Problem != "" {                        // its information about the others is outdated
 		problems, cl.Nodes, cl.Certificates = append(problems, cl.Problem), nil, nil
 	}
 	for _, n := range cl.Nodes {
-		if n.Voter {
-			voters++
-			if n.Healthy {
-				healthy++
-			}
-		}
 		switch {
 		case !n.Healthy:
 			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", n.ID, cmp.Or(n.Problem, "no response"), lastContact(n)))
@@ -172,6 +166,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	if at := slices.IndexFunc(cl.Nodes, func(n api.ClusterNode) bool { return n.ID == cl.Leader }); at >= 0 && !cl.Nodes[at].Healthy {
 		served = false // it answers, but can't write
 	}
+	voters, healthy, canLose := query.Voters(cl.Nodes)
 	majority := voters/2 + 1
 	switch {
 	case cl.Problem != "":
@@ -185,10 +180,9 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	if cl.Framework.State != "SUBSCRIBED" && cl.Leader != "" && cl.Problem == "" {
 		problems = append(problems, fmt.Sprintf("the framework is %s: %s", cl.Framework.State, cmp.Or(cl.Framework.Problem, "the leader's log says why")))
 	}
-	spare := healthy - majority
 	if asJSON {
 		report := map[string]any{
-			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": healthy, "canLose": max(spare, 0), "problems": problems, "warnings": warnings,
+			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": healthy, "canLose": canLose, "problems": problems, "warnings": warnings,
 			"queueFull": cl.QueueFull, "deadlocks": append([]api.Deadlock{}, cl.Deadlocks...),
 		}
 		if len(cl.Backups) > 0 {
@@ -197,7 +191,7 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 		err = printJSON(os.Stdout, report)
 	} else {
 		if cl.Problem == "" {
-			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, healthy, voters, max(spare, 0))
+			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, healthy, voters, canLose)
 		}
 		for _, b := range cl.Backups {
 			fmt.Println("latest backup:", plain(describeBackup(b)))

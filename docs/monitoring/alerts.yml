@@ -1,24 +1,38 @@
-# Prometheus alerts for ha-dispatcher. They expect one scrape job named
-# "ha-dispatcher" that targets every node's web UI port. See docs/operations.md#health.
+# Prometheus alerts for ha-dispatcher. They expect scrape jobs whose names begin with "ha-dispatcher", and that target
+# every node's web UI port. Clusters must differ in their job or in a "cluster" label. See docs/operations.md#health.
 groups:
   - name: ha-dispatcher
     rules:
+      # Alerts about the replicated state ignore nodes that are behind, whose values may be outdated.
+      - record: instance:ha_dispatcher_entries_behind
+        expr: |
+          max by (job, cluster) (ha_dispatcher_raftstore_applied_index{job=~"ha-dispatcher.*"})
+            - on (job, cluster) group_right () ha_dispatcher_raftstore_applied_index
       - alert: HaDispatcherNoLeader
-        expr: sum by (job) (ha_dispatcher_raftstore_leader{job="ha-dispatcher"}) < 1 or absent(ha_dispatcher_raftstore_leader{job="ha-dispatcher"})
+        expr: |
+          max by (job, cluster) (ha_dispatcher_cluster_has_leader{job=~"ha-dispatcher.*"}
+              or ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} or up{job=~"ha-dispatcher.*"} == 0) < 1
+            or absent(ha_dispatcher_raftstore_leader{job="ha-dispatcher"})
+              unless on () (ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} or up{job=~"ha-dispatcher.*"} == 0)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: The cluster has no leader and is rejecting submissions.
           description: Running drivers are not affected. Run 'ha-dispatcher cluster health', and restart the nodes that are down.
       - alert: HaDispatcherNotSubscribed
-        expr: max by (job) (ha_dispatcher_mesos_subscribed{job="ha-dispatcher"}) < 1
+        # It stays silent if there is a leader that Prometheus cannot scrape.
+        expr: |
+          max by (job, cluster) (ha_dispatcher_mesos_subscribed{job=~"ha-dispatcher.*"} or 0 * ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"}) < 1
+            unless max by (job, cluster) (ha_dispatcher_cluster_has_leader) > max by (job, cluster) (ha_dispatcher_raftstore_leader)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No node is subscribed to Mesos, so drivers cannot start.
           description: Check the Mesos master. 'ha-dispatcher cluster health' shows the reason.
       - alert: HaDispatcherStateDiffers
-        expr: max by (job, member) (ha_dispatcher_raftstore_state_differs{job="ha-dispatcher"}) > 0
+        expr: |
+          max by (job, cluster, member) (ha_dispatcher_raftstore_state_differs{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) ha_dispatcher_cluster_has_leader == 0) > 0
         labels: {severity: critical}
         annotations:
           summary: The state of node {{ $labels.member }} differs from that of the others.
@@ -26,124 +40,180 @@ groups:
       - alert: HaDispatcherStatesNotCompared
         # It stays silent while a node is down or too old to have the metric.
         expr: |
-          time() - max by (job) (ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher"}) > 3600
-            and count by (job) (ha_dispatcher_raftstore_verified_timestamp_seconds{job="ha-dispatcher"}) == count by (job) (up{job="ha-dispatcher"})
+          time() - max by (job, cluster) (ha_dispatcher_raftstore_verified_timestamp_seconds{job=~"ha-dispatcher.*"}) > 3600
+            and count by (job, cluster) (ha_dispatcher_raftstore_verified_timestamp_seconds{job=~"ha-dispatcher.*"}) == count by (job, cluster) (up{job=~"ha-dispatcher.*"})
+            unless time() - min by (job, cluster) (process_start_time_seconds{job=~"ha-dispatcher.*"}) < 3600
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: The states of all nodes have not been compared for over an hour.
           description: Run 'ha-dispatcher cluster verify' to see which node is skipped, and why.
       - alert: HaDispatcherNodeDown
-        expr: up{job="ha-dispatcher"} == 0
+        expr: up{job=~"ha-dispatcher.*"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.instance }} is down.
           description: The cluster's fault tolerance is reduced. Restart the node, and it will catch up on its own.
-      - alert: HaDispatcherNodeLags
+      - alert: HaDispatcherNodeUnhealthy
         expr: |
-          max by (job) (ha_dispatcher_raftstore_applied_index{job="ha-dispatcher"})
-            - on (job) group_right () ha_dispatcher_raftstore_applied_index{job="ha-dispatcher"} > 5000
+          min by (job, cluster, member) (ha_dispatcher_cluster_member_healthy{job=~"ha-dispatcher.*"}) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.member }} is unhealthy.
+          description: "'ha-dispatcher cluster health' shows why."
+      - alert: HaDispatcherNoRedundancy
+        # Nodes without a leader count only if none has one. A cluster of one node is not meant to be redundant.
+        expr: |
+          (min by (job, cluster) (ha_dispatcher_cluster_can_lose_nodes{job=~"ha-dispatcher.*"} and ha_dispatcher_cluster_has_leader == 1)
+            or max by (job, cluster) (ha_dispatcher_cluster_can_lose_nodes{job=~"ha-dispatcher.*"})) == 0
+            and max by (job, cluster) (ha_dispatcher_cluster_voters) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster cannot afford to lose another node.
+          description: "Repair the nodes that 'ha-dispatcher cluster health' lists, or add a voter, before you restart any other."
+      - alert: HaDispatcherNodeWarning
+        # Most nodes must report it, or the node itself, because one with a wrong clock warns about all the others.
+        expr: |
+          avg by (job, cluster, member) (ha_dispatcher_cluster_member_warning{job=~"ha-dispatcher.*"}) > 0.5
+            or max by (job, cluster, member) (ha_dispatcher_cluster_member_warning{job=~"ha-dispatcher.*"}
+              and on (job, cluster, instance, member) label_replace(ha_dispatcher_raftstore_leader, "member", "$1", "node", "(.*)")) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.member }} has a warning.
+          description: "'ha-dispatcher cluster health' shows it. Examples are a wrong clock and a certificate file that the node refused."
+      - alert: HaDispatcherNodeLags
+        # Nodes are scraped at different moments, so the node must also lack entries that are a minute old.
+        expr: |
+          instance:ha_dispatcher_entries_behind > 5000
+            and ha_dispatcher_raftstore_applied_index < on (job, cluster) group_left () max by (job, cluster) (ha_dispatcher_raftstore_applied_index offset 1m)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.instance }} is {{ $value }} log entries behind.
           description: Check the node's disk and network.
       - alert: HaDispatcherLeaderChangesOften
-        expr: sum by (job) (increase(ha_dispatcher_raftstore_leaderships_total{job="ha-dispatcher"}[1h])) > 5
+        # A rolling restart accounts for one change per node.
+        expr: |
+          sum by (job, cluster) (increase(ha_dispatcher_raftstore_leaderships_total{job=~"ha-dispatcher.*"}[1h])) > 5
+            unless sum by (job, cluster) (increase(ha_dispatcher_raftstore_leaderships_total[1h]))
+              <= 5 + count by (job, cluster) (changes(process_start_time_seconds{job=~"ha-dispatcher.*"}[1h]) > 0)
         labels: {severity: warning}
         annotations:
           summary: The leader has changed {{ $value | humanize }} times in the past hour.
           description: Look for slow disks, overloaded machines or an unreliable network.
       - alert: HaDispatcherDiskStalls
-        expr: increase(ha_dispatcher_raftstore_disk_stalls_total{job="ha-dispatcher"}[15m]) > 0
+        # increase() misses stalls during a long gap in the scrapes, and before a node's first scrape.
+        expr: |
+          increase(ha_dispatcher_raftstore_disk_stalls_total{job=~"ha-dispatcher.*"}[15m]) > 0
+            or ha_dispatcher_raftstore_disk_stalls_total{job=~"ha-dispatcher.*"} - last_over_time(ha_dispatcher_raftstore_disk_stalls_total[1d] offset 15m) > 0
+            or ha_dispatcher_raftstore_disk_stalls_total{job=~"ha-dispatcher.*"} > 0 and on (job, cluster, instance) time() - process_start_time_seconds < 900
         labels: {severity: warning}
         annotations:
           summary: The disk on {{ $labels.instance }} has stalled.
           description: A node with a slow disk hands over leadership. Replace the disk if this happens again.
       - alert: HaDispatcherNothingCommitted
-        expr: max by (job) (ha_dispatcher_raftstore_commit_stalled_seconds{job="ha-dispatcher"}) > 0
+        expr: max by (job, cluster) (ha_dispatcher_raftstore_commit_stalled_seconds{job=~"ha-dispatcher.*"}) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: The leader cannot commit anything, so submissions are blocked.
           description: "'ha-dispatcher cluster health' lists the nodes that are not writing to the log. Check their disks and the network."
       - alert: HaDispatcherQueueFull
-        expr: min by (job) (ha_dispatcher_queue_room{job="ha-dispatcher"}) == 0
+        expr: |
+          min by (job, cluster) (ha_dispatcher_queue_room{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) instance:ha_dispatcher_entries_behind > 0) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The queue is full, so submissions are rejected.
           description: Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers on all nodes.
       - alert: HaDispatcherDriversImpossible
-        expr: max by (job) (ha_dispatcher_impossible_drivers{job="ha-dispatcher"}) > 0
+        expr: max by (job, cluster) (ha_dispatcher_impossible_drivers{job=~"ha-dispatcher.*"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} drivers fit no agent or are larger than a limit."
           description: List them with 'ha-dispatcher list --stuck -o wide'. Kill them and resubmit with lower requirements, add a suitable agent, or raise the limit.
       - alert: HaDispatcherUploadsAtRisk
-        expr: min by (job) (ha_dispatcher_uploaded_files_underreplicated{job="ha-dispatcher"} + ha_dispatcher_uploaded_files_lost{job="ha-dispatcher"}) > 0
+        expr: min by (job, cluster) (ha_dispatcher_uploaded_files_underreplicated{job=~"ha-dispatcher.*"} + ha_dispatcher_uploaded_files_lost{job=~"ha-dispatcher.*"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} uploaded files have too few copies, or none."
           description: "'ha-dispatcher cluster health' says which nodes lack them, and why."
       - alert: HaDispatcherDeadlock
-        expr: max by (job) (ha_dispatcher_deadlocked_drivers{job="ha-dispatcher",certainty="certain"}) > 0
+        expr: max by (job, cluster) (ha_dispatcher_deadlocked_drivers{job=~"ha-dispatcher.*",certainty="certain"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} drivers are deadlocked: they hold the room that their executors need."
           description: "'ha-dispatcher cluster health' names them, and says whether to kill one, add agents or raise a limit."
       - alert: HaDispatcherProbableDeadlock
-        expr: max by (job) (ha_dispatcher_deadlocked_drivers{job="ha-dispatcher",certainty="probable"}) > 0
+        expr: max by (job, cluster) (ha_dispatcher_deadlocked_drivers{job=~"ha-dispatcher.*",certainty="probable"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} drivers may be deadlocked: they wait for room that each other's executors hold."
           description: "'ha-dispatcher cluster health' names them. If their jobs make no progress, kill one, add agents or raise a limit."
       - alert: HaDispatcherDriversFitNowhere
-        expr: max by (job) (ha_dispatcher_unplaced_drivers{job="ha-dispatcher"}) > 0
-        for: 15m
+        # Short waits are normal in a busy cluster.
+        expr: |
+          max by (job, cluster) (ha_dispatcher_unplaced_drivers{job=~"ha-dispatcher.*"}) > 0
+            and count_over_time((max by (job, cluster) (ha_dispatcher_unplaced_drivers) > 0)[10m:1m]) >= 9
+        for: 6m
         labels: {severity: info}
         annotations:
           summary: "{{ $value }} drivers are waiting for resources."
           description: Add agents, or inspect the queued drivers with 'ha-dispatcher list'.
       - alert: HaDispatcherRunsMissed
+        # It fires for a missed time of the past week that Prometheus did not know an hour ago. The counters are no use
+        # here: they rise unseen during an outage, and rise again when a node replays its log.
         expr: |
-          max by (job, schedule) (increase(ha_dispatcher_schedule_missed_runs_total{job="ha-dispatcher"}[1h])
-            + increase(ha_dispatcher_schedule_skipped_runs_total{job="ha-dispatcher"}[1h])) > 0
+          max by (job, cluster, schedule) (ha_dispatcher_schedule_last_missed_timestamp_seconds{job=~"ha-dispatcher.*"}) > time() - 7 * 86400
+            unless max by (job, cluster, schedule) (ha_dispatcher_schedule_last_missed_timestamp_seconds)
+              <= max by (job, cluster, schedule) (max_over_time(ha_dispatcher_schedule_last_missed_timestamp_seconds[1d] offset 1h))
         labels: {severity: warning}
         annotations:
-          summary: Schedule {{ $labels.schedule }} missed or skipped {{ $value | humanize }} of its runs in the past hour.
+          summary: Schedule {{ $labels.schedule }} missed or skipped its run for {{ $value | humanizeTimestamp }}.
           description: "'ha-dispatcher schedule status {{ $labels.schedule }}' shows why. Use 'ha-dispatcher schedule backfill' to make up the runs, but leave out any times that are listed as uncertain, because those may have run."
       - alert: HaDispatcherScheduleFailing
-        expr: max by (job, schedule) (ha_dispatcher_schedule_failing{job="ha-dispatcher"}) > 0
+        expr: |
+          max by (job, cluster, schedule) (ha_dispatcher_schedule_failing{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) instance:ha_dispatcher_entries_behind > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: A run of schedule {{ $labels.schedule }} failed, was lost or reached a time limit.
           description: "'ha-dispatcher schedule status {{ $labels.schedule }}' names the run and the cause. The alert ends when a rerun ('ha-dispatcher resubmit') or the next regular run succeeds."
       - alert: HaDispatcherBackfillFailed
-        expr: max by (job, schedule) (ha_dispatcher_schedule_backfill_failed_times{job="ha-dispatcher"}) > 0
+        expr: |
+          max by (job, cluster, schedule) (ha_dispatcher_schedule_backfill_failed_times{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) instance:ha_dispatcher_entries_behind > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: The backfill of schedule {{ $labels.schedule }} failed for {{ $value }} of its times.
           description: "'ha-dispatcher schedule status {{ $labels.schedule }}' lists them, and 'ha-dispatcher schedule backfill {{ $labels.schedule }} --failed' runs them again."
       - alert: HaDispatcherRunsUncertain
-        expr: max by (job, schedule) (ha_dispatcher_schedule_uncertain_times{job="ha-dispatcher"}) > 0
+        expr: |
+          max by (job, cluster, schedule) (ha_dispatcher_schedule_uncertain_times{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) instance:ha_dispatcher_entries_behind > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: After a restore, it is unknown whether schedule {{ $labels.schedule }} ran at {{ $value }} of its times.
           description: "'ha-dispatcher schedule status {{ $labels.schedule }}' lists them. Check the job's output first. 'schedule run' runs the latest, 'schedule backfill' runs a range, and 'schedule resume' dismisses them all."
       - alert: HaDispatcherScheduleOwnerRevoked
-        expr: max by (job, schedule) (ha_dispatcher_schedule_owner_revoked{job="ha-dispatcher"}) > 0
+        expr: |
+          max by (job, cluster, schedule) (ha_dispatcher_schedule_owner_revoked{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) instance:ha_dispatcher_entries_behind > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: Schedule {{ $labels.schedule }} keeps running although its owner's last token was revoked.
           description: "Give it to another user with 'ha-dispatcher schedule give', or pause or delete it."
       - alert: HaDispatcherFewFilesLeft
-        expr: process_open_fds{job="ha-dispatcher"} / process_max_fds > 0.8
+        expr: process_open_fds{job=~"ha-dispatcher.*"} / process_max_fds > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -151,8 +221,8 @@ groups:
           description: Raise the limit (LimitNOFILE), or look for clients that keep too many connections open.
       - alert: HaDispatcherCertificateEndsSoon
         expr: |
-          ha_dispatcher_certificate_expiration_timestamp_seconds{job="ha-dispatcher"} - time()
-            and ha_dispatcher_certificate_renewal_timestamp_seconds{job="ha-dispatcher"} <= time()
+          ha_dispatcher_certificate_expiration_timestamp_seconds{job=~"ha-dispatcher.*"} - time()
+            and ha_dispatcher_certificate_renewal_timestamp_seconds{job=~"ha-dispatcher.*"} <= time()
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -162,8 +232,8 @@ groups:
         # The timestamp is 0 if the node has no backup, and the interval is 0 without --backup-dir.
         expr: |
           (
-            ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher"} == 0
-              or time() - ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher"} > ha_dispatcher_backup_interval_seconds + 300
+            ha_dispatcher_backup_last_success_timestamp_seconds{job=~"ha-dispatcher.*"} == 0
+              or time() - ha_dispatcher_backup_last_success_timestamp_seconds{job=~"ha-dispatcher.*"} > ha_dispatcher_backup_interval_seconds + 300
           ) and ha_dispatcher_backup_interval_seconds > 0
         for: 10m
         labels: {severity: warning}

@@ -117,21 +117,226 @@ tests:
             exp_annotations:
               summary: node.pem on n1 expires in 6d 0h 0m 0s.
               description: Clients and other nodes will reject the node once the certificate expires. 'ha-dispatcher cluster health' shows how to renew it.
-  - name: a run takes longer than its interval
+  - name: a first run is missed, a node replays its log, and another run is missed during a long gap
     interval: 1m
     input_series:
-      - {series: 'ha_dispatcher_schedule_missed_runs_total{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: 0x60}
-      - {series: 'ha_dispatcher_schedule_skipped_runs_total{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: 0x30 1x30}
-      - {series: 'ha_dispatcher_schedule_missed_runs_total{job="ha-dispatcher",instance="n1",schedule="hourly"}', values: 3x60}
-      - {series: 'ha_dispatcher_schedule_skipped_runs_total{job="ha-dispatcher",instance="n1",schedule="hourly"}', values: 0x60}
+      - {series: 'ha_dispatcher_schedule_last_missed_timestamp_seconds{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: _x5 120x70 60 120x3 _x90 5400x5}
     alert_rule_test:
-      - eval_time: 60m
+      - eval_time: 6m
         alertname: HaDispatcherRunsMissed
         exp_alerts:
           - exp_labels: {severity: warning, job: ha-dispatcher, schedule: nightly}
             exp_annotations:
-              summary: Schedule nightly missed or skipped 1 of its runs in the past hour.
+              summary: Schedule nightly missed or skipped its run for 1970-01-01 00:02:00 +0000 UTC.
               description: "'ha-dispatcher schedule status nightly' shows why. Use 'ha-dispatcher schedule backfill' to make up the runs, but leave out any times that are listed as uncertain, because those may have run."
+      - {eval_time: 79m, alertname: HaDispatcherRunsMissed}
+      - eval_time: 173m
+        alertname: HaDispatcherRunsMissed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, schedule: nightly}
+            exp_annotations:
+              summary: Schedule nightly missed or skipped its run for 1970-01-01 01:30:00 +0000 UTC.
+              description: "'ha-dispatcher schedule status nightly' shows why. Use 'ha-dispatcher schedule backfill' to make up the runs, but leave out any times that are listed as uncertain, because those may have run."
+  - name: a node is scraped but unhealthy
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n2"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_can_lose_nodes{job="ha-dispatcher",instance="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_can_lose_nodes{job="ha-dispatcher",instance="n2"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_voters{job="ha-dispatcher",instance="n1"}', values: 3x9}
+      - {series: 'ha_dispatcher_cluster_member_healthy{job="ha-dispatcher",instance="n1",member="n2"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_member_healthy{job="ha-dispatcher",instance="n2",member="n2"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: HaDispatcherNodeUnhealthy}
+      - {eval_time: 1m, alertname: HaDispatcherNoRedundancy}
+      - eval_time: 6m
+        alertname: HaDispatcherNodeUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, member: n2}
+            exp_annotations:
+              summary: Node n2 is unhealthy.
+              description: "'ha-dispatcher cluster health' shows why."
+      - eval_time: 6m
+        alertname: HaDispatcherNoRedundancy
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: The cluster cannot afford to lose another node.
+              description: "Repair the nodes that 'ha-dispatcher cluster health' lists, or add a voter, before you restart any other."
+  - name: one of five nodes is cut off, and has outdated values
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n2"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_can_lose_nodes{job="ha-dispatcher",instance="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_can_lose_nodes{job="ha-dispatcher",instance="n2"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_voters{job="ha-dispatcher",instance="n1"}', values: 5x9}
+      - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher",instance="n1"}', values: 9x9}
+      - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher",instance="n2"}', values: 5x9}
+      - {series: 'ha_dispatcher_queue_room{job="ha-dispatcher",instance="n1"}', values: 9x9}
+      - {series: 'ha_dispatcher_queue_room{job="ha-dispatcher",instance="n2"}', values: 0x9}
+      - {series: 'ha_dispatcher_schedule_failing{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: 0x9}
+      - {series: 'ha_dispatcher_schedule_failing{job="ha-dispatcher",instance="n2",schedule="nightly"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: HaDispatcherNoRedundancy}
+      - {eval_time: 6m, alertname: HaDispatcherQueueFull}
+      - {eval_time: 6m, alertname: HaDispatcherScheduleFailing}
+  - name: a cluster of one node
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_can_lose_nodes{job="ha-dispatcher",instance="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_voters{job="ha-dispatcher",instance="n1"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: HaDispatcherNoRedundancy}
+  - name: one clock is wrong
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n1",member="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n2",member="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n3",member="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n1",member="n3"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n2",member="n3"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n3",member="n3"}', values: 0x9}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherNodeWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, member: n3}
+            exp_annotations:
+              summary: Node n3 has a warning.
+              description: "'ha-dispatcher cluster health' shows it. Examples are a wrong clock and a certificate file that the node refused."
+  - name: only the node itself knows of its warning
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n1",member="n1"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_member_warning{job="ha-dispatcher",instance="n2",member="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher",instance="n1",node="n1"}', values: 0x9}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherNodeWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, member: n1}
+            exp_annotations:
+              summary: Node n1 has a warning.
+              description: "'ha-dispatcher cluster health' shows it. Examples are a wrong clock and a certificate file that the node refused."
+  - name: the leader cannot be scraped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ha-dispatcher",instance="n1"}', values: 1x9}
+      - {series: 'up{job="ha-dispatcher",instance="n2"}', values: 0x9}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher",instance="n1"}', values: 0x9}
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n1"}', values: 1x9}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: HaDispatcherNoLeader}
+      - {eval_time: 6m, alertname: HaDispatcherNotSubscribed}
+  - name: a healthy cluster hides neither one that is down nor one that has never subscribed
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher",instance="n1",cluster="a"}', values: 1x9}
+      - {series: 'ha_dispatcher_mesos_subscribed{job="ha-dispatcher",instance="n1",cluster="a"}', values: 1x9}
+      - {series: 'up{job="ha-dispatcher",instance="n2",cluster="b"}', values: 0x9}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher-c",instance="n3"}', values: 1x9}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ha-dispatcher, cluster: b}
+            exp_annotations:
+              summary: The cluster has no leader and is rejecting submissions.
+              description: Running drivers are not affected. Run 'ha-dispatcher cluster health', and restart the nodes that are down.
+      - eval_time: 6m
+        alertname: HaDispatcherNotSubscribed
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ha-dispatcher-c}
+            exp_annotations:
+              summary: No node is subscribed to Mesos, so drivers cannot start.
+              description: Check the Mesos master. 'ha-dispatcher cluster health' shows the reason.
+  - name: busy nodes are scraped at different moments
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher",instance="n1"}', values: 9000+60000x9}
+      - {series: 'ha_dispatcher_raftstore_applied_index{job="ha-dispatcher",instance="n2"}', values: 0+60000x9}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: HaDispatcherNodeLags}
+  - name: a rolling restart adds to a few elections
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_leaderships_total{job="ha-dispatcher",instance="n1"}', values: 0 1 0 1 2x9}
+      - {series: 'ha_dispatcher_raftstore_leaderships_total{job="ha-dispatcher",instance="n2"}', values: 0 1 1 0 1 2x8}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher",instance="n1"}', values: 0 0 100x9}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher",instance="n2"}', values: 0 0 0 160x9}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HaDispatcherLeaderChangesOften}
+  - name: a disk stalls before the first scrape, and during a gap
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_disk_stalls_total{job="ha-dispatcher",instance="n1"}', values: 1x20 _x20 2x5}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher",instance="n1"}', values: 0x20}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: HaDispatcherDiskStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, instance: n1}
+            exp_annotations:
+              summary: The disk on n1 has stalled.
+              description: A node with a slow disk hands over leadership. Replace the disk if this happens again.
+      - {eval_time: 19m, alertname: HaDispatcherDiskStalls}
+      - eval_time: 43m
+        alertname: HaDispatcherDiskStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, instance: n1}
+            exp_annotations:
+              summary: The disk on n1 has stalled.
+              description: A node with a slow disk hands over leadership. Replace the disk if this happens again.
+  - name: an overloaded cluster
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_raftstore_leaderships_total{job="ha-dispatcher",instance="n1"}', values: 0+1x7 7x20}
+      - {series: 'ha_dispatcher_raftstore_commit_stalled_seconds{job="ha-dispatcher",instance="n1"}', values: 5+60x20}
+      - {series: 'ha_dispatcher_queue_room{job="ha-dispatcher",instance="n1"}', values: 0x20}
+      - {series: 'ha_dispatcher_unplaced_drivers{job="ha-dispatcher",instance="n1"}', values: 4x7 0x12}
+      - {series: 'ha_dispatcher_unplaced_drivers{job="ha-dispatcher",instance="n2"}', values: 0x8 4x11}
+      - {series: 'process_open_fds{job="ha-dispatcher",instance="n1"}', values: 900x20}
+      - {series: 'process_max_fds{job="ha-dispatcher",instance="n1"}', values: 1024x20}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HaDispatcherDriversFitNowhere}
+      - eval_time: 18m
+        alertname: HaDispatcherDriversFitNowhere
+        exp_alerts:
+          - exp_labels: {severity: info, job: ha-dispatcher}
+            exp_annotations:
+              summary: "4 drivers are waiting for resources."
+              description: Add agents, or inspect the queued drivers with 'ha-dispatcher list'.
+      - eval_time: 18m
+        alertname: HaDispatcherLeaderChangesOften
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: The leader has changed 7 times in the past hour.
+              description: Look for slow disks, overloaded machines or an unreliable network.
+      - eval_time: 6m
+        alertname: HaDispatcherNothingCommitted
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ha-dispatcher}
+            exp_annotations:
+              summary: The leader cannot commit anything, so submissions are blocked.
+              description: "'ha-dispatcher cluster health' lists the nodes that are not writing to the log. Check their disks and the network."
+      - eval_time: 6m
+        alertname: HaDispatcherQueueFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: The queue is full, so submissions are rejected.
+              description: Kill drivers that can never run, add agents, or raise spark.mesos.maxDrivers on all nodes.
+      - eval_time: 6m
+        alertname: HaDispatcherFewFilesLeft
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, instance: n1}
+            exp_annotations:
+              summary: Node n1 is using more than 80% of its file descriptors.
+              description: Raise the limit (LimitNOFILE), or look for clients that keep too many connections open.
   - name: a schedule that has never succeeded has several problems, which are then resolved
     interval: 1m
     input_series:

@@ -178,6 +178,9 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.web.TLSConfig = webTLS
 	n.web.RegisterOnShutdown(pages.Stop)
 	n.pprof = n.rest.Port(n.pprofHandler())
+	if err := cfg.Registry.Register(healthMetrics{n.reporting().Cluster, cfg.ID}); err != nil {
+		return nil, err
+	}
 	if err := cfg.Registry.Register(certificateMetrics{n}); err != nil {
 		return nil, err
 	}

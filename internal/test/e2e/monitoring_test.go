@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 const monitoring = "../../../docs/monitoring/"
@@ -60,24 +59,47 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	used := regexp.MustCompile(`\b(ha_dispatcher|process)_\w+`).FindAllString(string(alerts)+strings.Join(queries(t), "\n"), -1)
+	used := regexp.MustCompile(`\b(instance:)?(ha_dispatcher|process)_\w+`).FindAllString(string(alerts)+strings.Join(queries(t), "\n"), -1)
 	slices.Sort(used)
 	for _, name := range slices.Compact(used) {
+		if strings.Contains(string(alerts), "record: "+name+"\n") || name == lastMissed {
+			continue
+		}
 		if !strings.Contains(string(metrics), "\n"+name+"{") && !strings.Contains(string(metrics), "\n"+name+" ") {
 			t.Errorf("no node has %s", name)
 		}
 	}
 }
 
+func TestEveryAlertFiresInATestOfTheRules(t *testing.T) {
+	tests := monitoringFile(t, "alerts_test.yml")
+	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(monitoringFile(t, "alerts.yml"), -1) {
+		if !regexp.MustCompile(`alertname: ` + m[1] + `\s+exp_alerts:\s+- `).MatchString(tests) {
+			t.Errorf("no test in alerts_test.yml expects %s to fire", m[1])
+		}
+	}
+}
+
+func TestEveryAlertKeepsClustersApart(t *testing.T) {
+	for _, labels := range regexp.MustCompile(`\b(by|on) \([^)]+\)`).FindAllString(monitoringFile(t, "alerts.yml"), -1) {
+		if !strings.Contains(labels, "(job, cluster") {
+			t.Errorf("alerts.yml has %q, want the labels to begin with job and cluster", labels)
+		}
+	}
+}
+
+func monitoringFile(t *testing.T, name string) string {
+	t.Helper()
+	data, err := os.ReadFile(monitoring + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
 func TestRealPrometheusAcceptsDashboardAndAlerts(t *testing.T) {
 	t.Parallel()
-	promtool := fixture.Require(t, func() (string, error) {
-		path, err := exec.LookPath("promtool")
-		if err != nil {
-			return "", &fixture.UnavailableError{Name: "promtool", Missing: "no promtool", Remedy: "apt-get install prometheus"}
-		}
-		return path, nil
-	})
+	promtool := requirePrometheus(t, "promtool")
 	var rules strings.Builder
 	rules.WriteString("groups: [{name: dashboard, rules: [")
 	for i, q := range queries(t) {

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
+	nodes := []api.ClusterNode{{ID: "n1", Voter: true, Healthy: true}, {ID: "n2", Voter: true, Problem: "disk full"}, {ID: "n3", Voter: true, Healthy: true, Warning: "clock"}}
+	for want, c := range map[string]api.Cluster{
+		"can_lose_nodes 0 has_leader 1 member_healthy 1 0 1 member_warning 0 0 1 voters 3": {Nodes: nodes, Leader: "n3"},
+		"can_lose_nodes 0 has_leader 0 member_healthy 1 member_warning 0 voters 3":         {Nodes: nodes},
+		"can_lose_nodes 0 has_leader 0 member_healthy 0 member_warning 0 voters 0":         {Nodes: nodes, Leader: "n3", Problem: "removed"},
+	} {
+		reg := prometheus.NewPedanticRegistry()
+		reg.MustRegister(healthMetrics{func(context.Context) (api.Cluster, error) { return c, nil }, "n1"})
+		families, err := reg.Gather()
+		var words []string
+		for _, f := range families {
+			words = append(words, strings.TrimPrefix(f.GetName(), "ha_dispatcher_cluster_"))
+			for _, m := range f.Metric {
+				words = append(words, fmt.Sprint(m.GetGauge().GetValue()))
+			}
+		}
+		if got := strings.Join(words, " "); got != want || err != nil {
+			t.Errorf("got %q, error %v, want %q", got, err, want)
+		}
+	}
+}
