@@ -27,6 +27,8 @@ DIST        ?= dist
 # The commit of the last release. Whatever works with it works with every later one.
 RELEASE     := $(lastword $(shell sed -n 's/.*Commit: "\([0-9a-f]*\)".*/\1/p' internal/test/released/releases.go))
 ARCHS       ?= amd64 arm64
+# The toolchain of releases, as a value of GOTOOLCHAIN. Everything else needs only the version in go.mod.
+RELEASE_GO  ?= go1.27.3
 # A module of its own, which cannot import internal packages. `go list` checks its go.mod and go.sum without the workspace.
 IN_EXAMPLES := cd examples/library && go list -deps -test ./... >/dev/null && export GOWORK='$(CURDIR)/tools/examples.work'
 
@@ -42,7 +44,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release plugin test test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -52,9 +54,13 @@ build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in t
 	go build -v -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
 	cp $(PLUGIN)/ha-dispatcher-spark.jar bin/
 
+release vulncheck: export GOTOOLCHAIN = $(RELEASE_GO)
 release: build ## static binaries, Debian and RPM packages and a container image's files, in dist/
 	rm -rf dist
 	ARCHS='$(ARCHS)' tools/release/build.sh '$(DIST)' '$(VERSION)' '$(LDFLAGS)'
+
+vulncheck: ## fail if a release would have a known vulnerability (needs the network)
+	GOFLAGS= go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
 
 # The jar is in the repository, so that people without Java have it; a test says when it is out of date.
 PLUGIN := backend/sparkplugin

@@ -35,3 +35,16 @@ jobs:
       - name: Let root use the runner's checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  govulncheck:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Let root use the runner's checkout
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Run govulncheck with the toolchain of releases
+        run: make vulncheck

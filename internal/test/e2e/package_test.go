@@ -31,7 +31,7 @@ func packageTools() (struct{}, error) {
 func release(t *testing.T, version string) string {
 	t.Helper()
 	dir := t.TempDir()
-	run := exec.Command("make", "-C", "../../..", "release", "DIST="+dir, "VERSION="+version, "ARCHS="+runtime.GOARCH)
+	run := exec.Command("make", "-C", "../../..", "release", "DIST="+dir, "VERSION="+version, "ARCHS="+runtime.GOARCH, "RELEASE_GO=auto")
 	run.Env = append(os.Environ(), "GOFLAGS=", "MAKEFLAGS=", "GOTESTFLAGS=") // not those of the tests, such as -race
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Fatalf("make release: %v\n%s", err, out)
