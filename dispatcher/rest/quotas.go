@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"math"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
@@ -69,6 +70,7 @@ func (x *exchange) setQuota() {
 			list.Warnings = append(list.Warnings, warning)
 		}
 	}
+	list.Warnings = append(list.Warnings, x.s.auth.unknownUsers(v, &c)...)
 	x.replyJSON(list)
 }
 
@@ -80,8 +82,15 @@ func checkQuotaChange(c *api.QuotaChange) *failure {
 		return badRequest("'cores', 'totalCores' and 'totalMemoryMiB' must not be negative; 0 removes a limit")
 	case negative(c.GuaranteedCores), negative(c.GuaranteedMemoryMiB):
 		return badRequest("'guaranteedCores' and 'guaranteedMemoryMiB' must not be negative; 0 removes a guarantee")
+	case overflows(c.TotalMemoryMiB), overflows(c.GuaranteedMemoryMiB):
+		return badRequest("'totalMemoryMiB' and 'guaranteedMemoryMiB' must be at most %d; 0 removes a limit", maxMiB)
 	}
 	return nil
 }
+
+// maxMiB is the largest amount of memory whose bytes can be counted.
+const maxMiB int64 = math.MaxInt64 >> 20
+
+func overflows(mib *int64) bool { return mib != nil && *mib > maxMiB }
 
 func negative[N int64 | float64](n *N) bool { return n != nil && *n < 0 }
