@@ -69,6 +69,7 @@ func (s *driverFlags) register(fl *pflag.FlagSet) {
 	fl.StringVar(&s.command, "command", "", "run this shell command instead of a Spark application")
 	fl.StringVar(&s.class, "class", "", "main class")
 	fl.Float64Var(&s.cores, "cores", 0, "cores of the driver (default 1)")
+	normalizeFlag(fl.Lookup("cores"), requireFinite) // schedules parse these flags outside the tree of commands
 	fl.BoolVar(&s.upload, "upload", false, uploadUsage)
 	fl.BoolVar(&s.supervise, "supervise", false, "restart the driver when it fails")
 	fl.StringArrayVarP(&s.conf, "conf", "c", nil, "Spark property KEY=VALUE")
@@ -120,6 +121,7 @@ func (s *driverFlags) properties(c *cobra.Command) (out map[string]string, empti
 		return nil, nil, err
 	}
 	maps.Copy(out, given)
+	sparkconf.NormalizeSubmission(out)
 	set := func(flag, key, value string) {
 		if value != "" {
 			out[key] = value
@@ -140,7 +142,7 @@ func (s *driverFlags) properties(c *cobra.Command) (out map[string]string, empti
 		set(list.flag, list.property, strings.Join(files, ","))
 	}
 	for _, text := range textFlags {
-		set(text.flag, text.property, s.flags.Lookup(text.flag).Value.String())
+		set(text.flag, text.property, sparkconf.Normalize(text.property, s.flags.Lookup(text.flag).Value.String()))
 	}
 	if s.flags.Changed("cores") {
 		out[sparkconf.DriverCores.Name] = strconv.FormatFloat(s.cores, 'f', -1, 64)

@@ -17,9 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/units"
 )
 
-// age is a duration that may be in days.
+// age is a positive duration.
 type age time.Duration
 
 func (a *age) Type() string { return "duration" }
@@ -32,12 +33,8 @@ func (a *age) String() string {
 }
 
 func (a *age) Set(text string) error {
-	unit := time.Duration(1)
-	if days, found := strings.CutSuffix(text, "d"); found {
-		text, unit = days+"h", 24
-	}
-	d, err := time.ParseDuration(text)
-	if *a = age(d * unit); err != nil || *a <= 0 {
+	d, err := units.ParseDuration(text)
+	if *a = age(d); err != nil || *a <= 0 {
 		return errors.New("must be a time such as 90m, 12h or 7d")
 	}
 	return nil

@@ -125,6 +125,8 @@ With three nodes, the cluster continues if one of them dies. It does not need Zo
 	root.InitDefaultCompletionCmd()
 	completeFlags(root, flagChoices())
 	enforceUsage(root)
+	normalizeValues(root)
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", ".FlagUsages | omitZeroDefaults"))
 	// A group of commands does nothing by itself.
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not (and .HasSubCommands .DisableFlagsInUseLine))}}", 1))
 	return root

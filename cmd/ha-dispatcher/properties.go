@@ -48,6 +48,9 @@ func (f *propertyFlags) load() (_ sparkconf.Conf, path string, err error) {
 			over[k] = v
 		}
 	}
+	for _, source := range []map[string]string{props, system, over} {
+		sparkconf.NormalizeDaemon(source)
+	}
 	return sparkconf.New(props).With(system).With(over), path, nil
 }
 

@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"strings"
 
@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
@@ -67,6 +68,11 @@ when it needs that room.`
 		fl.Float64Var(&f.guaranteedCores, "guaranteed-cores", 0, "cores that the queue can take back from others; 0 removes the guarantee")
 		fl.StringVar(&f.guaranteedMemory, "guaranteed-memory", "", "memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
 	}
+	for _, name := range []string{"running", "cores", "total-cores", "total-memory", "guaranteed-cores", "guaranteed-memory"} {
+		if limit := fl.Lookup(name); limit != nil {
+			normalizeFlag(limit, normalizeLimit)
+		}
+	}
 	return c
 }
 
@@ -86,7 +92,7 @@ func (f *limitFlags) change(c *cobra.Command) (q api.QuotaChange, err error) {
 		q.GuaranteedCores = &f.guaranteedCores
 	}
 	for name, n := range map[string]float64{"cores": f.cores, "total-cores": f.totalCores, "guaranteed-cores": f.guaranteedCores} {
-		if n < 0 || math.IsNaN(n) || math.IsInf(n, 0) {
+		if n < 0 {
 			return q, usageError("--%s %g: must be a number such as 8 or 0.5; 0 removes the limit", name, n)
 		}
 	}
@@ -105,9 +111,12 @@ func (f *limitFlags) change(c *cobra.Command) (q api.QuotaChange, err error) {
 // memoryLimit parses the value of a flag as MiB. It returns nil if the flag was not given.
 func memoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error) {
 	if c.Flags().Changed(flag) {
-		bytes, ok := sparkconf.ParseMemory(value)
-		if !ok || bytes != 0 && sparkconf.MiB(bytes) < 1 {
-			return nil, usageError("--%s %q: must be a whole number with a unit, such as 512m or 64g, and at least 1m; 0 removes the limit", flag, value)
+		bytes, err := units.ParseSize(value)
+		if errors.Is(err, units.ErrRange) {
+			return nil, usageError("--%s %q %w; 0 removes the limit", flag, value, err)
+		}
+		if err != nil || bytes != 0 && sparkconf.MiB(bytes) < 1 {
+			return nil, usageError("--%s %q: must be a number with a unit, such as 512m or 64g, and at least 1m; 0 removes the limit", flag, value)
 		}
 		mib = new(sparkconf.MiB(bytes))
 	}

@@ -21,6 +21,7 @@ func TestLimitSendsOnlyWhatIsGiven(t *testing.T) {
 	for line, want := range map[string]string{
 		"user limit * --total-cores 2.5 --total-memory 64g":           `{"user":"*","totalCores":2.5,"totalMemoryMiB":65536}`,
 		"queue limit etl --guaranteed-cores 0 --guaranteed-memory 1g": `{"queue":"etl","guaranteedCores":0,"guaranteedMemoryMiB":1024}`,
+		"user limit * --running none --total-memory 1.5GiB":           `{"user":"*","running":0,"totalMemoryMiB":1536}`,
 		"queue allow etl bob ann":                                     `{"queue":"etl","allowedUsers":["bob","ann"]}`,
 		"queue allow etl *":                                           `{"queue":"etl","allowedUsers":[]}`,
 		"queue limit etl --total-memory 0":                            `{"queue":"etl","totalMemoryMiB":0}`,
@@ -36,7 +37,7 @@ func TestLimitSendsOnlyWhatIsGiven(t *testing.T) {
 	}
 	for line, says := range map[string]string{
 		"user limit ann --total-memory 512":     "with a unit",
-		"user limit ann --total-memory 1.5g":    "whole number",
+		"user limit ann --total-memory 9000p":   "too large",
 		"user limit ann --total-memory -1g":     "0 removes the limit",
 		"user limit ann --total-memory ":        "such as 512m",
 		"user limit ann --total-cores -1":       "such as 8",

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 )
 
@@ -62,8 +63,8 @@ func shortDuration(ms int64) string {
 }
 
 func (e *entry) schedule() (s api.NewSchedule, err error) {
-	catchUp, wrongCatchUp := time.ParseDuration(cmp.Or(e.CatchUp, "24h"))
-	jitter, wrongJitter := time.ParseDuration(cmp.Or(e.Jitter, "0s"))
+	catchUp, wrongCatchUp := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
+	jitter, wrongJitter := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
 	switch {
 	case e.Name == "" || e.Cron == "":
 		return s, errors.New(`a schedule needs "name" and "cron"`)
@@ -84,6 +85,7 @@ func (e *entry) schedule() (s api.NewSchedule, err error) {
 	if _, named := e.SparkProperties[sparkconf.AppName.Name]; !named {
 		e.SparkProperties[sparkconf.AppName.Name] = e.Name
 	}
+	sparkconf.NormalizeSubmission(e.SparkProperties)
 	s.Submission = api.CreateRequest{
 		AppResource: e.AppResource, MainClass: e.MainClass, AppArgs: e.AppArgs,
 		SparkProperties: e.SparkProperties, EnvironmentVariables: e.EnvironmentVariables, ClientSparkVersion: e.ClientSparkVersion,

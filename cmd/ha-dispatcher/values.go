@@ -1,0 +1,89 @@
+package main
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/units"
+)
+
+// normalizedValue rewrites or refuses a flag's text before the flag parses it.
+type normalizedValue struct {
+	pflag.Value
+	normalize func(string) (string, error)
+}
+
+func (v *normalizedValue) Set(text string) error {
+	text, err := v.normalize(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(text)
+}
+
+// pflag omits a default of 0s from the help only for its own type.
+func init() {
+	cobra.AddTemplateFunc("omitZeroDefaults", strings.NewReplacer(" (default 0s)", "").Replace)
+}
+
+func normalizeFlag(f *pflag.Flag, normalize func(string) (string, error)) {
+	f.Value = &normalizedValue{f.Value, normalize}
+}
+
+// normalizeValues gives the flags of a command and its subcommands the same syntax for each kind of value.
+func normalizeValues(c *cobra.Command) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		switch _, isAge := f.Value.(*age); {
+		case isAge: // it has the same parser
+		case f.Value.Type() == "duration":
+			normalizeFlag(f, normalizeDuration)
+		case f.Value.Type() == "float64":
+			normalizeFlag(f, requireFinite)
+		case f.Name == "days":
+			normalizeFlag(f, normalizeDays)
+		}
+	})
+	for _, sub := range c.Commands() {
+		normalizeValues(sub)
+	}
+}
+
+func normalizeDuration(text string) (string, error) {
+	d, err := units.ParseDuration(text)
+	return d.String(), err
+}
+
+func requireFinite(text string) (string, error) {
+	if n, _ := strconv.ParseFloat(text, 64); math.IsNaN(n) || math.IsInf(n, 0) {
+		return "", errors.New("must be a number such as 8 or 0.5")
+	}
+	return text, nil
+}
+
+func normalizeDays(text string) (string, error) {
+	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return text, nil
+	}
+	if strings.EqualFold(text, "never") {
+		return "0", nil
+	}
+	d, err := units.ParseDuration(text)
+	if err != nil || d%units.Day != 0 {
+		return "", errors.New("must be a number of whole days, such as 90 or 90d")
+	}
+	return strconv.Itoa(int(d / units.Day)), nil
+}
+
+// normalizeLimit accepts the ways in which the absence of a limit is shown.
+func normalizeLimit(text string) (string, error) {
+	if slices.Contains([]string{"-", "none", "no limit", "unlimited"}, strings.ToLower(text)) {
+		return "0", nil
+	}
+	return text, nil
+}

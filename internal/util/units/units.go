@@ -1,0 +1,105 @@
+// Package units parses sizes and durations as people write them, and as commands and the web UI print them.
+package units
+
+import (
+	"errors"
+	"math/big"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// Day ignores daylight saving time.
+const Day = 24 * time.Hour
+
+// ErrRange means that a value does not fit in 64 bits.
+var ErrRange = errors.New("is too large")
+
+var (
+	errSize     = errors.New("must be a size such as 512m, 64g or 1.5GiB")
+	errDuration = errors.New("must be a duration such as 90s, 1h30m or 7d")
+)
+
+const number = `(\d+\.?\d*|\.\d+)\s*`
+
+var (
+	size         = regexp.MustCompile(`^(?:(\d+)\s*b?|` + number + `([kmgtp])i?b?)$`)
+	durationPart = regexp.MustCompile(`^` + number + `(\pL+)\s*`)
+)
+
+// ParseSize returns the bytes in a size such as 64g, 64Gi or "1.5 GiB". As in Spark, all units are binary and may
+// be in either case. A whole number without a unit is in bytes.
+func ParseSize(text string) (int64, error) {
+	switch m := size.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text))); {
+	case m == nil:
+		return 0, errSize
+	case m[1] != "":
+		return scale(m[1], 1)
+	default:
+		return scale(m[2], 1024<<(10*strings.Index("kmgtp", m[3])))
+	}
+}
+
+// ParseDuration accepts what time.ParseDuration does, and also days, weeks, spaces and longer names of units, as
+// in "2 d 3 h" or "90 minutes". "none" is 0.
+func ParseDuration(text string) (time.Duration, error) {
+	text = strings.TrimSpace(text)
+	if d, err := time.ParseDuration(text); err == nil || strings.EqualFold(text, "none") {
+		return d, nil
+	}
+	text = strings.TrimPrefix(text, "+")
+	var sum time.Duration
+	for {
+		m := durationPart.FindStringSubmatch(text)
+		if m == nil || timeUnit(m[2]) == 0 || m[2] == "M" && sum == 0 { // 6M could be meant as months
+			return 0, errDuration
+		}
+		n, err := scale(m[1], int64(timeUnit(m[2])))
+		if sum += time.Duration(n); err != nil || sum < 0 {
+			return 0, ErrRange
+		}
+		if text = text[len(m[0]):]; text == "" {
+			return sum, nil
+		}
+	}
+}
+
+// timeUnit returns 0 for an unknown name.
+func timeUnit(name string) time.Duration {
+	switch strings.ToLower(name) {
+	case "ns":
+		return time.Nanosecond
+	case "us", "µs":
+		return time.Microsecond
+	case "ms":
+		return time.Millisecond
+	case "s", "sec", "secs", "second", "seconds":
+		return time.Second
+	case "m", "min", "mins", "minute", "minutes":
+		return time.Minute
+	case "h", "hr", "hrs", "hour", "hours":
+		return time.Hour
+	case "d", "day", "days":
+		return Day
+	case "w", "week", "weeks":
+		return 7 * Day
+	}
+	return 0
+}
+
+// scale multiplies a decimal number by a unit. It rounds up, because 0 often means that there is no limit.
+func scale(decimal string, unit int64) (int64, error) {
+	r, ok := new(big.Rat).SetString(decimal)
+	if !ok {
+		return 0, ErrRange
+	}
+	r.Mul(r, big.NewRat(unit, 1))
+	n := new(big.Int).Quo(r.Num(), r.Denom())
+	if !r.IsInt() {
+		n.Add(n, big.NewInt(1))
+	}
+	if !n.IsInt64() {
+		return 0, ErrRange
+	}
+	return n.Int64(), nil
+}
