@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -64,6 +65,9 @@ func (x *exchange) readInto(v any) *failure {
 	return nil
 }
 
+// arrayIndex matches the indexes in the path of a field, which only some versions of Go report.
+var arrayIndex = regexp.MustCompile(`(?:\.\d+)+(\.|$)`)
+
 // decodeStrictly rejects unknown fields, so that a misspelled field isn't
 // silently ignored. Errors name fields but never contain values, which may be
 // secret.
@@ -77,7 +81,7 @@ func decodeStrictly(body []byte, v any) error {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &kind) && kind.Field != "":
-		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", wording.Clip(kind.Field), firstWord(kind.Value))
+		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", wording.Clip(arrayIndex.ReplaceAllString(kind.Field, "$1")), firstWord(kind.Value))
 	case errors.As(err, &kind):
 		return errors.New("the body must be a JSON object")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
