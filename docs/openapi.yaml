@@ -2788,6 +2788,17 @@ components:
               latest: {type: string, format: date-time, description: When it was taken. Absent if the node has none.}
               file: {type: string, description: Its path on the node's host.}
               intervalSeconds: {type: integer}
+        expiringTokens:
+          type: array
+          description: The tokens that are in use, and expire soon or have just expired.
+          items:
+            type: object
+            additionalProperties: false
+            required: [expires]
+            properties:
+              name: {type: string, description: Only for the operate role.}
+              expires: {type: string, format: date-time}
+              expired: {type: boolean}
         certificates:
           type: array
           description: The certificates that the nodes use, including their CAs.

@@ -49,6 +49,8 @@ const (
 	NumberAddFile     Number = 30
 	NumberUpdateFiles Number = 31
 
+	NumberMarkTokens Number = 35
+
 	NumberRegisterApp            Number = 64
 	NumberAppFrameworkEvent      Number = 65
 	NumberSetTotals              Number = 66
@@ -134,6 +136,8 @@ var commands = map[Number]command{
 
 	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
 	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},
+
+	NumberMarkTokens: {"mark tokens", 8, idempotent, handlerOf(applyMarkTokens)},
 
 	NumberRegisterApp:            {"register app", 1, remembered, handlerOf(applyRegisterApp)},
 	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, handlerOf(applyAppFrameworkEvent)},

@@ -87,6 +87,8 @@ func (c *workload) operate() (Number, proto.Message) {
 		return NumberCreateToken, &fsmpb.CreateToken{Token: newToken(user, RoleSubmit), ValidMs: oneOf[int64](c, 0, 9000)}
 	case 2:
 		return NumberRevokeToken, &fsmpb.RevokeToken{Name: user}
+	case 3:
+		return NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf(user)}}
 	}
 	q := oneOf(c, &Quota{User: AnyUser}, &Quota{User: AnyUser}, &Quota{User: c.user()}, &Quota{Queue: oneOf(c, defaultQueue, "batch")})
 	q.Running, q.Cores, q.TotalCores, q.Paused = oneOf[uint32](c, 0, 1, 1, 2), oneOf(c, 0.0, 0, 2), oneOf(c, 0.0, 0, 3), c.oneIn(8)

@@ -38,6 +38,7 @@ func small(t testing.TB) *node {
 	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n2"}})
 	n.ok(NumberRemoveNode, &fsmpb.RemoveNode{Id: "n2"})
 	n.token("kept", RoleSubmit, 1000)
+	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("kept"), secretOf("unknown"), nil}})
 	n.token("revoked", RoleRead, 0)
 	n.ok(NumberRevokeToken, &fsmpb.RevokeToken{Name: "revoked"})
 	n.ok(NumberRecordEvent, &fsmpb.RecordEvent{Event: &ClusterEvent{What: JournalNodeUnhealthy, Node: "n1", Subject: "s", User: "u", Message: "m"}})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
@@ -62,6 +64,17 @@ func applyRevokeToken(t *txn, c *fsmpb.RevokeToken) *fsmpb.Result {
 	t.records.tokens.Delete(string(k.Hash))
 	t.flagSchedulesOf(k)
 	t.publishEvent(&ClusterEvent{What: JournalTokenRevoked, Subject: k.Name, User: c.User})
+	return ok()
+}
+
+func applyMarkTokens(t *txn, c *fsmpb.MarkTokens) *fsmpb.Result {
+	for _, hash := range c.Hashes {
+		if k, found := t.records.tokens.Get(string(hash)); found {
+			next := proto.CloneOf(k)
+			next.InUse = true
+			t.records.tokens.Set(string(hash), next)
+		}
+	}
 	return ok()
 }
 

@@ -1,13 +1,19 @@
 package raftstore
 
 import (
+	"context"
 	"crypto/x509"
+	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
 // TLSConfig names the PEM files for TLS between nodes. Both sides present a
 // certificate that is signed by CAFile and has the node id as its common name or
-// a DNS name. Changed files are picked up within a second, for new connections.
+// a DNS name. Changed files are picked up within a second, for new connections,
+// unless they would replace a working certificate with one that breaks these rules,
+// or reject the certificate of a running member.
 type TLSConfig struct {
 	CertFile, KeyFile, CAFile string
 }
@@ -24,7 +30,7 @@ func (s *Store) watchCertificates() {
 		case <-s.node.Stopped:
 			return
 		}
-		renewed, err := s.mux.TLS.Refresh()
+		renewed, err := s.mux.TLS.Refresh(s.peerCertificates)
 		if err != nil {
 			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
@@ -34,6 +40,22 @@ func (s *Store) watchCertificates() {
 			s.liveness.RenewHello()
 		}
 	}
+}
+
+// peerCertificates asks the other members for their certificates.
+func (s *Store) peerCertificates() []network.PeerCertificate {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	members := s.Status().Members
+	all := make([]network.PeerCertificate, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.ID != s.cfg.NodeID {
+			wg.Go(func() { all[i] = s.mux.PeerCertificate(ctx, m.ID, m.Addr) })
+		}
+	}
+	wg.Wait()
+	return all
 }
 
 // Certificates returns the certificate that this node presents to the others, and the CA of

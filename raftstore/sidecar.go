@@ -10,6 +10,7 @@ import (
 )
 
 func init() {
+	sidecar.CertificateOf = func(store any) sidecar.Certificate { return store.(*Store).mux.TLS }
 	sidecar.Of = func(store any) sidecar.Host { return sidecarHost{store.(*Store)} }
 }
 

@@ -141,3 +141,23 @@ func TestACertificateIsNewWhateverTheTimeOfItsFile(t *testing.T) {
 	install("n1")
 	c.Until("the new certificate", func() bool { return said.Contains("certificates renewed") })
 }
+
+func TestANewCAWaitsUntilTheOtherMembersHaveIt(t *testing.T) {
+	ca, dir := storetest.NewAuthority(t), t.TempDir()
+	c := newCluster(t, storetest.Options{Nodes: 2, TCP: true, Tune: func(cfg *raftstore.Config) { cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID) }})
+	c.Leader()
+	first, next := c.Nodes[0], storetest.NewAuthority(t)
+	_, old := first.Store().Certificates()
+	changed := func(i int) bool {
+		_, now := c.Nodes[i].Store().Certificates()
+		return !now.Equal(old)
+	}
+	next.Issue(filepath.Join(dir, "n1"), "n1")
+	c.Until("the refusal", func() bool { return first.Store().CertificatesError() != nil })
+	if changed(0) {
+		t.Fatal("n1 changed its CA alone")
+	}
+	next.Issue(filepath.Join(dir, "n2"), "n2")
+	c.Until("the new CA on both", func() bool { return changed(0) && changed(1) })
+	first.Propose([]byte("new"))
+}

@@ -118,7 +118,7 @@ func newHealth() *cobra.Command {
 		Long: `Reports whether the cluster accepts submissions, how many nodes it can lose, and all problems.
 
 Exit codes: 0, healthy; 1, something is wrong, but submissions are accepted; 3, submissions are
-refused. A full queue, deadlocked drivers and certificates that expire soon are reported, but do not
+refused. A full queue, deadlocked drivers and certificates or tokens that expire soon are reported, but do not
 count as problems.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -162,6 +162,9 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 		case c.Warning != "":
 			warnings = append(warnings, c.Node+": "+c.Warning)
 		}
+	}
+	for _, k := range cl.ExpiringTokens {
+		warnings = append(warnings, tokenWarning(k))
 	}
 	if at := slices.IndexFunc(cl.Nodes, func(n api.ClusterNode) bool { return n.ID == cl.Leader }); at >= 0 && !cl.Nodes[at].Healthy {
 		served = false // it answers, but can't write

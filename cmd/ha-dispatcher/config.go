@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/configfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 )
 
@@ -90,6 +91,9 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 	for _, w := range cfg.Exposed() {
 		fmt.Fprintln(f.out, "warning:", w)
 	}
+	if err := checkRaftTrust(cfg); err != nil {
+		fmt.Fprintln(f.out, "warning:", err)
+	}
 	fmt.Println(f.configFile + ": ok")
 	return nil
 }
@@ -145,4 +149,24 @@ func checkCertificates(cfg node.Config) error {
 	check("--rest-cert", cfg.REST.TLS.CertFile, cfg.REST.TLS.KeyFile, ofHost)
 	check("--webui-cert", cfg.WebTLS.CertFile, cfg.WebTLS.KeyFile, ofHost)
 	return errors.Join(wrong...)
+}
+
+// checkRaftTrust returns an error if nodes with the same --raft-ca would reject this one. That is only worth a
+// warning, because there may be no such nodes.
+func checkRaftTrust(cfg node.Config) error {
+	files := cfg.RaftTLS
+	if files == nil {
+		return nil
+	}
+	pair, pairErr := textfile.LoadKeyPair(files.CertFile, files.KeyFile)
+	ca, caErr := textfile.Read(files.CAFile)
+	if err := errors.Join(pairErr, caErr); err != nil {
+		return err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	if err := certs.CheckTrust(&pair, roots); err != nil {
+		return fmt.Errorf("other nodes will reject --raft-cert %s if they use --raft-ca %s: %w", files.CertFile, files.CAFile, err)
+	}
+	return nil
 }

@@ -33,7 +33,7 @@ func newTLS() *cobra.Command {
 		Long: `Creates a CA, and a key and a certificate for each node. A certificate is valid for the node's
 id, its hosts and localhost, so you can use it on all three ports.
 
-To renew certificates or to add nodes, run the command again. It keeps the CA.`,
+To renew certificates or to add nodes, run the command again with the same --dir. It keeps the CA.`,
 		Example: `  ha-dispatcher tls create n1=h1 n2=h2 n3=h3,10.0.0.3
   scp certs/n1/* h1:/etc/ha-dispatcher`,
 		Args: cobra.MinimumNArgs(1),
@@ -124,7 +124,7 @@ func openCA(dir string) (*certs.Authority, error) {
 	}
 	ca, err := certs.ReadAuthority(certs.Pair{Certificate: cert, Key: key})
 	if err = errors.Join(certErr, keyErr, err); err != nil {
-		return nil, fmt.Errorf("%s has no usable CA: %w", dir, err)
+		return nil, fmt.Errorf("%s has no usable CA: %w; if you have changed the CA, copy both its ca.pem and its ca.key there", dir, err)
 	}
 	return ca, nil
 }

@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -45,6 +46,8 @@ type Config struct {
 	Limits Limits
 	Auth   AuthConfig
 	TLS    TLSConfig
+	// GetCertificate, if set, provides the certificate when TLS is on. The server then does not reload its files.
+	GetCertificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 }
 
 // Limits restricts the resources that clients can use. The zero value of a field

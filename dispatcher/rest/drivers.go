@@ -169,5 +169,10 @@ func (x *exchange) replyCluster() {
 	if c.Framework.State != string(fsm.FrameworkSubscribed) {
 		c.Framework.Problem = query.Text(x.s.service.MesosProblem(x.r.Context()))
 	}
+	if !x.role.Includes(fsm.RoleOperate) {
+		for i := range c.ExpiringTokens {
+			c.ExpiringTokens[i].Name = ""
+		}
+	}
 	x.replyJSON(c)
 }

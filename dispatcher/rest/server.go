@@ -84,6 +84,9 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		return nil, err
 	}
 	s.http, s.spark = s.port(s), s.port(http.HandlerFunc(s.serveSpark))
+	if tlsConfig != nil && cfg.GetCertificate != nil {
+		tlsConfig.GetCertificate = cfg.GetCertificate
+	}
 	s.http.TLSConfig = tlsConfig
 	s.http.RegisterOnShutdown(s.stopStreams)
 	return s, nil

@@ -21,17 +21,11 @@ func (c TLSConfig) Load(log *slog.Logger) (*tls.Config, error) {
 	if c.CertFile == "" {
 		return nil, nil
 	}
-	source := filewatch.NewKeyPair(c.CertFile, c.KeyFile)
-	if _, err := source.Current(); err != nil {
+	source, err := filewatch.LoadKeyPair(c.CertFile, c.KeyFile, log)
+	if err != nil {
 		return nil, fmt.Errorf("rest: server certificate: %w", err)
 	}
-	t := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		cert, err := source.Current()
-		if err != nil {
-			log.Error("cannot use the changed certificate; keeping the old one", "file", c.CertFile, "err", err)
-		}
-		return cert, nil
-	}}
+	t := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: source.GetCertificate}
 	if c.ClientCAFile == "" {
 		return t, nil
 	}

@@ -18,7 +18,7 @@ type health struct {
 	Leader   string
 	Nodes    string
 	Mesos    string
-	Warnings string // how many there are about nodes and certificates
+	Warnings string // how many there are about nodes, certificates and tokens
 }
 
 func (v *pageRequest) health() health {
@@ -67,12 +67,13 @@ func (v *pageRequest) unreachableAlerts() []alert {
 	return []alert{{Text: fmt.Sprintf("%d of %d nodes unreachable from here.", down, len(v.members.Nodes)), Link: "cluster"}}
 }
 
-// warnings returns the problems of the nodes that respond, and those of certificates.
+// warnings returns the problems of the nodes that respond, and those of certificates and tokens.
 func (v *pageRequest) warnings() (out []alert) {
 	if p := v.members.Problem; p != "" {
 		out = append(out, alert{Serious: true, Text: "This node is not part of the cluster, so this page may be out of date.", Remedy: p + ".", Link: "cluster"})
 	}
 	out = append(out, v.certificateAlerts()...)
+	out = append(out, v.tokenAlerts()...)
 	for i := range v.members.Nodes {
 		n := &v.members.Nodes[i]
 		if v.unreachable(n) {
@@ -108,4 +109,21 @@ func (v *pageRequest) certificateAlerts() []alert {
 		text += fmt.Sprintf(" In all, %d certificates must be renewed.", len(due))
 	}
 	return []alert{{Serious: since > 0, Text: text, Remedy: first.Warning + ".", Link: "cluster"}}
+}
+
+// tokenAlerts describes the token that expires first. It omits the name, which only operators may see.
+func (v *pageRequest) tokenAlerts() []alert {
+	due := v.members.ExpiringTokens
+	if len(due) == 0 {
+		return nil
+	}
+	verb := "expires"
+	if due[0].Expired {
+		verb = "expired"
+	}
+	text := fmt.Sprintf("A token that is in use %s %s.", verb, age(v.cfg.Clock().Sub(due[0].Expires)))
+	if len(due) > 1 {
+		text += fmt.Sprintf(" In all, %d tokens must be replaced.", len(due))
+	}
+	return []alert{{Text: text, Remedy: "Run 'ha-dispatcher cluster health' with the operate role to see which."}}
 }

@@ -101,7 +101,7 @@ func (p *Pages) healthText(r *http.Request) string {
 		return err.Error()
 	}
 	var text strings.Builder
-	fmt.Fprint(&text, c.Leader, c.Framework, c.Deadlocks)
+	fmt.Fprint(&text, c.Leader, c.Framework, c.Deadlocks, len(c.ExpiringTokens))
 	for _, n := range c.Nodes {
 		fmt.Fprint(&text, n.ID, n.Healthy, n.Differs)
 	}

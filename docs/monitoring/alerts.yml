@@ -240,3 +240,10 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has {{ if eq $value 0.0 }}no backup{{ else }}saved no backup for {{ $value | humanizeDuration }}{{ end }}."
           description: Run 'ha-dispatcher cluster health' to see why.
+      - alert: HaDispatcherTokenEndsSoon
+        expr: max without (instance) (ha_dispatcher_tokens_expiring{job="ha-dispatcher"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tokens that are in use expire soon or have just expired: {{ $value }}."
+          description: Run 'ha-dispatcher cluster health' with the operate role to see which. Replace them, and then revoke them.

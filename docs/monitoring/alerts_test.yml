@@ -435,3 +435,18 @@ tests:
             exp_annotations:
               summary: Node n2 has no backup.
               description: Run 'ha-dispatcher cluster health' to see why.
+  - name: a token is about to expire, and is then revoked
+    interval: 15s
+    input_series:
+      - {series: 'ha_dispatcher_tokens_expiring{job="ha-dispatcher",instance="n1"}', values: 1x44 0x40}
+      - {series: 'ha_dispatcher_tokens_expiring{job="ha-dispatcher",instance="n2"}', values: 1x44 0x40}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HaDispatcherTokenEndsSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: "Tokens that are in use expire soon or have just expired: 1."
+              description: Run 'ha-dispatcher cluster health' with the operate role to see which. Replace them, and then revoke them.
+      - eval_time: 15m
+        alertname: HaDispatcherTokenEndsSoon

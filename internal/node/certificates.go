@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/sidecar"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
@@ -34,29 +35,23 @@ type certificateSource struct {
 	restart bool // the node reads the file only when it starts
 }
 
-// certificateSources returns the node's files. It loads them the same way the servers do, so unusable
-// replacement files are ignored here too. The servers report any errors.
+// certificateSources returns the node's files.
 func (n *Node) certificateSources() (all []certificateSource) {
 	if files := n.cfg.RaftTLS; files != nil {
-		chain := filewatch.NewKeyPair(files.CertFile, files.KeyFile)
 		all = append(all, certificateSource{file: files.CertFile, failed: func() error { return n.store.CertificatesError() }, current: func() *x509.Certificate {
-			own, _ := n.store.Certificates()
-			if pair, _ := chain.Current(); pair != nil && pair.Leaf.Equal(own) {
-				return firstToExpire(pair)
-			}
-			return own
+			return firstToExpire(sidecar.CertificateOf(n.store).Pair())
 		}}, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
 			_, ca := n.store.Certificates()
 			return ca
 		}})
 	}
-	for _, port := range []rest.TLSConfig{n.cfg.REST.TLS, n.cfg.WebTLS} {
-		if port.CertFile != "" {
-			chain := filewatch.NewKeyPair(port.CertFile, port.KeyFile)
-			_, _ = chain.Current() // start with the certificate that the server starts with
-			all = append(all, certificateSource{file: port.CertFile, failed: chain.Err, current: func() *x509.Certificate {
-				pair, _ := chain.Current()
-				return firstToExpire(pair)
+	for _, port := range []struct {
+		rest.TLSConfig
+		pair *filewatch.KeyPair
+	}{{n.cfg.REST.TLS, n.restPair}, {n.cfg.WebTLS, n.webPair}} {
+		if port.pair != nil {
+			all = append(all, certificateSource{file: port.CertFile, failed: port.pair.Err, current: func() *x509.Certificate {
+				return firstToExpire(port.pair.Current())
 			}})
 		}
 		if content, err := textfile.Read(port.ClientCAFile); err == nil {
@@ -69,9 +64,6 @@ func (n *Node) certificateSources() (all []certificateSource) {
 
 // firstToExpire returns the certificate of a chain that expires first, which may be an intermediate CA.
 func firstToExpire(pair *tls.Certificate) *x509.Certificate {
-	if pair == nil {
-		return nil
-	}
 	first := pair.Leaf
 	for _, der := range pair.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil && c.NotAfter.Before(first.NotAfter) {
@@ -140,15 +132,18 @@ func (n *Node) unusableFiles() (all []string) {
 
 // renewal returns the time at which a certificate is due for renewal.
 func renewal(c *x509.Certificate) time.Time {
-	return c.NotAfter.Add(-min(renewBefore, c.NotAfter.Sub(c.NotBefore)/12))
+	return c.NotAfter.Add(-notice(c.NotAfter.Sub(c.NotBefore)))
 }
+
+// notice returns how long before the end of its lifetime a certificate or a token gets a warning.
+func notice(lifetime time.Duration) time.Duration { return min(renewBefore, lifetime/12) }
 
 // remedy says how to renew a certificate.
 func remedy(c *x509.Certificate) string {
 	id, hosts := certs.NodeOf(c)
 	switch {
 	case id != "":
-		return fmt.Sprintf("run 'ha-dispatcher tls create %s=%s' where you created it, and copy the new key and certificate over the old ones",
+		return fmt.Sprintf("run 'ha-dispatcher tls create %s=%s' where you created it (add --dir if the current CA is not in ./certs), and copy the new key and certificate over the old ones",
 			id, strings.Join(hosts, ","))
 	case certs.IsAuthority(c):
 		return "create a new CA with 'ha-dispatcher tls create --dir NEW-DIRECTORY NODE=HOST…', and follow 'Change the CA' in docs/runbooks.md"

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 )
 
@@ -86,6 +87,18 @@ func TestCAsOfChainsAndClientsAreWatched(t *testing.T) {
 		n.certs = n.certificateSources()
 		if all := n.certificates(); len(all) != 1 || all[0].ExpiresMs != want.Certificate().NotAfter.UnixMilli() {
 			t.Errorf("got %v, want the end at %v", all, want.Certificate().NotAfter)
+		}
+	}
+}
+
+func TestTokensGetTheSameNoticeAsCertificates(t *testing.T) {
+	const day = 24 * time.Hour
+	end := time.Now()
+	k := &fsm.Token{CreatedMs: end.Add(-90 * day).UnixMilli(), ExpiresMs: end.UnixMilli()}
+	for left, want := range map[time.Duration][2]bool{50 * day: {}, 8 * day: {true, false}, 7 * day: {true, true}, -time.Hour: {true, true}, -2 * day: {true, false}} {
+		e := expiryOf(k, end.Add(-left), end.Add(-left))
+		if got := [2]bool{e.countsUse(), e.warns()}; got != want {
+			t.Errorf("%v left: counts use, warns = %v, want %v", left, got, want)
 		}
 	}
 }

@@ -163,6 +163,7 @@ func (n *Node) reporting() reportingService { return reportingService{n.service,
 // Cluster returns the members and the deadlocks.
 func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
+	c.ExpiringTokens = s.node.expiringTokens()
 	c.Deadlocks = s.deadlocks.all()
 	s.node.warnAboutUploads(c.Nodes)
 	s.node.reportStorage(&c)

@@ -24,6 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -56,6 +57,9 @@ type Node struct {
 	pprof    *http.Server
 	pprofLn  net.Listener // nil without Config.PprofAddr
 	certs    []certificateSource
+	restPair *filewatch.KeyPair // nil without TLS
+	webPair  *filewatch.KeyPair // nil without TLS
+	tokenUse *tokenUse
 	cancel   context.CancelFunc
 	workers  *errgroup.Group
 	handover framework.Handover
@@ -74,7 +78,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, state: fsm.New(), assembled: make(chan struct{}), closed: make(chan struct{})}
-	n.certs = n.certificateSources()
+	n.tokenUse = newTokenUse()
 	var undo []func()
 	defer func() {
 		if err != nil {
@@ -127,6 +131,15 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	undo = append(undo, n.store.Crash)
+	if err := n.loadKeyPairs(); err != nil {
+		return nil, err
+	}
+	if n.restPair != nil && cfg.REST.GetCertificate == nil {
+		cfg.REST.GetCertificate = n.restPair.GetCertificate
+	}
+	if n.webPair != nil {
+		webTLS.GetCertificate = n.webPair.GetCertificate
+	}
 	if err := n.openUploads(rc.DataDir, dc.Clock); err != nil {
 		return nil, err
 	}
@@ -179,6 +192,9 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.web.RegisterOnShutdown(pages.Stop)
 	n.pprof = n.rest.Port(n.pprofHandler())
 	if err := cfg.Registry.Register(healthMetrics{n.reporting().Cluster, cfg.ID}); err != nil {
+		return nil, err
+	}
+	if err := cfg.Registry.Register(tokenMetrics{n}); err != nil {
 		return nil, err
 	}
 	if err := cfg.Registry.Register(certificateMetrics{n}); err != nil {
@@ -251,6 +267,7 @@ func (n *Node) run() {
 	n.workers.Go(func() error { n.uploads.Run(ctx); return nil })
 	n.workers.Go(func() error { n.backups.Run(ctx); return nil })
 	n.workers.Go(func() error { return n.announce(ctx) })
+	n.workers.Go(func() error { n.recordTokenUse(ctx); return nil })
 	n.workers.Go(func() error { n.service.WriteEvents(ctx); return nil })
 	n.workers.Go(func() error { return ignoreClosed(n.rest.Serve(n.restLn)) })
 	n.workers.Go(func() error { return ignoreClosed(n.serveWeb()) })

@@ -234,6 +234,8 @@ type Cluster struct {
 	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
 	// Backups has an entry for each member that saves automatic backups.
 	Backups []Backup `json:"backups,omitempty"`
+	// ExpiringTokens are in the order in which they expire.
+	ExpiringTokens []ExpiringToken `json:"expiringTokens,omitempty"`
 	// ImportSettings is set only while the cluster waits for an import.
 	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
 }

@@ -50,3 +50,10 @@ type NewToken struct {
 	// DurationMs is how long the token is valid; 0 means that it never expires.
 	DurationMs int64 `json:"durationMs,omitempty"`
 }
+
+// ExpiringToken is a token that is in use, and expires soon or has just expired.
+type ExpiringToken struct {
+	Name    string    `json:"name,omitempty"` // only for the operate role
+	Expires time.Time `json:"expires"`
+	Expired bool      `json:"expired,omitempty"`
+}

@@ -4,12 +4,24 @@ package sidecar
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 )
 
 // Of returns the Host of a *raftstore.Store. Package raftstore sets it.
 var Of func(store any) Host
+
+// CertificateOf returns the Certificate of a *raftstore.Store that uses TLS. Package raftstore sets it.
+var CertificateOf func(store any) Certificate
+
+// Certificate lets other ports use the certificate of the Raft port.
+type Certificate interface {
+	// Pair returns the certificate in use.
+	Pair() *tls.Certificate
+	// RequireHost sets a function that returns the host for which a new certificate must stay valid, or "".
+	RequireHost(host func() string)
+}
 
 // Host is what a store shares.
 type Host interface {

@@ -273,7 +273,7 @@ func TestTheRunbookRenewsCertificates(t *testing.T) {
 			}
 		}
 	}
-	create("ca1", hosts)
+	create("certs", hosts)
 	c := start(t, devcluster.Options{
 		DataDir:  dir,
 		Place:    func(k int) (string, []string) { return "127.0.0.1", []string{"env", "-C", hosts(fmt.Sprint("n", k+1))} },
@@ -282,16 +282,21 @@ func TestTheRunbookRenewsCertificates(t *testing.T) {
 	s := &story{cluster: c, journal: newJournal(c.dir), think: 60 * time.Millisecond}
 	operator := func(id string) string { return filepath.Join(dir, "operator", id, "new") }
 	whileClientsSubmit(t, s, []int{0, 1, 2}, func(context.Context) {
-		create("ca1", operator)
+		create("certs", operator)
 		for i := range c.nodes() {
 			c.runbook(t, "Renew certificates", i)
 		}
-		create("ca2", operator)
-		for _, step := range commands(t, "Change the CA") {
+		create("new-certs", operator)
+		steps := commands(t, "Change the CA")
+		last := len(steps) - 1
+		for _, step := range steps[:last] {
 			for i := range c.nodes() {
 				c.onHost(t, i, step)
 			}
 		}
+		c.shell(t, steps[last], true)
+		create("certs", operator)
+		c.runbook(t, "Renew certificates", 0) // with the old CA, it could not rejoin below
 	})
 	for _, sub := range s.subs {
 		if sub.outcome != acknowledged {

@@ -23,6 +23,9 @@ type Files struct {
 	refused [][]byte // the contents that caused err
 }
 
+// ErrTryAgain means that the same contents may become usable at any time.
+var ErrTryAgain = errors.New("the files will be used as soon as that changes")
+
 const checkInterval = time.Second / 2
 
 // Changed returns the normalized contents of all the files if they, or the error, have changed since the last call.
@@ -52,19 +55,24 @@ func (f *Files) Changed() (contents [][]byte, err error) {
 	return contents, nil
 }
 
-// Reload passes the contents to use if they have changed, and returns the error of each attempt once. If use
-// returns an error of CheckValid, it gets the same contents again when they become valid.
+// Reload passes the contents to use if they have changed, and returns each error once. If use
+// returns an error of CheckValid, it gets the same contents again when they become valid, and after
+// ErrTryAgain, at the next call.
 func (f *Files) Reload(use func(contents [][]byte) error) (loaded bool, err error) {
 	contents, err := f.Changed()
-	if contents == nil && err == nil {
+	again := contents == nil && err == nil
+	if again {
 		var early *notYetValidError
-		if !errors.As(f.err, &early) || time.Now().Before(early.from) {
+		if due := errors.As(f.err, &early) && !time.Now().Before(early.from); !due && !errors.Is(f.err, ErrTryAgain) {
 			return false, nil
 		}
 		contents = f.refused
 	}
 	if err == nil {
 		err = use(contents)
+	}
+	if again && err != nil && err.Error() == f.err.Error() {
+		return false, nil
 	}
 	if f.err, f.refused = err, nil; err != nil {
 		f.refused = contents

@@ -1,10 +1,14 @@
 package filewatch
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 )
 
 type notYetValidError struct{ from time.Time }
@@ -25,36 +29,62 @@ func CheckValid(chain ...[]byte) error {
 
 // KeyPair is a certificate and its key, reloaded when their files change. It is safe for concurrent use.
 type KeyPair struct {
+	// Host, if set, is a name for which a new certificate must stay valid.
+	Host string
+	// Shared, if set, returns the certificate of another port while that port uses the same file, and otherwise nil.
+	// That port then decides whether to accept changes, and reports errors.
+	Shared func() *tls.Certificate
+
 	mu    sync.Mutex
 	files Files
 	pair  *tls.Certificate
+	log   *slog.Logger
 }
 
-// NewKeyPair returns a KeyPair that reads its files on first use.
-func NewKeyPair(certFile, keyFile string) *KeyPair {
-	return &KeyPair{files: Files{Paths: []string{certFile, keyFile}}}
+// LoadKeyPair reads a certificate and its key. It logs later changes that it cannot use.
+func LoadKeyPair(certFile, keyFile string, log *slog.Logger) (*KeyPair, error) {
+	k := &KeyPair{files: Files{Paths: []string{certFile, keyFile}}, log: log}
+	_, err := k.files.Reload(k.use)
+	return k, err
 }
 
-// Current returns the latest usable certificate, or nil. It returns the error of each failed reload once.
-func (k *KeyPair) Current() (*tls.Certificate, error) {
+// Current returns the latest usable certificate.
+func (k *KeyPair) Current() *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	_, err := k.files.Reload(k.use)
-	return k.pair, err
+	k.reload()
+	return k.pair
+}
+
+// GetCertificate is Current for a tls.Config.
+func (k *KeyPair) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	return k.Current(), nil
 }
 
 // Err returns why the files as they are now cannot be used, or nil.
 func (k *KeyPair) Err() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	_, _ = k.files.Reload(k.use) // Err has the error
+	k.reload()
 	return k.files.Err()
+}
+
+func (k *KeyPair) reload() {
+	if k.Shared != nil {
+		if pair := k.Shared(); pair != nil {
+			k.pair, k.files = pair, Files{Paths: k.files.Paths} // read them afresh once they are no longer shared
+			return
+		}
+	}
+	if _, err := k.files.Reload(k.use); err != nil {
+		k.log.Error("cannot use the changed certificate; keeping the old one", "file", k.files.Paths[0], "err", err)
+	}
 }
 
 func (k *KeyPair) use(contents [][]byte) error {
 	pair, err := tls.X509KeyPair(contents[0], contents[1])
 	if err == nil && k.pair != nil {
-		err = CheckValid(pair.Certificate...)
+		err = cmp.Or(certs.CheckRenewal(k.pair.Leaf, pair.Leaf, k.Host), CheckValid(pair.Certificate...))
 	}
 	if err == nil {
 		k.pair = &pair

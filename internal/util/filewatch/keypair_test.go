@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"log/slog"
 	"math/big"
 	"os"
 	"path/filepath"
@@ -30,19 +31,24 @@ func writePair(t *testing.T, path string, serial int64, from time.Time) {
 func TestANewCertificateIsUsedOnceItIsValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "pair.pem")
-		k := NewKeyPair(path, path)
+		writePair(t, path, 1, time.Now())
+		k, err := LoadKeyPair(path, path, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
 		check := func(after time.Duration, serial int64, failed bool) {
 			t.Helper()
 			time.Sleep(after)
-			if pair, _ := k.Current(); pair.Leaf.SerialNumber.Int64() != serial || (k.Err() != nil) != failed {
+			if pair := k.Current(); pair.Leaf.SerialNumber.Int64() != serial || (k.Err() != nil) != failed {
 				t.Errorf("certificate %v, error %v", pair.Leaf.SerialNumber, k.Err())
 			}
 		}
-		writePair(t, path, 1, time.Now())
 		check(0, 1, false)
 		writePair(t, path, 2, time.Now().Add(time.Hour))
 		check(time.Second, 1, true)
 		check(time.Minute, 1, true)
 		check(time.Hour, 2, false)
+		writePair(t, path, 3, time.Now().Add(-48*time.Hour)) // expired
+		check(time.Second, 2, true)
 	})
 }

@@ -1,13 +1,16 @@
 package network
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
@@ -24,7 +27,13 @@ type TLSFiles struct {
 	cert  *tls.Certificate
 	ca    *x509.Certificate // the CA that signed cert; nil if it isn't in CAFile
 	roots *x509.CertPool
-	err   error // see ReloadError
+	err   error         // see ReloadError
+	host  func() string // see RequireHost
+	// trusted is false if the node started with a certificate that its own CA file rejects. That can work, for
+	// example in a single-node cluster, so the CA file then says nothing about the next certificate.
+	trusted bool
+	// next is a certificate that waits for the other members to change their CA too, or nil.
+	next *tls.Certificate
 
 	// Used by Refresh.
 	files   filewatch.Files
@@ -34,12 +43,12 @@ type TLSFiles struct {
 // NewTLSFiles reads the files of node id. The initial certificate may name another node, because nobody
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
-	f := &TLSFiles{cfg: cfg, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}}}
+	f := &TLSFiles{cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}}}
 	contents, err := f.files.Changed()
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: TLS file: %w", err)
 	}
-	err = f.use(contents)
+	err = f.use(contents, nil)
 	f.id = id
 	return f, err
 }
@@ -50,10 +59,24 @@ func (f *TLSFiles) current() (*tls.Certificate, *x509.CertPool) {
 	return f.cert, f.roots
 }
 
+// Pair returns the certificate in use.
+func (f *TLSFiles) Pair() *tls.Certificate {
+	cert, _ := f.current()
+	return cert
+}
+
+// RequireHost sets a function that returns the host for which a new certificate must stay valid, or "".
+func (f *TLSFiles) RequireHost(host func() string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.host = host
+}
+
 // Refresh reloads the files if they have changed. It reports unusable files once, and only if they are still
-// the same at the next check, since an operator may be in the middle of replacing them.
-func (f *TLSFiles) Refresh() (renewed bool, err error) {
-	renewed, err = f.files.Reload(f.use)
+// the same at the next check, since an operator may be in the middle of replacing them. It calls peers if the
+// CAs have changed.
+func (f *TLSFiles) Refresh(peers func() []PeerCertificate) (renewed bool, err error) {
+	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.use(contents, peers) })
 	if !renewed && err == nil {
 		err, f.refused = f.refused, nil
 		f.setError(f.files.Err())
@@ -86,30 +109,60 @@ func (f *TLSFiles) setError(err error) {
 	f.err = err
 }
 
-// use parses the contents of the files and makes them current.
-func (f *TLSFiles) use(contents [][]byte) error {
-	cert, err := tls.X509KeyPair(contents[0], contents[1])
-	if err != nil {
-		return fmt.Errorf("raftstore: TLS certificate: %w", err)
-	}
-	if err := checkName(cert.Leaf, f.id); err != nil {
-		return fmt.Errorf("raftstore: %s: %w", f.cfg.CertFile, err)
-	}
+// use parses the contents of the files and makes them current. If it refuses the certificate, it still takes a CA
+// file that suits the old one, because the other nodes may be about to change their CA.
+func (f *TLSFiles) use(contents [][]byte, peers func() []PeerCertificate) error {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(contents[2]) {
 		return fmt.Errorf("raftstore: TLS CA: no certificate in %s", f.cfg.CAFile)
 	}
-	ca, chain := signer(&cert, contents[2]), slices.Clone(cert.Certificate)
+	peersErr := f.checkPeers(roots, peers)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.next = nil
+	cert, err := tls.X509KeyPair(contents[0], contents[1])
+	if err == nil && f.cert != nil {
+		err = f.checkRenewal(&cert, roots, signer(&cert, contents[2]))
+	}
+	if err == nil && peersErr != nil {
+		f.next = &cert
+		return peersErr
+	}
+	if err == nil {
+		f.set(&cert, roots, contents[2])
+		return nil
+	}
+	if f.cert != nil && peersErr == nil && certs.CheckTrust(f.cert, roots) == nil {
+		f.set(f.cert, roots, contents[2])
+	}
+	return fmt.Errorf("raftstore: TLS certificate: %w", err)
+}
+
+func (f *TLSFiles) set(cert *tls.Certificate, roots *x509.CertPool, caFile []byte) {
+	f.cert, f.ca, f.roots = cert, signer(cert, caFile), roots
+	err := certs.CheckTrust(cert, roots)
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	f.trusted = err == nil || ok && invalid.Reason == x509.Expired && f.ca != nil
+}
+
+// checkRenewal returns why cert and roots must not replace those in use, or nil. ca is the signer of cert, or nil.
+func (f *TLSFiles) checkRenewal(cert *tls.Certificate, roots *x509.CertPool, ca *x509.Certificate) error {
+	chain := slices.Clone(cert.Certificate)
 	if ca != nil {
 		chain = append(chain, ca.Raw)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if err := filewatch.CheckValid(chain...); err != nil && f.cert != nil {
-		return fmt.Errorf("raftstore: %s: %w", f.cfg.CertFile, err)
+	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
+	if err != nil || !f.trusted {
+		return err
 	}
-	f.cert, f.ca, f.roots = &cert, ca, roots
-	return nil
+	switch err := certs.CheckTrust(cert, roots); {
+	case err == nil:
+		return nil
+	case cert.Leaf.Equal(f.cert.Leaf) && !roots.Equal(f.roots):
+		return fmt.Errorf("the changed %s rejects the certificate in use, so the old CAs are kept too: %w", f.cfg.CAFile, err)
+	default:
+		return fmt.Errorf("checked against %s: %w", f.cfg.CAFile, err)
+	}
 }
 
 // signer returns the CA in a PEM file that signed cert, or nil.
@@ -128,8 +181,11 @@ func signer(cert *tls.Certificate, file []byte) *x509.Certificate {
 func (f *TLSFiles) server() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			cert, roots := f.current()
+			if hello.ServerName == nextCertificateName {
+				cert = f.upcoming()
+			}
 			return &tls.Config{
 				MinVersion:   tls.VersionTLS13,
 				Certificates: []tls.Certificate{*cert},
