@@ -54,7 +54,7 @@ var layers = map[string][]string{
 	"internal/zookeeper/zkconn":   {},
 	"internal/zookeeper/zkmaster": {"mesosutil", "internal/zookeeper/zkconn"},
 	"internal/zookeeper/javaser":  {},
-	"internal/util/certs":         {},
+	"internal/util/certs":         {}, // everyone may use it
 	"internal/util/filewatch":     {}, // everyone may use it
 	"internal/util/textfile":      {}, // likewise
 	"internal/util/units":         {}, // likewise
@@ -155,7 +155,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 			if Within(p.Short(), "cmd") && Within(short, "internal/test", "internal/testcluster") {
 				t.Errorf("%s depends on %s, which does not ship", p.Short(), short)
 			}
-			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, append(allowed, tree, "internal/state/commandset", "internal/state/outcome", "internal/state/frameworkid", "internal/state/claim", "internal/state/specwire", "internal/state/embedded", "internal/state/sidecar", "internal/upload/ref", "internal/util/filewatch", "internal/util/textfile", "internal/util/units", "internal/util/period", "internal/util/boltcheck", "internal/util/durable", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls")...) {
+			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, append(allowed, tree, "internal/state/commandset", "internal/state/outcome", "internal/state/frameworkid", "internal/state/claim", "internal/state/specwire", "internal/state/embedded", "internal/state/sidecar", "internal/upload/ref", "internal/util/certs", "internal/util/filewatch", "internal/util/textfile", "internal/util/units", "internal/util/period", "internal/util/boltcheck", "internal/util/durable", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls")...) {
 				t.Errorf("%s depends on %s: %s may use only %q from this module", p.Short(), short, tree, allowed)
 			}
 		}
