@@ -241,7 +241,7 @@ groups:
           summary: "Node {{ $labels.instance }} has {{ if eq $value 0.0 }}no backup{{ else }}saved no backup for {{ $value | humanizeDuration }}{{ end }}."
           description: Run 'ha-dispatcher cluster health' to see why.
       - alert: HaDispatcherTokenEndsSoon
-        expr: max without (instance) (ha_dispatcher_tokens_expiring{job="ha-dispatcher"}) > 0
+        expr: max without (instance) (ha_dispatcher_tokens_expiring{job=~"ha-dispatcher.*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
