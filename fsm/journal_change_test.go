@@ -32,15 +32,12 @@ func TestEachChangeOfAQuotaHasAJournalEntryWithItsValues(t *testing.T) {
 }
 
 func TestChangesInOlderLogEntriesMergeAndHaveNoValues(t *testing.T) {
-	s := New()
-	for i, queue := range []string{"a", "b"} {
-		entry, err := Encode(NumberSetQuota, Stamp{TimeMs: 1000}, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, Running: 1}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Apply(uint64(i+1), StampClock(entry, 1000, commandset.JournalChangesSince-1))
+	n := newNode(t)
+	n.set = commandset.JournalChangesSince - 1
+	for _, queue := range []string{"a", "b"} {
+		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: queue, Running: 1}})
 	}
-	if got := s.View().scalars.journal; len(got) != 1 || got[0].Count != 2 || got[0].Change != "" {
+	if got := n.s.View().scalars.journal; len(got) != 1 || got[0].Count != 2 || got[0].Change != "" {
 		t.Errorf("got %v, want one entry for both, without values", got)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryFieldOfATokenIsShown(t *testing.T) {
-	fill.Reads(t, fill.New[fsm.Token], describeToken, "Hash")
+	fill.Reads(t, fill.New[fsm.Token], describeToken, "Hash InUse") // InUse shows in Cluster.ExpiringTokens
 	fill.Written(t, new(describeToken(fill.New[fsm.Token]())), "")
 }
 
