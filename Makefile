@@ -44,7 +44,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release vulncheck plugin test test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -54,7 +54,7 @@ build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in t
 	go build -v -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
 	cp $(PLUGIN)/ha-dispatcher-spark.jar bin/
 
-release vulncheck: export GOTOOLCHAIN = $(RELEASE_GO)
+release vulncheck test-release: export GOTOOLCHAIN = $(RELEASE_GO)
 release: build ## static binaries, Debian and RPM packages and a container image's files, in dist/
 	rm -rf dist
 	ARCHS='$(ARCHS)' tools/release/build.sh '$(DIST)' '$(VERSION)' '$(LDFLAGS)'
@@ -94,6 +94,8 @@ test: PARALLEL = 4
 test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
 	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(if $(filter ./...,$(PKG)),$(SLOW)) $(PKG))
 	$(if $(filter ./...,$(PKG)),$(IN_EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
+
+test-release: test ## make test, with the toolchain of releases
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \
