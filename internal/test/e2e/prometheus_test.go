@@ -59,8 +59,9 @@ func (c *cluster) monitor(t *testing.T, program string) string {
 func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	t.Parallel()
 	program := requirePrometheus(t, "prometheus")
-	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t), NodeArgs: []string{"--auth-reads"}}, "127.0.0.0/8"))
-	c.ready(t)
+	// The fixture has no token, so it cannot tell when these nodes are ready.
+	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t), NodeArgs: []string{"--auth-reads"}, Awaiting: true}, "127.0.0.0/8"))
+	c.shell(t, "until ha-dispatcher cluster health; do sleep 0.1; done", true)
 	addr, u := c.monitor(t, program), c.user(t)
 	reader := newUser(t)
 	await := func(series int, query string) {
@@ -103,7 +104,13 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 
 	c.shell(t, "ha-dispatcher schedule set slow --cron '@every 1s' --overlap forbid -- --command 'sleep 5'", true)
 	await(1, `ALERTS{alertname="HaDispatcherRunsMissed", schedule="slow"}`)
-	leader := c.ready(t)
+	var leader int
+	health := c.shellWithRetries(t, "ha-dispatcher cluster health", true)
+	for i, n := range c.Info().Nodes {
+		if strings.Contains(health, "leader "+n.ID) {
+			leader = i
+		}
+	}
 	dead, other := c.Info().Nodes[leader].ID, c.Info().Nodes[(leader+1)%3].ID
 	c.shell(t, "echo damaged > certs/"+other+"/node.pem", true)
 	if err := c.Kill(leader); err != nil {
