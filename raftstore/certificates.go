@@ -13,7 +13,7 @@ import (
 // certificate that is signed by CAFile and has the node id as its common name or
 // a DNS name. Changed files are picked up within a second, for new connections,
 // unless they would replace a working certificate with one that breaks these rules,
-// or reject the certificate of a running member.
+// or cut the node off from the majority.
 type TLSConfig struct {
 	CertFile, KeyFile, CAFile string
 }
@@ -30,7 +30,16 @@ func (s *Store) watchCertificates() {
 		case <-s.node.Stopped:
 			return
 		}
-		renewed, err := s.mux.TLS.Refresh(s.peerCertificates)
+		var peers []network.PeerCertificate
+		renewed, err := s.mux.TLS.Refresh(func() []network.PeerCertificate {
+			peers = s.peerCertificates()
+			return peers
+		})
+		for _, p := range peers {
+			if renewed && s.mux.TLS.Rejects(p) {
+				s.log.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
+			}
+		}
 		if err != nil {
 			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
@@ -42,7 +51,7 @@ func (s *Store) watchCertificates() {
 	}
 }
 
-// peerCertificates asks the other members for their certificates.
+// peerCertificates lists the members, and asks the others for their certificates.
 func (s *Store) peerCertificates() []network.PeerCertificate {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -50,8 +59,9 @@ func (s *Store) peerCertificates() []network.PeerCertificate {
 	all := make([]network.PeerCertificate, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
+		all[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
 		if m.ID != s.cfg.NodeID {
-			wg.Go(func() { all[i] = s.mux.PeerCertificate(ctx, m.ID, m.Addr) })
+			wg.Go(func() { all[i].Chain = s.mux.PeerChain(ctx, m.ID, m.Addr) })
 		}
 	}
 	wg.Wait()

@@ -142,9 +142,9 @@ func TestACertificateIsNewWhateverTheTimeOfItsFile(t *testing.T) {
 	c.Until("the new certificate", func() bool { return said.Contains("certificates renewed") })
 }
 
-func TestANewCAWaitsUntilTheOtherMembersHaveIt(t *testing.T) {
+func TestANewCAWaitsForAMajorityButNotForEveryMember(t *testing.T) {
 	ca, dir := storetest.NewAuthority(t), t.TempDir()
-	c := newCluster(t, storetest.Options{Nodes: 2, TCP: true, Tune: func(cfg *raftstore.Config) { cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID) }})
+	c := newCluster(t, storetest.Options{Nodes: 3, TCP: true, Tune: func(cfg *raftstore.Config) { cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID) }})
 	c.Leader()
 	first, next := c.Nodes[0], storetest.NewAuthority(t)
 	_, old := first.Store().Certificates()
@@ -158,6 +158,6 @@ func TestANewCAWaitsUntilTheOtherMembersHaveIt(t *testing.T) {
 		t.Fatal("n1 changed its CA alone")
 	}
 	next.Issue(filepath.Join(dir, "n2"), "n2")
-	c.Until("the new CA on both", func() bool { return changed(0) && changed(1) })
+	c.Until("the new CA on n1 and n2, although n3 keeps the old one", func() bool { return changed(0) && changed(1) })
 	first.Propose([]byte("new"))
 }

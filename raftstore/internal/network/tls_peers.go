@@ -18,23 +18,23 @@ const nextCertificateName = "next-certificate.invalid"
 // PeerCertificate is the certificate that a member uses, or is waiting to use.
 type PeerCertificate struct {
 	ID    string
+	Voter bool
 	Chain []*x509.Certificate // empty if the member did not answer
 }
 
-// PeerCertificate asks a member for its certificate. It sends nothing after the handshake.
-func (m *Mux) PeerCertificate(ctx context.Context, id, addr string) PeerCertificate {
-	peer := PeerCertificate{ID: id}
+// PeerChain asks a member for its certificate, and returns nil if it does not answer. It sends nothing after the handshake.
+func (m *Mux) PeerChain(ctx context.Context, id, addr string) []*x509.Certificate {
 	raw, err := m.connect(ctx, addr)
 	if err != nil {
-		return peer
+		return nil
 	}
 	defer raw.Close()
 	cfg := m.TLS.client(id)
 	cfg.ServerName, cfg.VerifyConnection = nextCertificateName, nil // checkPeers verifies it
 	if conn := tls.Client(raw, cfg); conn.HandshakeContext(ctx) == nil {
-		peer.Chain = conn.ConnectionState().PeerCertificates
+		return conn.ConnectionState().PeerCertificates
 	}
-	return peer
+	return nil
 }
 
 func (p PeerCertificate) trustedBy(roots *x509.CertPool) bool {
@@ -48,7 +48,14 @@ func (f *TLSFiles) upcoming() *tls.Certificate {
 	return cmp.Or(f.next, f.cert)
 }
 
-// checkPeers returns an error if changing to roots would cut this node off from a member.
+// Rejects reports whether a member answered with a certificate that the CAs in use reject.
+func (f *TLSFiles) Rejects(p PeerCertificate) bool {
+	_, roots := f.current()
+	return len(p.Chain) > 0 && !p.trustedBy(roots)
+}
+
+// checkPeers returns an error if changing to roots would cut this node off from the majority. A minority has no
+// say, or a stolen key could keep its own CA trusted. peers returns all members, including this node.
 func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertificate) error {
 	own, old := f.current()
 	if own == nil || roots.Equal(old) {
@@ -56,10 +63,23 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 	}
 	// A member that neither set of CAs trusts may be waiting to change to a third one.
 	leaves := certs.CheckTrust(own, old) == nil && certs.CheckTrust(own, roots) != nil
+	var rejected string
+	var voters, kept int
 	for _, p := range peers() {
-		if len(p.Chain) > 0 && !p.trustedBy(roots) && (leaves || p.trustedBy(old)) {
-			return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s; %w", f.cfg.CAFile, p.ID, filewatch.ErrTryAgain)
+		answered := len(p.Chain) > 0
+		keeps := p.ID == f.id || answered && p.trustedBy(roots)
+		if answered && !keeps && (leaves || p.trustedBy(old)) {
+			rejected = p.ID
+		}
+		if p.Voter {
+			voters++
+			if keeps {
+				kept++
+			}
 		}
 	}
-	return nil
+	if rejected == "" || kept > voters/2 {
+		return nil
+	}
+	return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s, which leaves no majority; %w", f.cfg.CAFile, rejected, filewatch.ErrTryAgain)
 }
