@@ -132,3 +132,17 @@ func TestHealthDoesNotOverstateAvailability(t *testing.T) {
 		})
 	}
 }
+
+func TestHealthWarnsOfExpiringTokensAndStillSucceeds(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"leader":"n1","framework":{"state":"SUBSCRIBED"},"nodes":[{"id":"n1","voter":true,"healthy":true}],"expiringTokens":[
+			{"name":"ci","expires":"2030-01-02T03:04:00Z"},{"expires":"2020-01-02T03:04:00Z","expired":true}]}`)
+	}))
+	defer s.Close()
+	code, out := command(t, "cluster", "health", "--server", s.URL)
+	for _, want := range []string{"warning: token ci is in use and expires on 2030-01-02 03:04 UTC", "warning: a token that is in use expired on 2020-01-02"} {
+		if code != exitOK || !strings.Contains(out, want) {
+			t.Errorf("got exit code %d and %q, want 0 and %q", code, out, want)
+		}
+	}
+}

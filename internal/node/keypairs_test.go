@@ -74,3 +74,53 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 	wait.Until(t, "the renewal", func() bool { return n.Store().CertificatesError() == nil })
 	checkPorts("with both CAs", false)
 }
+
+// nodeFiles returns a certificate for n1 on host, with its key, and the new CA that signed it.
+func nodeFiles(t *testing.T, host string) (pairPEM, caPEM []byte) {
+	t.Helper()
+	later := time.Now().Add(time.Hour)
+	pair, err := certs.NewAuthority(later)
+	must(t, err)
+	ca, err := certs.ReadAuthority(pair)
+	must(t, err)
+	pair, err = ca.Issue("n1", []string{host}, later)
+	must(t, err)
+	return slices.Concat(pair.Certificate, pair.Key), ca.PEM()
+}
+
+func TestTheRESTPortTakesARenewalThatWorks(t *testing.T) {
+	t.Parallel()
+	right, ca := nodeFiles(t, "h1")
+	wrong, _ := nodeFiles(t, "h1")
+	public, publicCA := nodeFiles(t, "proxy.example")
+	for name, c := range map[string]struct {
+		restFile            string
+		first, next, nextCA []byte
+	}{
+		"after a start with a wrong pair":             {"raft.pem", wrong, right, ca},
+		"of its own, with another CA and other names": {"rest.pem", right, public, publicCA},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir, cfg, roots := t.TempDir(), single(t), x509.NewCertPool()
+			write := func(name string, content []byte) string {
+				path := filepath.Join(dir, name)
+				must(t, os.WriteFile(path, content, 0o600))
+				return path
+			}
+			raftFile, restFile := write("raft.pem", c.first), write(c.restFile, c.first)
+			cfg.RaftTLS = &raftstore.TLSConfig{CertFile: raftFile, KeyFile: raftFile, CAFile: write("ca.pem", ca)}
+			cfg.PublicHost, cfg.REST.TLS = "h1", rest.TLSConfig{CertFile: restFile, KeyFile: restFile}
+			n := start(t, cfg)
+			write(c.restFile, c.next)
+			roots.AppendCertsFromPEM(c.nextCA)
+			wait.Until(t, "the new certificate", func() bool {
+				conn, err := tls.Dial("tcp", strings.Replace(n.RESTURL(), "https://h1", "127.0.0.1", 1), &tls.Config{RootCAs: roots})
+				if err == nil {
+					conn.Close()
+				}
+				return err == nil
+			})
+		})
+	}
+}

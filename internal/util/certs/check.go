@@ -36,18 +36,35 @@ func CheckTrust(pair *tls.Certificate, roots *x509.CertPool) error {
 }
 
 // CheckRenewal returns an error if clients would reject a server's next certificate, whichever CAs they trust.
-// host is the name under which they reach the server, or empty. Faults that the old certificate has too are
-// tolerated, except for expiry.
-func CheckRenewal(old, next *x509.Certificate, host string) error {
+// Faults that the old certificate has too are tolerated, except for expiry.
+func CheckRenewal(old, next *x509.Certificate) error {
 	switch {
 	case time.Now().After(next.NotAfter):
 		return fmt.Errorf("the certificate expired on %s", next.NotAfter.UTC().Format("2006-01-02 15:04 UTC"))
 	case forServers(old) && !forServers(next):
 		return errors.New("the certificate needs the extended key usage serverAuth")
-	case host != "" && old.VerifyHostname(host) == nil:
-		return next.VerifyHostname(host)
 	}
 	return nil
+}
+
+// CheckHost returns an error if a server's next certificate is for another machine: it drops host, and every other
+// name under which remote clients may have reached the server. An empty host passes.
+func CheckHost(old, next *x509.Certificate, host string) error {
+	if host == "" || old.VerifyHostname(host) != nil {
+		return nil
+	}
+	for _, name := range old.DNSNames {
+		// The common name is the node's id.
+		if name != old.Subject.CommonName && name != "localhost" && next.VerifyHostname(name) == nil {
+			return nil
+		}
+	}
+	for _, ip := range old.IPAddresses {
+		if !ip.IsLoopback() && next.VerifyHostname(ip.String()) == nil {
+			return nil
+		}
+	}
+	return next.VerifyHostname(host)
 }
 
 func forServers(c *x509.Certificate) bool {

@@ -29,7 +29,7 @@ func CheckValid(chain ...[]byte) error {
 
 // KeyPair is a certificate and its key, reloaded when their files change. It is safe for concurrent use.
 type KeyPair struct {
-	// Host, if set, is a name for which a new certificate must stay valid.
+	// Host, if set, is the server's name. A new certificate for other names gets a warning, but may be meant for a proxy.
 	Host string
 	// Shared, if set, returns the certificate of another port while that port uses the same file, and otherwise nil.
 	// That port then decides whether to accept changes, and reports errors.
@@ -84,7 +84,10 @@ func (k *KeyPair) reload() {
 func (k *KeyPair) use(contents [][]byte) error {
 	pair, err := tls.X509KeyPair(contents[0], contents[1])
 	if err == nil && k.pair != nil {
-		err = cmp.Or(certs.CheckRenewal(k.pair.Leaf, pair.Leaf, k.Host), CheckValid(pair.Certificate...))
+		err = cmp.Or(certs.CheckRenewal(k.pair.Leaf, pair.Leaf), CheckValid(pair.Certificate...))
+		if lost := certs.CheckHost(k.pair.Leaf, pair.Leaf, k.Host); err == nil && lost != nil {
+			k.log.Warn("clients that use this node's host name will reject the new certificate", "file", k.files.Paths[0], "err", lost)
+		}
 	}
 	if err == nil {
 		k.pair = &pair

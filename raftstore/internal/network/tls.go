@@ -65,7 +65,7 @@ func (f *TLSFiles) Pair() *tls.Certificate {
 	return cert
 }
 
-// RequireHost sets a function that returns the host for which a new certificate must stay valid, or "".
+// RequireHost sets a function that returns the host to pass to certs.CheckHost, or "".
 func (f *TLSFiles) RequireHost(host func() string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -151,7 +151,7 @@ func (f *TLSFiles) checkRenewal(cert *tls.Certificate, roots *x509.CertPool, ca 
 	if ca != nil {
 		chain = append(chain, ca.Raw)
 	}
-	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
+	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf), certs.CheckHost(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
 	if err != nil || !f.trusted {
 		return err
 	}
