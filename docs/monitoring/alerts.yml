@@ -9,11 +9,13 @@ groups:
           max by (job, cluster) (ha_dispatcher_raftstore_applied_index{job=~"ha-dispatcher.*"})
             - on (job, cluster) group_right () ha_dispatcher_raftstore_applied_index
       - alert: HaDispatcherNoLeader
+        # A job with a longer name counts only if it has had a node, because it may scrape shuffle services or hosts.
         expr: |
           max by (job, cluster) (ha_dispatcher_cluster_has_leader{job=~"ha-dispatcher.*"}
-              or ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} or up{job=~"ha-dispatcher.*"} == 0) < 1
+              or ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} or up{job="ha-dispatcher"} == 0
+              or up == 0 and on (job, cluster) last_over_time(ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.+"}[1d])) < 1
             or absent(ha_dispatcher_raftstore_leader{job="ha-dispatcher"})
-              unless on () (ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.*"} or up{job=~"ha-dispatcher.*"} == 0)
+              unless on () (last_over_time(ha_dispatcher_raftstore_leader{job=~"ha-dispatcher.+"}[1d]) or up{job="ha-dispatcher"} == 0)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -170,15 +172,18 @@ groups:
           summary: "{{ $value }} drivers are waiting for resources."
           description: Add agents, or inspect the queued drivers with 'ha-dispatcher list'.
       - alert: HaDispatcherRunsMissed
-        # It fires for a missed time of the past week that Prometheus did not know an hour ago. The counters are no use
-        # here: they rise unseen during an outage, and rise again when a node replays its log.
+        # It fires for a missed time of the past week that Prometheus did not know an hour ago. The counters rise unseen
+        # during an outage, and again when a node replays its log, so they serve only for nodes too old to report the time.
         expr: |
           max by (job, cluster, schedule) (ha_dispatcher_schedule_last_missed_timestamp_seconds{job=~"ha-dispatcher.*"}) > time() - 7 * 86400
             unless max by (job, cluster, schedule) (ha_dispatcher_schedule_last_missed_timestamp_seconds)
               <= max by (job, cluster, schedule) (max_over_time(ha_dispatcher_schedule_last_missed_timestamp_seconds[1d] offset 1h))
+            or 0 * max by (job, cluster, schedule) (increase(ha_dispatcher_schedule_missed_runs_total{job=~"ha-dispatcher.*"}[1h])
+                + increase(ha_dispatcher_schedule_skipped_runs_total[1h]) > 0)
+              unless on (job, cluster, schedule) last_over_time(ha_dispatcher_schedule_last_missed_timestamp_seconds[1h])
         labels: {severity: warning}
         annotations:
-          summary: Schedule {{ $labels.schedule }} missed or skipped its run for {{ $value | humanizeTimestamp }}.
+          summary: Schedule {{ $labels.schedule }} missed or skipped {{ if eq $value 0.0 }}a run in the past hour{{ else }}its run for {{ $value | humanizeTimestamp }}{{ end }}.
           description: "'ha-dispatcher schedule status {{ $labels.schedule }}' shows why. Use 'ha-dispatcher schedule backfill' to make up the runs, but leave out any times that are listed as uncertain, because those may have run."
       - alert: HaDispatcherScheduleFailing
         expr: |
@@ -241,7 +246,9 @@ groups:
           summary: "Node {{ $labels.instance }} has {{ if eq $value 0.0 }}no backup{{ else }}saved no backup for {{ $value | humanizeDuration }}{{ end }}."
           description: Run 'ha-dispatcher cluster health' to see why.
       - alert: HaDispatcherTokenEndsSoon
-        expr: max without (instance) (ha_dispatcher_tokens_expiring{job=~"ha-dispatcher.*"}) > 0
+        expr: |
+          max by (job, cluster) (ha_dispatcher_tokens_expiring{job=~"ha-dispatcher.*"}
+            unless on (job, cluster, instance) ha_dispatcher_cluster_has_leader == 0) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

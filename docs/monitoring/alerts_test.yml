@@ -450,3 +450,51 @@ tests:
               description: Run 'ha-dispatcher cluster health' with the operate role to see which. Replace them, and then revoke them.
       - eval_time: 15m
         alertname: HaDispatcherTokenEndsSoon
+  - name: a node of 0.4.0 has only counters of missed runs, and a newer node replays its log
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_schedule_missed_runs_total{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: 0x3 1x70}
+      - {series: 'ha_dispatcher_schedule_skipped_runs_total{job="ha-dispatcher",instance="n1",schedule="nightly"}', values: 0x74}
+      - {series: 'ha_dispatcher_schedule_missed_runs_total{job="ha-dispatcher-b",instance="n2",schedule="nightly"}', values: _x9 2x60 1 2x3}
+      - {series: 'ha_dispatcher_schedule_skipped_runs_total{job="ha-dispatcher-b",instance="n2",schedule="nightly"}', values: _x9 0x65}
+      - {series: 'ha_dispatcher_schedule_last_missed_timestamp_seconds{job="ha-dispatcher-b",instance="n2",schedule="nightly"}', values: _x9 120x60 60 120x3}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherRunsMissed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, schedule: nightly}
+            exp_annotations:
+              summary: Schedule nightly missed or skipped a run in the past hour.
+              description: "'ha-dispatcher schedule status nightly' shows why. Use 'ha-dispatcher schedule backfill' to make up the runs, but leave out any times that are listed as uncertain, because those may have run."
+      - {eval_time: 73m, alertname: HaDispatcherRunsMissed}
+  - name: jobs with similar names that scrape other programs are not clusters
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ha-dispatcher-shuffle",instance="a1"}', values: 1x9}
+      - {series: 'up{job="ha-dispatcher-shuffle",instance="a2"}', values: 0x9}
+      - {series: 'up{job="ha-dispatcher-hosts",instance="h1"}', values: 0x9}
+      - {series: 'up{job="ha-dispatcher-b",instance="n1"}', values: 1 0x8}
+      - {series: 'ha_dispatcher_raftstore_leader{job="ha-dispatcher-b",instance="n1"}', values: 1 stale}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: HaDispatcherNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ha-dispatcher-b}
+            exp_annotations:
+              summary: The cluster has no leader and is rejecting submissions.
+              description: Running drivers are not affected. Run 'ha-dispatcher cluster health', and restart the nodes that are down.
+  - name: a token counts once, whatever labels the nodes have, and not if only an outdated node knows it
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_tokens_expiring{job="ha-dispatcher",instance="n1",rack="a"}', values: 1x6 0x3}
+      - {series: 'ha_dispatcher_tokens_expiring{job="ha-dispatcher",instance="n2",rack="b"}', values: 1x10}
+      - {series: 'ha_dispatcher_cluster_has_leader{job="ha-dispatcher",instance="n2",rack="b"}', values: 1x6 0x3}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherTokenEndsSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher}
+            exp_annotations:
+              summary: "Tokens that are in use expire soon or have just expired: 1."
+              description: Run 'ha-dispatcher cluster health' with the operate role to see which. Replace them, and then revoke them.
+      - {eval_time: 9m, alertname: HaDispatcherTokenEndsSoon}
