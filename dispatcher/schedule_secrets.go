@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -74,11 +75,66 @@ func textsByField(sub launch.Submission) map[string]string {
 // certain only if the text is exactly as the API shows it, so anything else is an *launch.InvalidError: a password
 // must not follow an edited URL to another host. So is a secret that would no longer be redacted in its new place.
 func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
-	for _, p := range slices.Concat(sortedPairs(given.Properties), sortedPairs(given.Environment)) {
-		if redactionMark.MatchString(p.Key) {
-			return given, &launch.InvalidError{Key: p.Key, Reason: "this name has a redacted part; write the real name, or use 'ha-dispatcher schedule update'"}
+	shown, named := shownFields(pattern, stored), given
+	named.Properties = withStoredKeys("sparkProperties.", given.Properties, shown)
+	named.Environment = withStoredKeys("environmentVariables.", given.Environment, shown)
+	out, err := withStoredValues(pattern, named, stored)
+	if err != nil {
+		if invalid, ok := errors.AsType[*launch.InvalidError](err); ok {
+			invalid.Key = cmp.Or(shown[invalid.Key], invalid.Key)
+		}
+		return given, err
+	}
+	restored := map[string]bool{}
+	for field, now := range shownFields(pattern, out) {
+		restored[now] = restored[now] || shown[field] == now
+	}
+	after := textsByField(out)
+	for _, field := range slices.Sorted(maps.Keys(textsByField(given))) {
+		if _, left := after[field]; redactionMark.MatchString(field) && (left || !restored[field]) {
+			return given, &launch.InvalidError{Key: field, Reason: "this name has a redacted part; write the real name, or use 'ha-dispatcher schedule update'"}
 		}
 	}
+	return out, nil
+}
+
+// shownFields maps the fields whose names repeat a secret to the names that the API shows.
+func shownFields(pattern *regexp.Regexp, sub launch.Submission) map[string]string {
+	fields := map[string]string{}
+	add := func(prefix string, pairs, shown []launch.KV) {
+		for i, p := range pairs {
+			if p.Key != shown[i].Key {
+				fields[prefix+p.Key] = prefix + shown[i].Key
+			}
+		}
+	}
+	d := textsOf(sub)
+	shown := d.Display(pattern)
+	add("sparkProperties.", d.Properties, shown.Properties)
+	add("environmentVariables.", d.Environment, shown.Environment)
+	return fields
+}
+
+// withStoredKeys restores each redacted key that stands for exactly one stored key. shown is from shownFields.
+func withStoredKeys(prefix string, given, shown map[string]string) map[string]string {
+	candidates := map[string][]string{}
+	for field, name := range shown {
+		candidates[name] = append(candidates[name], strings.TrimPrefix(field, prefix))
+	}
+	out := maps.Clone(given)
+	for key, value := range given {
+		if stored := candidates[prefix+key]; len(stored) == 1 {
+			if _, taken := given[stored[0]]; !taken {
+				delete(out, key)
+				out[stored[0]] = value
+			}
+		}
+	}
+	return out
+}
+
+// withStoredValues is withStoredSecrets for a submission that has its real keys.
+func withStoredValues(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
 	var marked []string
 	eachText(given, func(field, text string) {
 		if redactionMark.MatchString(text) {

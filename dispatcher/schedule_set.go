@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"regexp"
@@ -165,6 +166,7 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	after, shownAfter := read(d.schedule, d.sub)
 	fields := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 	slices.Sort(fields)
+	oldNames, newNames := shownFields(pattern, d.oldSub), shownFields(pattern, d.sub)
 	changes := []api.FieldChange{}
 	for _, field := range slices.Compact(fields) {
 		old, had := before[field]
@@ -172,7 +174,7 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 		if had == has && old == now {
 			continue
 		}
-		c := api.FieldChange{Field: field}
+		c := api.FieldChange{Field: cmp.Or(oldNames[field], newNames[field], field)}
 		if had {
 			c.Old = new(shownBefore[field])
 		}
