@@ -30,6 +30,7 @@ func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configfile.File, error) {
 
 // applyConfig sets flags from a file. Any problem with the file is a usage error.
 func applyConfig(path string, flags *pflag.FlagSet, known *cobra.Command) (*configfile.File, error) {
+	normalizeValues(known) // it is not in the tree of commands
 	file, err := configfile.Apply(path, flags, known)
 	if err != nil {
 		return nil, usageError("%w", err)

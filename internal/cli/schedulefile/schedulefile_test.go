@@ -53,3 +53,18 @@ func TestMistakesInAScheduleFileHaveAPosition(t *testing.T) {
 		}
 	}
 }
+
+func TestSizesAndDurationsHaveTheSyntaxOfFlags(t *testing.T) {
+	const file = `{"schedules": [{"name": "n", "cron": "@daily", "catchUp": "2d", "jitter": "1 min 30 s",
+		"sparkProperties": {"spark.driver.memory": "1.5 GiB"}}]}`
+	got, err := Parse("f", []byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := got[0]; *s.CatchUpMs != 48*3_600_000 || s.JitterMs != 90_000 || s.Submission.SparkProperties["spark.driver.memory"] != "1536m" {
+		t.Errorf("got %d ms, %d ms and %v, want 2 days, 90 seconds and 1536m", *s.CatchUpMs, s.JitterMs, s.Submission.SparkProperties)
+	}
+	if _, err := Parse("f", []byte(strings.Replace(file, "2d", "213504d", 1))); err == nil {
+		t.Error("got no error, want one for a duration that overflows")
+	}
+}
