@@ -2822,6 +2822,7 @@ components:
             refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded, or has removed the framework."}
             problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
+        configuredMaster: {type: string, description: "The answering node's `--master`, without a password."}
         importSettings:
           type: object
           description: The answering node's settings for Mesos, and its limit on drivers. Only while the cluster waits for an import.

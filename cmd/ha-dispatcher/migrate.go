@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmigrate"
 )
 
@@ -68,6 +69,11 @@ func (f *migrateFlags) run(ctx context.Context) error {
 			return f.printRollback(ctx, o, cl)
 		}
 		report, err := zkmigrate.Run(ctx, o, cl)
+		if err == nil && !report.Already {
+			if c, err := cl.Cluster(ctx); err == nil { // a warning must not fail the migration
+				report.Caveats = append(report.Caveats, f.mesos.compareWith(c.ConfiguredMaster)...)
+			}
+		}
 		print := func() error { return report.WriteText(os.Stdout) }
 		if f.client.json {
 			print = func() error { return printJSON(os.Stdout, report) }
@@ -105,6 +111,7 @@ func progressTo(w io.Writer) func(step string, done, total int) {
 
 // printRollback keeps standard output free of anything that zkCli.sh should not read.
 func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, cl *client.Client) error {
+	o.MasterOf = f.masterOf
 	r, err := zkmigrate.PlanRollback(ctx, o, cl)
 	if err != nil {
 		return err
@@ -113,4 +120,20 @@ func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, c
 		return errors.Join(printJSON(os.Stdout, r), r.WriteNotes(os.Stderr))
 	}
 	return errors.Join(r.WriteCommands(os.Stdout), r.WriteNotes(os.Stderr))
+}
+
+// masterOf asks one member for its --master, with the command's credentials.
+func (f *migrateFlags) masterOf(ctx context.Context, member api.ClusterNode) (master string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	direct := f.client
+	direct.servers = []string{member.REST}
+	err = withClient(&direct, func(cl *client.Client) error {
+		c, err := cl.Cluster(ctx)
+		if err == nil {
+			master = c.ConfiguredMaster
+		}
+		return err
+	})
+	return master, err
 }

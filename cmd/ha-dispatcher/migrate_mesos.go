@@ -64,6 +64,22 @@ func (f *migrateMesosFlags) asker() (func(context.Context, string) (zkmigrate.Fr
 	}, nil
 }
 
+// compareWith warns if a node's --master seems to name another Mesos than --mesos. A node that awaits the migration
+// does not contact Mesos, so it would notice a typo only afterward.
+func (f *migrateMesosFlags) compareWith(configured string) []zkmigrate.Caveat {
+	address, _ := cutCredentials(f.master)
+	asked, err := mesosutil.ParseMaster(address)
+	if err != nil {
+		return nil
+	}
+	used, err := mesosutil.ParseMaster(configured)
+	if err != nil || !used.ZooKeeper || !asked.ZooKeeper || used.Path == asked.Path {
+		return nil // only paths are comparable: different hosts can lead to the same Mesos
+	}
+	return []zkmigrate.Caveat{{Kind: "master", Message: fmt.Sprintf("--mesos is %s, but a node's --master is %s, "+
+		"so it may not find Mesos; use the old dispatcher's --master on every node", asked, used)}}
+}
+
 // credentials finds the credentials as serve does, but those in the URL come first.
 func (f *migrateMesosFlags) credentials(inURL map[string]string) (*mesosutil.Credentials, error) {
 	conf, _, err := f.properties.load()

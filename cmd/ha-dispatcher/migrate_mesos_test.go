@@ -67,3 +67,12 @@ func TestMigrateTakesItsCredentialsToTheLeadingMaster(t *testing.T) {
 		t.Errorf("got %s and %v, want ZooKeeper's password to stay in its URL", address, properties)
 	}
 }
+
+func TestMigrateWarnsAboutAMistypedMasterPath(t *testing.T) {
+	f := migrateMesosFlags{master: "zk://a,b/mesos"}
+	for configured, want := range map[string]int{"zk://a:2181/mesoss": 1, "zk://u:***@b:2181/mesos": 0, "m:5050": 0, "": 0} {
+		if got := f.compareWith(configured); len(got) != want {
+			t.Errorf("%q: got %v, want %d warnings", configured, got, want)
+		}
+	}
+}

@@ -167,6 +167,7 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c.Deadlocks = s.deadlocks.all()
 	s.node.warnAboutUploads(c.Nodes)
 	s.node.reportStorage(&c)
+	c.ConfiguredMaster = s.node.cfg.printableMaster()
 	if s.AwaitsImport() != nil {
 		c.ImportSettings = s.node.cfg.importSettings()
 	}

@@ -24,3 +24,12 @@ func (c *Config) importSettings() *api.ImportSettings {
 		MaxDrivers: int64(policy.MaxDrivers), CountLaunched: policy.MaxDriversCountsLaunched,
 	}
 }
+
+// printableMaster returns the Mesos master without its password, or "" if the node has none.
+func (c *Config) printableMaster() string {
+	m, err := mesosutil.ParseMaster(c.Master)
+	if err != nil {
+		return ""
+	}
+	return m.String()
+}

@@ -236,6 +236,8 @@ type Cluster struct {
 	Backups []Backup `json:"backups,omitempty"`
 	// ExpiringTokens are in the order in which they expire.
 	ExpiringTokens []ExpiringToken `json:"expiringTokens,omitempty"`
+	// ConfiguredMaster is the answering node's --master, without a password.
+	ConfiguredMaster string `json:"configuredMaster,omitempty"`
 	// ImportSettings is set only while the cluster waits for an import.
 	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
 }

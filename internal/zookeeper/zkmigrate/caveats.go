@@ -15,7 +15,7 @@ import (
 
 // Caveat is something that will not be as it was with the old dispatcher. It never stops a migration.
 type Caveat struct {
-	// Kind is arguments, properties, heap, maxDrivers, principal, role, user or framework. It is unchecked for a
+	// Kind is arguments, properties, heap, maxDrivers, principal, role, user, master or framework. It is unchecked for a
 	// comparison that could not be made.
 	Kind     string `json:"kind"`
 	DriverID string `json:"driverId,omitempty"` // for arguments and properties

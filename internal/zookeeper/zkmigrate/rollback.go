@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
 // ErrConnected means that a list of deletions could be outdated by the time that the nodes stop.
-var ErrConnected = errors.New("the cluster is still connected to Mesos, so more drivers can start or end, and would then run twice. " +
+var ErrConnected = errors.New("the cluster can still reach Mesos, so more drivers can start or end, and would then run twice. " +
 	"Restart all nodes with --master mesos://127.0.0.1:1 and try again; for a preview, add --dry-run")
 
 // RollbackTarget is the cluster that hands its drivers back; *client.Client implements it.
@@ -23,7 +24,7 @@ type RollbackTarget interface {
 }
 
 // PlanRollback works out what to delete from ZooKeeper so that the old dispatcher runs nothing twice. It changes
-// nothing. With DryRun or Force, ErrConnected is only a warning.
+// nothing. With DryRun, ErrConnected is only a warning.
 func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollback, error) {
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
@@ -44,11 +45,21 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 		return nil, err
 	}
 	r := c.rollback()
-	if !r.Final {
-		if !o.DryRun && !o.Force {
-			return nil, ErrConnected
+	r.Preview = o.DryRun
+	reach := ErrConnected
+	if r.Final && c.complete() && o.MasterOf != nil {
+		cluster, err := target.Cluster(ctx)
+		if err != nil {
+			return nil, err
 		}
-		r.warn("this is only a preview: while the cluster is connected to Mesos, more drivers can start or end")
+		reach = r.compareMasters(ctx, o, cluster.Nodes)
+		r.Final = reach == nil
+	}
+	if !r.Final {
+		if !o.DryRun {
+			return nil, reach
+		}
+		r.warn("while the cluster can reach Mesos, more drivers can start or end")
 	}
 	if o.Mesos != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
 		if err := checkDead(ctx, o, plan.FrameworkID, checks); err != nil {
@@ -60,6 +71,26 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 		r.warn("give zkCli.sh the line 'addauth digest %s:PASSWORD' before the deletions", printable(o.Source.User))
 	}
 	return r, r.addOtherWork(ctx, target)
+}
+
+// compareMasters returns ErrConnected if only some members were cut off from Mesos. Stopping the leader could then
+// make another one subscribe.
+func (r *Rollback) compareMasters(ctx context.Context, o Options, members []api.ClusterNode) error {
+	masters := make(map[string]bool)
+	var settings []string
+	for _, m := range members {
+		master, err := o.MasterOf(ctx, m)
+		if err != nil || master == "" {
+			r.warn("node %s did not report its --master; make sure that it stays stopped or cannot reach Mesos", m.ID)
+			continue
+		}
+		masters[master] = true
+		settings = append(settings, m.ID+" has "+master)
+	}
+	if len(masters) > 1 {
+		return fmt.Errorf("the nodes differ in --master (%s): %w", strings.Join(settings, ", "), ErrConnected)
+	}
+	return nil
 }
 
 func (c *comparison) rollback() *Rollback {
@@ -93,6 +124,8 @@ func (c *comparison) rollback() *Rollback {
 		case c.endedByOldDispatcher(&d):
 			r.warn("%s is gone from ZooKeeper, so the old dispatcher may have run or killed it; check before you submit it again", printable(id))
 		default:
+			// A driver that is listed for resubmission must not start here afterward.
+			r.Final = c.framework.State != string(fsm.FrameworkSubscribed)
 			r.Unknown = append(r.Unknown, Line{
 				ID: id, State: d.State, Name: d.Name, TaskID: d.TaskID, AgentID: d.AgentID, Submitted: instant(d.SubmittedAt.UnixMilli()),
 			})

@@ -12,7 +12,9 @@ import (
 // Rollback says how to return to the old dispatcher.
 type Rollback struct {
 	FrameworkID string `json:"frameworkId"`
-	// Final is false if the cluster can still launch a driver whose entry stays, or learn of its end.
+	// Preview marks a dry run, which prints no commands.
+	Preview bool `json:"preview,omitempty"`
+	// Final is false if the cluster can still launch a driver, or learn of its end.
 	Final     bool       `json:"final"`
 	Deletions []Deletion `json:"deletions"`
 	// Unknown are the drivers that have not ended and that the old dispatcher won't know.
@@ -35,6 +37,9 @@ func (r *Rollback) warn(format string, args ...any) {
 
 // WriteCommands prints the deletions as input for zkCli.sh. Its error names the paths that cannot be expressed there.
 func (r *Rollback) WriteCommands(w io.Writer) error {
+	if r.Preview {
+		return nil
+	}
 	var b strings.Builder
 	var errs []error
 	for _, d := range r.Deletions {
@@ -69,6 +74,13 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 			fmt.Fprintf(&b, "\n%s: %d\n  %s\n", title, len(lines), strings.Join(lines, "\n  "))
 		}
 	}
+	if r.Preview {
+		var entries []string
+		for _, d := range r.Deletions {
+			entries = append(entries, printable(d.Path)+": "+d.Reason)
+		}
+		list("entries that would be deleted", entries)
+	}
 	var drivers []string
 	for _, d := range r.Unknown {
 		drivers = append(drivers, fmt.Sprintf("%-9s %s  %s", d.State, printable(d.ID), printable(d.Name)))
@@ -82,9 +94,12 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 	if r.Final { // an outage of Mesos looks the same as nodes that were cut off on purpose
 		b.WriteString("\nThis holds only as long as neither clients nor Mesos reach the nodes.\n")
 	}
-	if len(r.Deletions) == 0 {
+	switch {
+	case r.Preview:
+		b.WriteString("\nThis is only a preview. Before you start the old dispatcher, get the commands for zkCli.sh without --dry-run.\n")
+	case len(r.Deletions) == 0:
 		b.WriteString("\nNothing to delete.\n")
-	} else {
+	default:
 		fmt.Fprintf(&b, "\nEntries to delete: %d. Pass the commands to 'zkCli.sh -server HOST:PORT', without a chroot. Nothing was changed.\n", len(r.Deletions))
 	}
 	_, err := io.WriteString(w, b.String())

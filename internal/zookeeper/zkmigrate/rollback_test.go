@@ -1,6 +1,8 @@
 package zkmigrate
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -19,6 +21,7 @@ func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
 		"still running":          {imported, "DISCONNECTED", "RUNNING", "RUNNING", "d", duplicate, 0},
 		"due for a retry":        {imported, "DISCONNECTED", "RUNNING", "RETRYING", "d", duplicate, 0},
 		"launched":               {imported, "DISCONNECTED", "QUEUED", "LAUNCHING", "d", all, 1},
+		"launched, subscribed":   {imported, "SUBSCRIBED", "QUEUED", "LAUNCHING", "d", all, 1},
 		"relaunched":             {imported, "DISCONNECTED", "RUNNING", "RUNNING", "d-retry-1", all, 1},
 		"being killed":           {imported, "DISCONNECTED", "RUNNING", "KILLING", "d", all, 1},
 		"finished":               {imported, "DISCONNECTED", "RUNNING", "FINISHED", "d", all, 0},
@@ -42,6 +45,29 @@ func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
 		must(t, r.WriteCommands(&got))
 		if final := c.framework != "SUBSCRIBED"; got.String() != c.want || len(r.Unknown) != c.unknown || r.Final != final {
 			t.Errorf("%s: %+v; want %q, %d unknown drivers and Final = %t", name, r, c.want, c.unknown, final)
+		}
+	}
+}
+
+func TestARollbackPreviewGivesNoCommandsAndNoAllClear(t *testing.T) {
+	for _, deletions := range [][]Deletion{nil, {{Path: "/d"}}} {
+		var commands, notes strings.Builder
+		r := &Rollback{Preview: true, Deletions: deletions}
+		must(t, errors.Join(r.WriteCommands(&commands), r.WriteNotes(&notes)))
+		if commands.Len() > 0 || !strings.Contains(notes.String(), "only a preview") || strings.Contains(notes.String(), "Nothing to delete") {
+			t.Errorf("got the commands %q and the notes %q, want only a preview", &commands, &notes)
+		}
+	}
+}
+
+func TestARollbackNoticesANodeThatWasNotCutOff(t *testing.T) {
+	for other, want := range map[string]error{"127.0.0.1:1": nil, "": nil, "m:5050": ErrConnected} {
+		masters := map[string]string{"a": "127.0.0.1:1", "b": other}
+		o := Options{MasterOf: func(_ context.Context, m api.ClusterNode) (string, error) { return masters[m.ID], nil }}
+		r := new(Rollback)
+		err := r.compareMasters(t.Context(), o, []api.ClusterNode{{ID: "a"}, {ID: "b"}})
+		if warn := other == ""; !errors.Is(err, want) || (len(r.Warnings) > 0) != warn {
+			t.Errorf("%q: got %v and the warnings %q; want %v, warning: %t", other, err, r.Warnings, want, warn)
 		}
 	}
 }

@@ -44,6 +44,8 @@ type Options struct {
 	Watch time.Duration
 	// Mesos asks the master about the framework; nil skips the checks that need it.
 	Mesos func(ctx context.Context, frameworkID string) (Framework, error)
+	// MasterOf asks a member for its --master; nil skips PlanRollback's comparison of the members.
+	MasterOf func(ctx context.Context, member api.ClusterNode) (string, error)
 	// Progress reports how many drivers a step has processed. Calls do not
 	// overlap. The first call has done = 0 if the step starts with a wait.
 	// Optional.
