@@ -15,7 +15,7 @@ import (
 
 // Caveat is something that will not be as it was with the old dispatcher. It never stops a migration.
 type Caveat struct {
-	// Kind is arguments, properties, heap, maxDrivers, principal, role, user, master or framework. It is unchecked for a
+	// Kind is arguments, properties, heap, maxDrivers, principal, role, user, master, task or framework. It is unchecked for a
 	// comparison that could not be made.
 	Kind     string `json:"kind"`
 	DriverID string `json:"driverId,omitempty"` // for arguments and properties
@@ -50,7 +50,26 @@ func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
 		r.addChanges("arguments", d, changedArguments(d, argumentChange))
 		r.addChanges("properties", d, changedProperties(d))
 	}
-	r.Caveats = slices.Concat(r.Caveats, smallerHeap(launches), overLimit(taken, node), frameworkCaveats(r.framework, node))
+	r.Caveats = slices.Concat(r.Caveats, smallerHeap(launches), overLimit(taken, node), frameworkCaveats(r.framework, node),
+		strayTasks(r.framework, taken))
+}
+
+// strayTasks names the running tasks that no migrated driver accounts for, such as those left by a rollback.
+func strayTasks(f *Framework, taken []Line) (all []Caveat) {
+	if f == nil {
+		return nil
+	}
+	known := make(map[string]bool, len(taken))
+	for _, l := range taken {
+		known[l.TaskID] = true
+	}
+	for _, t := range f.Tasks {
+		if !known[t.ID] && slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING"}, t.State) {
+			all = append(all, caveat("task", "the task %s belongs to no migrated driver, so the cluster kills it when it takes over. "+
+				"To avoid this, let it finish before you migrate", printable(t.ID)))
+		}
+	}
+	return all
 }
 
 // futureLaunches returns the drivers that the cluster may launch, for the first time or again.

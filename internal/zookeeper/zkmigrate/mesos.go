@@ -34,6 +34,13 @@ type Framework struct {
 	Principal string
 	User      string
 	Roles     []string
+	Tasks     []Task
+}
+
+// Task is a task that a master lists for a framework.
+type Task struct {
+	ID    string `json:"id"`
+	State string `json:"state"`
 }
 
 // AskMesos returns a function for Options.Mesos that asks the masters in turn, each host:port or a URL, about
@@ -113,6 +120,7 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 		User      string   `json:"user"`
 		Role      string   `json:"role"`
 		Roles     []string `json:"roles"` // replaces Role if the framework has the capability MULTI_ROLE
+		Tasks     []Task   `json:"tasks"`
 	}
 	var state struct {
 		Frameworks []entry `json:"frameworks"`
@@ -130,5 +138,7 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 	if len(e.Roles) == 0 {
 		e.Roles = []string{cmp.Or(e.Role, "*")}
 	}
-	return Framework{Listed: true, Connected: *cmp.Or(e.Connected, &e.Active), Principal: e.Principal, User: e.User, Roles: e.Roles}, nil
+	return Framework{
+		Listed: true, Connected: *cmp.Or(e.Connected, &e.Active), Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
+	}, nil
 }

@@ -83,3 +83,12 @@ func TestAnOddPathIsQuotedOrRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
+	f, err := findFramework(strings.NewReader(`{"frameworks": [{"id": "fw", "tasks": [
+		{"id": "a", "state": "TASK_RUNNING"}, {"id": "stray", "state": "TASK_RUNNING"}, {"id": "c", "state": "TASK_FINISHED"}]}]}`), "fw")
+	must(t, err)
+	if got := strayTasks(&f, []Line{{TaskID: "a"}}); len(got) != 1 || !strings.Contains(got[0].Message, "stray") {
+		t.Errorf("got %v, want one warning about the task stray", got)
+	}
+}
