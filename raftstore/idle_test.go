@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -23,4 +24,33 @@ func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
 		})
 		c.Try("a handover", func(ctx context.Context) error { return c.Leader().Store().HandOver(ctx) })
 	}
+}
+
+func TestAnIdleLeaderKeepsALeaseThatIsShorterThanItsHeartbeatInterval(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile.Lease = cfg.Profile.Heartbeat / 10 }})
+		leader := c.Leader().Store()
+		term := leader.Status().Term
+		time.Sleep(5 * time.Second)
+		if now := leader.Status().Term; now != term || !leader.IsLeader() {
+			t.Errorf("term %d, leading: %t; want it to still lead in term %d", now, leader.IsLeader(), term)
+		}
+	})
+}
+
+func TestAnIdleLeaderSendsNoHeartbeatsAfterSteppingDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 4, Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
+		leader := c.Leader()
+		others := c.Others(leader)
+		time.Sleep(3 * time.Second)
+		others[1].Crash()
+		others[2].Crash()
+		c.Until("the leader to step down", func() bool { return !leader.Store().IsLeader() })
+		steppedDown := time.Now()
+		time.Sleep(time.Second)
+		if late := others[0].Store().Status().LastContact.Sub(steppedDown); late > 0 {
+			t.Errorf("a follower heard from the leader %s after it stepped down, want silence", late)
+		}
+	})
 }

@@ -31,6 +31,7 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 		case leads = <-s.node.Raft.LeaderCh():
 			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))
 			if !leads {
+				s.transport.SteppedDown()
 				s.node.Leadership.Stop()
 				continue
 			}

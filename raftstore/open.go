@@ -177,7 +177,7 @@ func (s *Store) connectParts() {
 		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.node.Position() },
 	})
 	timeout := max(10*profile.Heartbeat, 2*time.Second)
-	s.transport = workaround.NewTransport(s.node, s.mux.StreamLayer(), timeout, s.cfg.MaxCommandBytes, s.liveness.Logs.Record)
+	s.transport = workaround.NewTransport(s.node, s.mux.StreamLayer(), timeout, profile.Lease, s.cfg.MaxCommandBytes, s.liveness.Logs.Record)
 	s.applier.log = s.storage.Log
 }
 

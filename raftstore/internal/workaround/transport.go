@@ -21,12 +21,13 @@ type Transport struct {
 }
 
 // NewTransport returns a node's transport. It calls stored whenever a follower acknowledges entries.
-func NewTransport(node *raftnode.Node, stream raft.StreamLayer, timeout time.Duration, maxCommandBytes int, stored func(id string, end format.Position)) Transport {
+func NewTransport(node *raftnode.Node, stream raft.StreamLayer, timeout, lease time.Duration, maxCommandBytes int, stored func(id string, end format.Position)) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: chunkedStream{stream, storage.TimeFor(max(appendBytes, maxCommandBytes))}, MaxPool: 3, Timeout: timeout,
 		Logger: telemetry.RaftLogger(node.Log), MsgpackUseNewTimeFormat: true,
 	})
-	return Transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC), idle: &idleness{followers: map[raft.ServerID]rest{}}}
+	idle := &idleness{maxSilence: lease / 2, followers: map[raft.ServerID]rest{}}
+	return Transport{NetworkTransport: inner, node: node, stored: stored, inbox: make(chan raft.RPC), idle: idle}
 }
 
 // Consumer returns the messages that have passed through the Inbox.

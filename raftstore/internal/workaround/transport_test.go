@@ -37,7 +37,7 @@ func (l loopback) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Transport, raft.AppendPipeline) {
 	t.Helper()
 	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
-	trans := NewTransport(node, make(loopback), time.Minute, 0, func(string, format.Position) {})
+	trans := NewTransport(node, make(loopback), time.Minute, time.Minute, 0, func(string, format.Position) {})
 	t.Cleanup(func() { trans.CloseStreams(); trans.Close() })
 	go func() {
 		for {
