@@ -3,6 +3,7 @@ package durable
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -22,10 +23,11 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	if err := SyncDir(filepath.Dir(path)); errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) {
-		return err
+	err = SyncDir(filepath.Dir(path))
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) {
+		return nil // not every directory can be opened or synced
 	}
-	return nil // not every directory can be opened or synced
+	return err
 }
 
 // WriteFile is Write for data in memory.
