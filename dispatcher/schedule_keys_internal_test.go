@@ -34,3 +34,12 @@ func TestAKeyThatRepeatsASecretIsRestoredButNeverShown(t *testing.T) {
 		t.Errorf("got changes %+v, want two, the first with a redacted name", got)
 	}
 }
+
+func TestTheNameOfASecretVariableIsNotRedactedInOtherNames(t *testing.T) {
+	sub := launch.Submission{
+		Properties: map[string]string{"spark.mesos.driver.secret.envkeys": "S3_KEY"}, Environment: map[string]string{"S3_KEY_ID": "a"},
+	}
+	if got := textsOf(sub).Display(sparkconf.DefaultRedaction).Environment[0].Key; got != "S3_KEY_ID" {
+		t.Errorf("the variable is shown as %q, want S3_KEY_ID", got)
+	}
+}

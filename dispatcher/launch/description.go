@@ -110,7 +110,7 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 }
 
 // keyWords matches what may be an ordinary part of a property's or a variable's name.
-var keyWords = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+)$`)
+var keyWords = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+|[A-Z]+\d?(?:_[A-Z]+\d?)+)$`)
 
 // repeatedSecrets returns the secrets that are redacted wherever they appear.
 func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
