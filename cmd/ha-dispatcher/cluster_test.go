@@ -97,6 +97,18 @@ func TestClusterEventsPrintsTheJournal(t *testing.T) {
 	}
 }
 
+func TestClusterEventsShowsValuesOnlyInWideOutput(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"events":[{"event":"quota set","subject":"queue etl","change":"running 3 (was 2)","count":1}]}`)
+	}))
+	defer s.Close()
+	for flags, want := range map[string]string{"": ": queue etl\n", "-o wide": ": queue etl, running 3 (was 2)\n", "-o json": "must be wide"} {
+		if _, out := command(t, strings.Fields("cluster events --server "+s.URL+" "+flags)...); !strings.Contains(out, want) {
+			t.Errorf("with %q: got %q, want %q in it", flags, out, want)
+		}
+	}
+}
+
 // A node can know the leader, but be unable to connect to it.
 func TestHealthDoesNotOverstateAvailability(t *testing.T) {
 	n1, n2, n3 := `{"id":"n1","voter":true,"healthy":true}`, `{"id":"n2","voter":true,"healthy":true}`, `{"id":"n3","voter":true,"healthy":true}`

@@ -31,6 +31,7 @@ var harmlessFlags = []string{"again", "class", "cores", "follow", "json", "memor
 // validAsValues lists, by command, the flags that are also accepted as another flag's value. A flag that is added to
 // a released command belongs here, because scripts may already pass that word as a value.
 var validAsValues = map[string][]string{
+	"cluster events":        {"-o", "--output"},
 	"cluster snapshot save": {"--with-files"},
 	"context add":           {"--upload"},
 	"kill":                  {"--wait"},

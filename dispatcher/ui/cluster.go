@@ -115,7 +115,7 @@ func (v *pageRequest) recentEvents(now time.Time) (events []journalRow, quiet bo
 		all = all[:within]
 	}
 	for i := range all {
-		events = append(events, journalRow{v.at(all[i].At.UnixMilli()), all[i].String()})
+		events = append(events, journalRow{v.at(all[i].At.UnixMilli()), all[i].Detailed()})
 	}
 	return events, quiet
 }

@@ -25,14 +25,19 @@ type ClusterEvent struct {
 	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
 }
 
-// String returns the event as a human-readable line, without its time.
-func (e *ClusterEvent) String() string {
+// String returns the event as a human-readable line, without its time and its Change.
+func (e *ClusterEvent) String() string { return e.line("") }
+
+// Detailed is like String, but includes Change.
+func (e *ClusterEvent) Detailed() string { return e.line(e.Change) }
+
+func (e *ClusterEvent) line(change string) string {
 	text := e.Event
 	if e.User != "" {
 		text += " by " + e.User
 	}
 	var about []string
-	for _, s := range []string{e.Node, e.Subject, e.Message, e.Change} {
+	for _, s := range []string{e.Node, e.Subject, e.Message, change} {
 		if s != "" {
 			about = append(about, s)
 		}
