@@ -125,7 +125,7 @@ func (l *link) Read(p []byte) (int, error) {
 // a third time if it is closing, which overfills the request's channel and blocks its loop forever.
 func (l *link) Write(p []byte) (int, error) {
 	if _, err := l.Conn.Write(p); err != nil {
-		l.Conn.Close()
+		l.Close()
 	}
 	return len(p), nil
 }
