@@ -63,9 +63,10 @@ type Status struct {
 
 // Saver saves the backups of one node.
 type Saver struct {
-	cfg      Config
-	source   Source
-	pruneErr error // from the latest attempt to delete old backups
+	cfg        Config
+	source     Source
+	pruneErr   error  // from the latest attempt to delete old backups
+	mountPoint string // of the directory; empty for the root file system
 
 	mu        sync.Mutex // never held during I/O
 	status    Status
@@ -125,6 +126,9 @@ func (s *Saver) round(ctx context.Context) error {
 	own := series{s.source.Cluster(), s.cfg.NodeID}
 	if own.cluster == "" {
 		return errors.New("the node has not joined a cluster yet, or the cluster has no id")
+	}
+	if err := s.checkMounted(); err != nil {
+		return err
 	}
 	found, err := own.list(s.cfg.Dir)
 	if err != nil {
