@@ -234,12 +234,13 @@ groups:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: Clients and other nodes will reject the node once the certificate expires. 'ha-dispatcher cluster health' shows how to renew it.
       - alert: HaDispatcherBackupOverdue
-        # The timestamp is 0 if the node has no backup, and the interval is 0 without --backup-dir.
+        # The timestamp is 0 if the node has no backup, and the interval is 0 if none is expected. A node that starts has 5 minutes to save one.
         expr: |
           (
             ha_dispatcher_backup_last_success_timestamp_seconds{job=~"ha-dispatcher.*"} == 0
               or time() - ha_dispatcher_backup_last_success_timestamp_seconds{job=~"ha-dispatcher.*"} > ha_dispatcher_backup_interval_seconds + 300
           ) and ha_dispatcher_backup_interval_seconds > 0
+            unless on (job, cluster, instance) time() - process_start_time_seconds < 300
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -435,6 +435,15 @@ tests:
             exp_annotations:
               summary: Node n2 has no backup.
               description: Run 'ha-dispatcher cluster health' to see why.
+  - name: a node that has just started has time for its first backup
+    interval: 1m
+    input_series:
+      - {series: 'ha_dispatcher_backup_last_success_timestamp_seconds{job="ha-dispatcher",instance="n1"}', values: 0x10}
+      - {series: 'ha_dispatcher_backup_interval_seconds{job="ha-dispatcher",instance="n1"}', values: 3600x10}
+      - {series: 'process_start_time_seconds{job="ha-dispatcher",instance="n1"}', values: 0x10}
+    promql_expr_test:
+      - {eval_time: 1m, expr: 'count(ALERTS{alertname="HaDispatcherBackupOverdue"})'}
+      - {eval_time: 6m, expr: 'count(ALERTS{alertname="HaDispatcherBackupOverdue"})', exp_samples: [{labels: '{}', value: 1}]}
   - name: a token is about to expire, and is then revoked
     interval: 15s
     input_series:

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
@@ -18,11 +19,20 @@ const (
 	firstRetry = 250 * time.Millisecond
 	// maxPause limits the time until a retry, and until a deleted backup or a jump of the clock is noticed.
 	maxPause = 30 * time.Second
+	// clusterPause limits the time until a retry while the node waits for its cluster.
+	clusterPause = 2 * time.Second
+	// clusterGrace is how long that wait may last before it is reported. Every start and election causes a short one.
+	clusterGrace = 5 * time.Second
 	// stopWait is how long a stopping node waits for its partial file to be deleted.
 	stopWait = time.Second
 	// A round is reported as stuck once it has taken a whole interval, within these limits.
 	minStuck, maxStuck = 10 * time.Second, 10 * time.Minute
 )
+
+var errAwaitsRestore = errors.New("this cluster is empty, and the directory has backups of another; backups begin after a restore or the first submission")
+
+// notReadyError means that the node's cluster, rather than the directory, prevents a backup.
+type notReadyError struct{ error }
 
 // Options are the operator's choices. Without Dir, there are no automatic backups.
 type Options struct {
@@ -68,6 +78,8 @@ type Saver struct {
 	pruneErr   error  // from the latest attempt to delete old backups
 	mountPoint string // of the directory; empty for the root file system
 
+	awaitsRestore atomic.Bool // there is nothing to save, so no backup is overdue
+
 	mu        sync.Mutex // never held during I/O
 	status    Status
 	busySince time.Time // zero between rounds
@@ -105,17 +117,26 @@ func (s *Saver) Run(ctx context.Context) {
 }
 
 func (s *Saver) loop(ctx context.Context) {
+	var failingSince time.Time
 	for backoff := firstRetry; ctx.Err() == nil; {
 		began := time.Now()
 		s.setBusy(began)
 		err := s.round(ctx)
 		s.setBusy(time.Time{})
+		s.awaitsRestore.Store(errors.Is(err, errAwaitsRestore))
 		pause := time.Until(s.Status().Latest.Add(s.cfg.Interval))
 		if err != nil && ctx.Err() == nil {
-			s.setProblem(fmt.Sprintf("it cannot save a backup in %s: %v", s.cfg.Dir, err))
+			failingSince = cmp.Or(failingSince, began)
+			notReady := errors.As(err, new(notReadyError))
+			if !notReady || time.Since(failingSince) >= clusterGrace {
+				s.setProblem(fmt.Sprintf("it cannot save a backup in %s: %v", s.cfg.Dir, err))
+			}
+			if notReady || s.awaitsRestore.Load() {
+				backoff = min(backoff, clusterPause)
+			}
 			pause, backoff = backoff, min(2*backoff, s.cfg.Interval, maxPause)
 		} else {
-			backoff = firstRetry
+			backoff, failingSince = firstRetry, time.Time{}
 		}
 		retry.Sleep(ctx, min(max(pause, time.Since(began)), maxPause)) // slow backups must not run back to back
 	}
@@ -125,7 +146,7 @@ func (s *Saver) loop(ctx context.Context) {
 func (s *Saver) round(ctx context.Context) error {
 	own := series{s.source.Cluster(), s.cfg.NodeID}
 	if own.cluster == "" {
-		return errors.New("the node has not joined a cluster yet, or the cluster has no id")
+		return notReadyError{errors.New("the node has not joined a cluster yet, or the cluster has no id")}
 	}
 	if err := s.checkMounted(); err != nil {
 		return err
@@ -139,10 +160,10 @@ func (s *Saver) round(ctx context.Context) error {
 	s.setLatest(own, latest)
 	if age := time.Since(latest.at); age < 0 || age >= s.cfg.Interval { // negative if the clock was set back
 		if err := s.source.Ready(ctx); err != nil {
-			return err
+			return notReadyError{err}
 		}
 		if len(found.saved) == 0 && found.otherClusters && s.source.Empty() {
-			return errors.New("this cluster is empty, and the directory has backups of another; backups begin after a restore or the first submission")
+			return errAwaitsRestore
 		}
 		next := entry{latest.number + 1, time.Now().Truncate(time.Second)}
 		if err := s.write(ctx, filepath.Join(s.cfg.Dir, own.name(next))); err != nil {

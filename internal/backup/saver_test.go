@@ -152,7 +152,32 @@ func TestAnEmptyClusterSavesNothingBesideAnotherClustersBackups(t *testing.T) {
 			source.empty = true
 			runFor(t, s, time.Minute)
 			wantBackups(t, dir, want...)
+			if got := s.intervalSeconds(); (got == 0) != (want == nil) {
+				t.Errorf("beside %v, the exported interval is %v, want 0 exactly if nothing is saved", other, got)
+			}
 		}
+	})
+}
+
+func TestOnlyALongWaitForTheClusterIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s, source := newSaver(dir)
+		formed := time.Now().Add(10 * time.Minute)
+		source.fault = func(string) error {
+			if time.Now().Before(formed) {
+				return errors.New("no leader")
+			}
+			return nil
+		}
+		go s.Run(t.Context())
+		time.Sleep(3 * time.Second)
+		wantProblem(t, s, "")
+		time.Sleep(time.Minute)
+		wantProblem(t, s, "no leader")
+		time.Sleep(time.Until(formed) + clusterPause)
+		wantProblem(t, s, "")
+		wantBackups(t, dir, 1)
 	})
 }
 
