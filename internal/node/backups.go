@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -37,18 +38,22 @@ type backupSource struct{ n *Node }
 
 func (s backupSource) Cluster() string { return s.n.store.Status().Cluster }
 
-// Ready allows plain text only if every member is known to have no key.
+// Ready refuses a state that is known to differ, and allows plain text only if every member is known to have no key.
 func (s backupSource) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backupLeaderWait)
 	defer cancel()
 	if _, err := s.n.store.Linearize(ctx); err != nil {
 		return fmt.Errorf("catch up with the leader: %w", err)
 	}
+	members := s.n.store.Status().Members
+	if slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == s.n.cfg.ID && m.Differs }) {
+		return errors.New("its state may be wrong, and would replace good backups; follow 'Repair a node whose state differs' in docs/runbooks.md")
+	}
 	if s.n.encrypts {
 		return nil
 	}
 	var unknown []string
-	for _, m := range s.n.store.Status().Members {
+	for _, m := range members {
 		switch storage := s.n.storageOf(m.ID); {
 		case storage == nil:
 			unknown = append(unknown, m.ID)

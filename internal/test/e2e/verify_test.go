@@ -52,7 +52,7 @@ func replayWithABug(t *testing.T, dir, word string) {
 
 func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {
 	t.Parallel()
-	c := start(t, devcluster.Options{})
+	c := start(t, devcluster.Options{NodeArgs: []string{"--backup-dir", t.TempDir(), "--backup-interval", "1s"}})
 	c.ready(t)
 	c.allWell(t)
 	prints := func(command string, want ...string) {
@@ -65,17 +65,19 @@ func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {
 			return ""
 		})
 	}
-	c.shell(t, "ha-dispatcher submit --wait --name overlooked --command true", true)
 	if err := c.Kill(1); err != nil {
 		t.Fatal(err)
 	}
 	prints("ha-dispatcher cluster verify n2", "exit 2")
 	prints("ha-dispatcher cluster verify", "n2 could not be compared", "exit 3")
 
+	c.ready(t)
+	c.shellWithRetries(t, "ha-dispatcher submit --wait --name overlooked --command true", true)
 	replayWithABug(t, filepath.Join(c.dir, "n2"), "overlooked")
 	c.restart(t, 1)
 	prints("ha-dispatcher cluster verify", "the state differs on n2;", "exit 1")
 	prints("ha-dispatcher cluster health", "problem: n2: its state differs from the majority's", "exit 1")
+	prints("ha-dispatcher cluster health", "would replace good backups")
 
 	if err := c.Kill(1); err != nil {
 		t.Fatal(err)
