@@ -51,17 +51,18 @@ func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
 		r.addChanges("properties", d, changedProperties(d))
 	}
 	r.Caveats = slices.Concat(r.Caveats, smallerHeap(launches), overLimit(taken, node), frameworkCaveats(r.framework, node),
-		strayTasks(r.framework, taken))
+		strayTasks(r.framework, p.without(r.Quarantine)))
 }
 
 // strayTasks names the running tasks that no migrated driver accounts for, such as those left by a rollback.
-func strayTasks(f *Framework, taken []Line) (all []Caveat) {
+// It goes by the plan, because the report of a failed run lacks the drivers that the next run will import.
+func strayTasks(f *Framework, p *Plan) (all []Caveat) {
 	if f == nil {
 		return nil
 	}
-	known := make(map[string]bool, len(taken))
-	for _, l := range taken {
-		known[l.TaskID] = true
+	known := make(map[string]bool, len(p.Drivers))
+	for _, d := range p.Drivers {
+		known[d.TaskID] = d.State != "QUEUED" && d.State != "RETRYING"
 	}
 	for _, t := range f.Tasks {
 		if !known[t.ID] && slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING"}, t.State) {

@@ -88,7 +88,25 @@ func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 	f, err := findFramework(strings.NewReader(`{"frameworks": [{"id": "fw", "tasks": [
 		{"id": "a", "state": "TASK_RUNNING"}, {"id": "stray", "state": "TASK_RUNNING"}, {"id": "c", "state": "TASK_FINISHED"}]}]}`), "fw")
 	must(t, err)
-	if got := strayTasks(&f, []Line{{TaskID: "a"}}); len(got) != 1 || !strings.Contains(got[0].Message, "stray") {
-		t.Errorf("got %v, want one warning about the task stray", got)
+	plan := &Plan{Drivers: []api.ImportDriver{{ID: "a", TaskID: "a", State: "RUNNING"}}}
+	for name, c := range map[string]struct {
+		report Report
+		want   string
+	}{
+		"imported":                  {Report{Imported: []Line{{ID: "a", TaskID: "a"}}}, "stray"},
+		"stopped before the import": {Report{}, "stray"},
+		"quarantined":               {Report{Quarantine: []Quarantined{{ID: "a"}}}, "a stray"},
+	} {
+		c.report.framework = &f
+		c.report.findCaveats(plan, nil)
+		var tasks []string
+		for _, warning := range c.report.Caveats {
+			if warning.Kind == "task" {
+				tasks = append(tasks, strings.Fields(warning.Message)[2])
+			}
+		}
+		if got := strings.Join(tasks, " "); got != c.want {
+			t.Errorf("%s: got warnings about the tasks %q, want %q", name, got, c.want)
+		}
 	}
 }
