@@ -91,12 +91,14 @@ func (x *exchange) importRecord() {
 
 // failImport reports a framework other than the cluster's as a conflict.
 func (x *exchange) failImport(err error) {
-	var refused *fsm.RefusedError
-	if errors.As(err, &refused) && refused.Code == fsm.CodeFrameworkID {
+	switch refused, ok := errors.AsType[*fsm.RefusedError](err); {
+	case ok && refused.Code == fsm.CodeFrameworkID:
 		x.fail(&failure{status: http.StatusConflict, message: refused.Error(), outcome: notExecuted})
-		return
+	case ok && refused.Code == fsm.CodeMalformed:
+		x.fail(badRequest("%s", refused.Message))
+	default:
+		x.failWith(err)
 	}
-	x.failWith(err)
 }
 
 func (x *exchange) readImport() (*api.ImportRequest, *failure) {

@@ -150,6 +150,10 @@ func TestAMalformedImportIsRefused(t *testing.T) {
 	if len(n.took)+len(n.complete) > 0 {
 		t.Errorf("got %d drivers and %d completions, want none", len(n.took), len(n.complete))
 	}
+	n.err = &fsm.RefusedError{Code: fsm.CodeMalformed, Message: "too long"}
+	if got := check(t, doc, s, http.MethodPost, importPath, `{"frameworkId":"fw","complete":true}`); got != 400 {
+		t.Errorf("a request that the state finds malformed: got status %d, want 400", got)
+	}
 	n.err = raftstore.ErrNoLeader
 	for _, body := range []string{`{"frameworkId":"fw","drivers":[` + driverJSON("a") + `]}`, `{"frameworkId":"fw","complete":true}`} {
 		if got := check(t, doc, s, http.MethodPost, importPath, body); got != 503 {
