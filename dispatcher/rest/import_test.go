@@ -56,6 +56,17 @@ func (n *importing) CompleteImport(_ context.Context, framework string) error {
 	return n.err
 }
 
+func (n *importing) ImportRecord(context.Context) (*api.ImportRecord, error) {
+	return &api.ImportRecord{Entries: []api.ImportEntry{}}, n.err
+}
+
+func (n *importing) RecordLeftOut(_ context.Context, _ string, in api.ImportLeftOut) error {
+	if _, unnamed := in.Digests[""]; unnamed {
+		return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: "a driver has no id"}
+	}
+	return n.err
+}
+
 const importPath = "/v1/admin/import"
 
 func driverJSON(ids ...string) string {
@@ -150,8 +161,7 @@ func TestAMalformedImportIsRefused(t *testing.T) {
 	if len(n.took)+len(n.complete) > 0 {
 		t.Errorf("got %d drivers and %d completions, want none", len(n.took), len(n.complete))
 	}
-	n.err = &fsm.RefusedError{Code: fsm.CodeMalformed, Message: "too long"}
-	if got := check(t, doc, s, http.MethodPost, importPath, `{"frameworkId":"fw","complete":true}`); got != 400 {
+	if got := check(t, doc, s, http.MethodPost, importPath, `{"frameworkId":"fw","leftOut":{"digests":{"":"a"}}}`); got != 400 {
 		t.Errorf("a request that the state finds malformed: got status %d, want 400", got)
 	}
 	n.err = raftstore.ErrNoLeader
