@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 )
 
 // Config configures a session. Servers is required.
@@ -63,7 +65,7 @@ func race(ctx context.Context, targets []string, dial func(context.Context, stri
 	failures := make([]string, len(targets))
 	var wg sync.WaitGroup
 	for turn, i := range rand.Perm(len(targets)) {
-		if turn > 0 && !sleep(ctx, stagger/time.Duration(len(targets))) {
+		if turn > 0 && !retry.Sleep(ctx, stagger/time.Duration(len(targets))) {
 			break
 		}
 		wg.Go(func() {
@@ -101,7 +103,7 @@ func (cfg Config) keepDialing(ctx context.Context, server string) (*Conn, error)
 		if deadline, _ := ctx.Deadline(); why == nil || time.Now().Before(deadline) {
 			why = err
 		}
-		if !sleep(ctx, redialPause) {
+		if !retry.Sleep(ctx, redialPause) {
 			return nil, fmt.Errorf("%s (%w)", server, why)
 		}
 	}
@@ -120,16 +122,6 @@ func (cfg Config) dialServer(ctx context.Context, server string) (*Conn, error) 
 	return race(ctx, ips, func(ctx context.Context, ip string) (*Conn, error) {
 		return cfg.open(ctx, net.JoinHostPort(ip, port))
 	})
-}
-
-// sleep returns false if ctx is done before d has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // Read calls read with a new session. If that is lost, it starts over with another, at most twice.
