@@ -20,6 +20,10 @@ var All = []Release{
 	{Commit: "6c9dbbc", CommandSet: 5, RaftPorts: [3]int{47959, 38269, 47535}},
 	{Commit: "87dd0c1", CommandSet: 6, RaftPorts: [3]int{47185, 60953, 58345}, Stopped: time.Date(2026, 12, 25, 23, 30, 0, 0, time.UTC)},
 	{Commit: "ef7ea87", CommandSet: 7, RaftPorts: [3]int{53761, 36665, 58797}, Stopped: time.Date(2026, 12, 26, 23, 45, 0, 0, time.UTC), Queues: map[string]int{"etl": 5}},
+	{
+		Commit: "4242cae", CommandSet: 8, RaftPorts: [3]int{60617, 59267, 48997},
+		Stopped: time.Date(2026, 12, 28, 4, 3, 49, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
+	},
 }
 
 // Last is the latest release.
