@@ -44,7 +44,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often robustness check fmt vet lint compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -130,8 +130,12 @@ vet: ## go vet, also for macOS
 	$(VET_MACOS)
 	$(IN_EXAMPLES) && go vet ./... && $(VET_MACOS)
 
-lint: ## golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
+lint: style ## make style, and golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...
+
+# The commit stays the same from release to release: it marks the code that is older than the rules.
+style: ## fail if a new line is too long, or does too much at once
+	go run ./internal/test/lint/style 4242cae
 
 compatible: ## fail if the last release offered, printed or stored something that no longer works
 	tools/compatible/run.sh $(RELEASE)
