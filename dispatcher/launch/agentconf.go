@@ -9,33 +9,32 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// Shell variables with the agent's own settings, which --properties-file and --jars would otherwise replace.
-const (
-	agentDefaults = "ha_dispatcher_defaults" // path of spark-defaults.conf
-	agentJars     = "ha_dispatcher_jars"     // each entry of its spark.jars, after a comma
-)
-
-// readAgentConf returns the commands that set those of the variables that the launch needs.
-func (b *builder) readAgentConf(f sparkForm, hasSecrets bool) (command string) {
-	jars := b.addsToAgentJars(f)
-	if jars || hasSecrets && b.conf.KeepAgentSettings {
-		command = agentDefaults + "=$(" + bootstrap.FindDefaults(f.executable) + "); "
+// keepAgentConf returns the command that adds the agent's settings to --properties-file and --jars, or "" if the
+// launch replaces none of them.
+func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
+	s := bootstrap.Settings{Sandbox: f.sandbox, SparkSubmit: f.executable}
+	if hasSecrets && b.conf.KeepAgentSettings {
+		s.Secrets = f.file(secretsFile)
 	}
-	if jars {
-		command += agentJars + "=$(" + bootstrap.ListJars(b.defaultsFile(f)) + "); "
+	if b.addsToAgentJars(f) {
+		s.Plugin = b.pluginJar(f)[0]
 	}
-	return command
+	if s.Secrets == "" && s.Plugin == "" {
+		return ""
+	}
+	return s.Command() + " && "
 }
 
-// defaultsFile returns the agent's spark-defaults.conf as a shell word. Without readAgentConf's lookup, it is a guess.
-func (b *builder) defaultsFile(f sparkForm) string {
+// beforeSecrets returns the command that prints the start of the file with the secrets. Without keepAgentConf, that
+// is the spark-defaults.conf in the usual place.
+func (b *builder) beforeSecrets(f sparkForm) string {
 	switch {
 	case b.conf.KeepAgentSettings:
-		return `"$` + agentDefaults + `"`
+		return "echo " + mesosutil.ShellWord(bootstrap.SecretsHeading)
 	case strings.ContainsAny(f.home, `"'~`): // the expansion below cannot contain these
-		return f.home + "/conf/spark-defaults.conf"
+		return "cat " + f.home + "/conf/spark-defaults.conf 2>/dev/null"
 	}
-	return `"${SPARK_CONF_DIR:-` + f.home + `/conf}/spark-defaults.conf"`
+	return `cat "${SPARK_CONF_DIR:-` + f.home + `/conf}/spark-defaults.conf" 2>/dev/null`
 }
 
 // addsToAgentJars reports whether the plug-in is the only reason for --jars. As in spark-submit, a submission's
@@ -52,7 +51,7 @@ func (b *builder) addsToAgentJars(f sparkForm) bool {
 func (b *builder) addedJars(f sparkForm) []string {
 	jars := b.pluginJar(f)
 	if b.addsToAgentJars(f) {
-		jars[0] += `"$` + agentJars + `"`
+		jars[0] += bootstrap.AgentJars
 	}
 	return jars
 }

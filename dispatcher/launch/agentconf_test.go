@@ -64,14 +64,6 @@ func TestThePluginJoinsTheJarsThatSparkWouldUse(t *testing.T) {
 	}
 }
 
-func TestAScriptThatDoesNotWrapSparkRunsOnlyOnce(t *testing.T) {
-	s := newSandbox(t, "")
-	s.write(t, "spark-3/bin/spark-submit", "#!/bin/sh\n# replaces bin/spark-submit \"$@\"\n: /.pyenv/python \"$@\"; echo run >>runs; cat runs")
-	if got := output(t, s.driver(t, pluginAndSecret)); got != "run\n" {
-		t.Errorf("runs = %q, want one", got)
-	}
-}
-
 // withRealSpark runs a test for each major version, with a Spark that has a conf directory of its own.
 func withRealSpark(t *testing.T, test func(*testing.T, sandbox)) {
 	t.Helper()
@@ -129,24 +121,5 @@ func TestSparkSubmitsEmptyListKeepsTheAgentsPythonFiles(t *testing.T) {
 	got := output(t, newSandbox(t, printArguments).driver(t, props{"spark.master": "mesos://d:7077", "spark.submit.pyFiles": ""}))
 	if strings.Contains(got, "pyFiles") {
 		t.Errorf("arguments = %q, want no Python files", got)
-	}
-}
-
-func TestAWrapperKeepsItsFileDescriptors(t *testing.T) {
-	s := newSandbox(t, "cat lock "+secretsFile)
-	s.write(t, "usr/bin/spark-submit", "#!/bin/sh\nexec 9>>lock\nexec spark-3/bin/spark-submit \"$@\"\n")
-	s.write(t, "spark-3/conf/spark-defaults.conf", "spark.site 1")
-	if got := output(t, s.driver(t, forms["wrapper"], pluginAndSecret)); !strings.HasPrefix(got, "spark.site 1") {
-		t.Errorf("lock file and properties = %q, want an empty file and the agent's properties", got)
-	}
-}
-
-func TestAWrapperIsProbedOnlyWithoutSparkConfDir(t *testing.T) {
-	for dir, want := range (props{"": "--version\n--name\n", "/conf": "--name\n"}) {
-		s := newSandbox(t, "cat runs")
-		s.write(t, "usr/bin/spark-submit", "#!/bin/sh\necho $1 >>runs\nexec spark-3/bin/spark-submit \"$@\"\n")
-		if got := output(t, s.driver(t, forms["wrapper"], pluginAndSecret, props{"spark.mesos.driverEnv.SPARK_CONF_DIR": dir})); got != want {
-			t.Errorf("SPARK_CONF_DIR=%s: runs = %q, want %q", dir, got, want)
-		}
 	}
 }

@@ -107,15 +107,15 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	shown, hidden, expanded := b.properties()
 	words := append(b.options(f), confOptions(shown)...)
 	hasSecrets := len(hidden)+len(expanded) > 0
-	f.enter += b.readAgentConf(f, hasSecrets)
 	if hasSecrets {
-		f.enter += writeSecrets(f, b.defaultsFile(f), expanded)
+		f.enter += writeSecrets(f, b.beforeSecrets(f), expanded)
 		words = append(words, "--properties-file", f.file(secretsFile))
 	}
 	words = append(words, b.primaryResource(f))
 	if b.writesPlugin() {
 		f.enter += b.writePlugin(f)
 	}
+	f.enter += b.keepAgentConf(f, hasSecrets)
 	if supervisor != "" || b.writesPlugin() {
 		// With exec, no shell stays behind to die at SIGTERM, or to show the encoded plug-in in ps.
 		f.prefix += "exec " + supervisor

@@ -31,6 +31,7 @@
 // With DispatcherConf.KeepAgentSettings, the command appends the framework id to the agent's SPARK_SUBMIT_OPTS,
 // and --deploy-mode client and the id follow the master. Unless the submission lists jars, those in the agent's
 // spark-defaults.conf follow the plug-in. The empty list of Python files that spark-submit sends is omitted.
+// The command finds the agent's settings through BASH_ENV while spark-submit runs, so a wrapper runs only once.
 //
 // # Differences from Spark 3.5.1
 //

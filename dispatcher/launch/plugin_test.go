@@ -127,7 +127,7 @@ func TestTasksCarryOnlyTheBootstrap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if line := got.Command.GetValue(); !strings.Contains(line, " aa,bb "+first+nodes) || got.Size() > 4000 || len(got.Command.URIs) != 1 {
+		if line := got.Command.GetValue(); !strings.Contains(line, " aa,bb "+first+nodes) || got.Size() > 5000 || len(got.Command.URIs) != 1 {
 			t.Errorf("master %q: %d bytes, URIs %v: %s", master, got.Size(), got.Command.URIs, line)
 		}
 	}

@@ -31,8 +31,16 @@ func newSandbox(t *testing.T, script string) sandbox {
 	s.write(t, "usr/bin/spark-submit", "#!/bin/sh\nexec \"$MESOS_SANDBOX\"/spark-3/bin/spark-submit \"$@\"\n")
 	s.write(t, "spark-3/bin/spark-submit", `#!/usr/bin/env bash
 export SPARK_HOME=$MESOS_SANDBOX/spark-3 # instead of find-spark-home
-exec "$SPARK_HOME"/bin/spark-class "$@"`)
-	s.write(t, "spark-3/bin/spark-class", "#!/usr/bin/env bash\n"+script)
+exec "$SPARK_HOME"/bin/spark-class org.apache.spark.deploy.SparkSubmit "$@"`)
+	s.write(t, "spark-3/bin/spark-class", `#!/usr/bin/env bash
+load_spark_env() {
+  [ -z "$SPARK_ENV_LOADED" ] || return
+  export SPARK_ENV_LOADED=1 SPARK_CONF_DIR=${SPARK_CONF_DIR:-$SPARK_HOME/conf}
+  if [ -f "$SPARK_CONF_DIR/spark-env.sh" ]; then set -a; . "$SPARK_CONF_DIR/spark-env.sh" >&2; set +a; fi
+}
+load_spark_env
+shift # instead of org.apache.spark.launcher.Main
+`+script)
 	return s
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/spark/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -12,15 +13,16 @@ const (
 	// secretsVariable passes secret properties to the command. The prefix
 	// SPARK_ distinguishes it from a submitter's own variables.
 	secretsVariable = "SPARK_DISPATCHER_PROPERTIES"
-	secretsFile     = ".spark-dispatcher.properties"
+	secretsFile     = bootstrap.SecretsFile
 )
 
 // writeSecrets returns the command that writes the secret properties to a file
 // that only the driver's user can read. With --properties-file, spark-submit
 // ignores its spark-defaults.conf, so the content of that comes first; if both
-// set a key, the later line wins. expanded are properties whose value is a variable of the
-// driver's environment. A failure stops the launch.
-func writeSecrets(f sparkForm, defaults string, expanded []KV) string {
+// set a key, the later line wins. The command first prints the start of the file.
+// expanded are properties whose value is a variable of the driver's environment.
+// A failure stops the launch.
+func writeSecrets(f sparkForm, first string, expanded []KV) string {
 	// The empty line ends a last property that ends with a backslash.
 	lines := `printf '\n\n%s\n' "$` + secretsVariable + `"; `
 	for _, p := range expanded {
@@ -28,7 +30,7 @@ func writeSecrets(f sparkForm, defaults string, expanded []KV) string {
 		writeProperty(&key, p.Key, true)
 		lines += "printf %s= " + mesosutil.ShellWord(key.String()) + "; printf '%s\\n' " + variableWord(p.Value) + " | " + escapeProperty + "; "
 	}
-	return `(umask 077; { cat ` + defaults + ` 2>/dev/null; ` + lines + `} > ` + f.file(secretsFile) + `) && `
+	return `(umask 077; { ` + first + `; ` + lines + `} > ` + f.file(secretsFile) + `) && `
 }
 
 // escapeProperty escapes a value, of one or more lines, as writeProperty does.
