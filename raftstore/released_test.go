@@ -17,13 +17,15 @@ import (
 )
 
 // reopenStored starts the three nodes whose data is in dir.
-func reopenStored[S, C any](t *testing.T, dir, machine string, apply func(*S, C) (int, error)) (nodes []*raftstore.Replicated[S, C, int]) {
+func reopenStored[S, C any](
+	t *testing.T, dir string, cfg raftstore.Config, apply func(*S, C) (int, error),
+) (nodes []*raftstore.Replicated[S, C, int]) {
 	t.Helper()
-	network := &raftstore.MemNetwork{}
+	cfg.Transport, cfg.Logger = &raftstore.MemNetwork{}, slog.New(slog.DiscardHandler)
 	for _, id := range []string{"n1", "n2", "n3"} {
-		n, err := raftstore.Replicate(t.Context(), raftstore.Config{
-			NodeID: id, DataDir: filepath.Join(dir, id), AdvertiseAddr: id, Transport: network, MachineName: machine, Logger: slog.New(slog.DiscardHandler),
-		}, apply)
+		cfg.NodeID, cfg.AdvertiseAddr = id, id
+		cfg.DataDir = filepath.Join(dir, id)
+		n, err := raftstore.Replicate(t.Context(), cfg, apply)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,11 +35,11 @@ func reopenStored[S, C any](t *testing.T, dir, machine string, apply func(*S, C)
 	return nodes
 }
 
-// withNotes runs a test on the data of each release whose entries and snapshots have notes.
-func withNotes(t *testing.T, test func(t *testing.T, dir string)) {
-	for _, r := range released.Since("ef7ea87") {
+// withReleased runs a test on a copy of a folder, for each release whose data has it.
+func withReleased(t *testing.T, folder string, test func(t *testing.T, dir string)) {
+	for _, r := range released.With(t, folder) {
 		t.Run(r.Commit, func(t *testing.T) {
-			dir := released.Data(t, r.Commit)
+			dir := released.Folder(t, r.Commit, folder)
 			inVirtualTime(t, func(t *testing.T) { test(t, dir) })
 		})
 	}
@@ -49,8 +51,8 @@ func TestReleasedCountersKeepTheirSums(t *testing.T) {
 		Name string
 		N    int
 	}
-	withNotes(t, func(t *testing.T, dir string) {
-		for _, n := range reopenStored(t, filepath.Join(dir, "replicate"), "", func(c *counters, a add) (int, error) {
+	withReleased(t, "replicate", func(t *testing.T, dir string) {
+		for _, n := range reopenStored(t, dir, raftstore.Config{}, func(c *counters, a add) (int, error) {
 			if c.Sums == nil {
 				c.Sums = map[string]int{}
 			}
@@ -108,15 +110,14 @@ func (p *planner) apply(c plannerCommand) (int, error) {
 
 // The entries after n2's snapshot change jobs through either field, and postpone them past the end of summer time.
 func TestReleasedJobsKeepTheirPointersAndTimes(t *testing.T) {
-	withNotes(t, func(t *testing.T, dir string) {
-		dir = filepath.Join(dir, "replicate-jobs")
+	withReleased(t, "replicate-jobs", func(t *testing.T, dir string) {
 		state, err1 := os.ReadFile(filepath.Join(dir, "state.json"))
 		archive, err2 := os.ReadFile(filepath.Join(dir, "archive.snap"))
 		var want planner
 		if err := errors.Join(err1, err2, json.Unmarshal(state, &want)); err != nil {
 			t.Fatal(err)
 		}
-		nodes := reopenStored(t, dir, "jobs", (*planner).apply)
+		nodes := reopenStored(t, dir, raftstore.Config{MachineName: "jobs"}, (*planner).apply)
 		check := func(when string) {
 			t.Helper()
 			wanted, _ := json.Marshal(want)

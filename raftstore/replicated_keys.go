@@ -15,8 +15,8 @@ const maxKeyBytes = 256
 // request through any node. A repetition returns the first result or *CommandError. A key is 1 to 256 bytes of UTF-8.
 // All callers share the keys, so prefix them with the user if they come from several.
 //
-// A different command with the same key returns ErrInvalidKey. If an upgrade has changed the fields of the command
-// type in between, the two cannot be compared, and it counts as a repetition.
+// A different command with the same key returns ErrInvalidKey. If an upgrade has changed the command type, its name or
+// Config.Version in between, the two cannot be compared, and it counts as a repetition.
 //
 // A key is forgotten after Config.KeyRetention or Config.MaxKeys. If the keys' results exceed 64 MiB, a repetition of
 // the oldest ones returns ErrResultLost.

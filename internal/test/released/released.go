@@ -50,29 +50,17 @@ func Keeps(t TB, name string, today []string) {
 	}
 }
 
-// Data unpacks the data that the release at commit stored: the data directories n1, n2 and n3 of a stopped
-// cluster, and its backup, backup.snap. The cluster has drivers in every state, one running application and one
-// that has ended. The data from 0.1.0 also covers a shuffle service. Later releases have a directory for each log
-// store, and an encrypted one, n3. Release 0.3.0 adds schedules and limits, and three nodes of examples/machine in
-// replicate/. Release 0.4.0 adds resubmissions, backfills, and a state with shared pointers and times in replicate-jobs/.
-func Data(t TB, commit string) (dir string) {
-	t.Helper()
-	dir = t.TempDir()
-	if out, err := exec.Command("tar", "-xzf", testdata(t, commit+".tar.gz"), "-C", dir).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the data of %s: %v\n%s", commit, err, out)
-	}
-	return dir
-}
-
-// Build builds a program from the release at commit into dir, and returns its path.
-func Build(dir, commit, pkg string) (string, error) {
+// Build builds a program from the release at commit into dir, and returns its path. pkg may also be a Go file
+// from outside the release, followed by the program's other files.
+func Build(dir, commit, pkg string, files ...string) (string, error) {
 	source, path := filepath.Join(dir, "source"), filepath.Join(dir, filepath.Base(pkg)+"-"+commit)
 	if err := available(commit); err != nil {
 		return "", err
 	}
 	script := fmt.Sprintf(`set -e; mkdir -p %[1]q; cd "$(git rev-parse --show-toplevel)"; git archive %[2]s | tar -x -C %[1]q
-cd %[1]q; go build -ldflags='-s -w' -o %[3]q %[4]q`, source, commit, path, pkg)
-	if out, err := exec.Command("bash", "-c", script).CombinedOutput(); err != nil {
+cd %[1]q; go build -ldflags='-s -w' -o %[3]q "$@"`, source, commit, path)
+	args := append([]string{"-c", script, "build", pkg}, files...)
+	if out, err := exec.Command("bash", args...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", commit, err, out)
 	}
 	return path, os.RemoveAll(source)
