@@ -29,11 +29,45 @@ func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) 
 	if err := r.linearize(ctx); err != nil {
 		return 0, err
 	}
-	if err := r.applier.acquire(ctx); err != nil { // so that the state is not in the middle of an entry
+	return r.viewWithIndex(ctx, read)
+}
+
+// ReadStale calls read with whatever state this node has, and returns the log index of that state. It asks no other
+// node, so it works without a majority. The state has only committed commands, but may lack any number of
+// acknowledged ones. The rules of Read apply to read.
+//
+// A node doesn't store which entries of its log are committed. After a restart, it therefore has only its newest
+// snapshot until it hears from a leader, which may be less than it has shown before. Without a snapshot, it has the
+// initial state, and the index is 0.
+//
+// To judge the age of the state, see Status. If LastIndex is above the index, the log has entries that the state lacks.
+// LastContact is when the node last heard from a leader since it started. To know when the state last changed, let apply
+// store the time of each command; see Timed.
+//
+// Errors: ErrClosed, ErrRemoved, the ctx error.
+func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (index uint64, err error) {
+	if err := r.removal(); err != nil {
+		return 0, err
+	}
+	if r.node.Gate.Open.Err() != nil {
+		return 0, r.explain(ctx, ErrClosed)
+	}
+	serving, cancel := r.whileServing(ctx)
+	defer cancel()
+	index, err = r.viewWithIndex(serving, read)
+	return index, r.whyStopped(ctx, serving, err)
+}
+
+// viewWithIndex calls read with the state between two log entries, and returns the index of the earlier one.
+func (r *Replicated[S, C, R]) viewWithIndex(ctx context.Context, read func(*S)) (index uint64, err error) {
+	if err := r.applier.acquire(ctx); err != nil {
 		return 0, err
 	}
 	release := sync.OnceFunc(r.applier.release)
 	defer release()
+	if r.applier.whyHalted() != nil { // perhaps in the middle of an entry
+		return 0, r.explain(ctx, ErrClosed)
+	}
 	err = r.machine.View(ctx, func(state *S) {
 		index = r.AppliedIndex()
 		release()
@@ -45,7 +79,7 @@ func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) 
 // Wait returns when the state on this node fulfills a condition. It first calls fulfilled when the state contains
 // everything that was acknowledged before this node started, and every command that Do has completed on this node.
 // It calls it again after changes, but less often the more callers wait; for many watchers, use Watch.
-// The rules of Read apply to fulfilled too.
+// The rules of Read apply to fulfilled too. After a restart, Wait needs a majority once; ReadStale never does.
 //
 // Errors: ErrClosed, ErrRemoved, the ctx error.
 func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
