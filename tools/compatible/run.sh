@@ -9,8 +9,6 @@ tmp=$(mktemp -d) && trap 'rm -rf "$tmp"' EXIT
 
 # CommandVersion is meant to grow.
 quiet() { sed '/^Ignoring internal package/d; /^- .*fsm.CommandVersion: value changed/d'; }
-# apidiff reports the aliases in fsm as changes. Only those exact lines are dropped, and a program checks them instead.
-judged() { grep -vxFf "$here/misjudged.txt" || [ $? = 1 ]; }
 go build -modfile="$here/go.mod" -ldflags='-s -w' -o "$tmp/bin/" tool
 PATH=$tmp/bin:$PATH
 
@@ -18,7 +16,8 @@ mkdir "$tmp/old"
 git archive "$release" | tar -x -C "$tmp/old" || { echo "no commit $release: clone the repository with its history" >&2; exit 1; }
 module=$(go list -m)
 (cd "$tmp/old" && apidiff -m -w "$tmp/api" "$module") 2>&1 | quiet
-apidiff -m -incompatible "$tmp/api" "$module" 2>&1 | quiet | judged | tee "$tmp/changes"
+apidiff -m -incompatible "$tmp/api" "$module" 2>&1 | quiet | tee "$tmp/changes"
+# apidiff compares declarations. This program checks what callers of 0.4.0 can also depend on.
 cp "$here/testdata/lifecycles.go" "$tmp/"
 (cd "$tmp/old" && go run "$tmp/lifecycles.go") >"$tmp/printed"
 go run "$tmp/lifecycles.go" | diff -u "$tmp/printed" -

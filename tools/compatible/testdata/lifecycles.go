@@ -1,5 +1,5 @@
-// This program uses all of the lifecycle API of 0.4.0. It checks the declarations that
-// apidiff misjudges, and must compile and print the same with every later release.
+// This program uses all of the lifecycle API of 0.4.0. The names in fsm are now aliases for those in fsm/lifecycle, so a change
+// there reaches such programs too. It must compile and print the same with every later release.
 package main
 
 import (
