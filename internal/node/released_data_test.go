@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -29,20 +28,23 @@ func TestReleasedDataOpens(t *testing.T) {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			data := releasedData{r, t, released.Data(t, r.Commit)}
-			restored := data.restore()
+			restored := data.restore(data.file("backup.snap"))
 			want := inventory(t, restored)
-			if strings.Count(want, "application ") != 2 || strings.Count(want, "driver ") < 12 {
-				t.Errorf("got this backup, want 2 applications and at least 12 drivers:\n%s", want)
+			if strings.Count(want, "application ") < 2 || strings.Count(want, "driver ") < 12 {
+				t.Errorf("got this backup, want at least 2 applications and 12 drivers:\n%s", want)
 			}
-			data.checkDrivers(restored)
-			data.checkSettings(restored)
-			for i, n := range data.open() {
-				if got := inventory(t, n); got != want {
-					t.Errorf("n%d: got\n%s\nwant what the backup has:\n%s", i+1, got, want)
-				}
-				data.checkDrivers(n)
-				data.checkSettings(n)
+			data.checkLasting(restored)
+			for _, backup := range data.backupsWithFiles() {
+				n := data.restore(backup)
+				data.checkInventory(n, want)
+				data.checkLasting(n)
+				data.checkFileContents(n)
+			}
+			for _, n := range data.open() {
+				data.checkInventory(n, want)
+				data.checkLasting(n)
 				data.checkProgress(n)
+				data.checkFileContents(n)
 			}
 		})
 	}
@@ -55,12 +57,22 @@ type releasedData struct {
 	dir string
 }
 
+// releasedOperator is the name and the token of the operator who owns the uploaded files.
+const releasedOperator = "ops:first-token-0123456789"
+
+// asOperator returns the URL of a path, with the operator's credentials.
+func asOperator(n *node.Node, path string) string {
+	return strings.Replace(n.RESTURL(), "://", "://"+releasedOperator+"@", 1) + path
+}
+
 func (d releasedData) config() node.Config {
 	cfg, conf := single(d.t), map[string]string{}
 	for name, priority := range d.Queues {
 		conf["spark.mesos.dispatcher.queue."+name] = fmt.Sprint(priority)
 	}
 	cfg.Backends, cfg.Spark = true, sparkconf.New(conf)
+	cfg.REST.Auth.TokenFile = filepath.Join(d.t.TempDir(), "tokens")
+	must(d.t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte(releasedOperator+"\n"), 0o600))
 	if !d.Stopped.IsZero() {
 		since := time.Since(d.Stopped)
 		cfg.Tune = func(c *dispatcher.Config, _ *raftstore.Config) {
@@ -91,23 +103,31 @@ func (d releasedData) open() (nodes []*node.Node) {
 	return nodes
 }
 
-// restore starts a new node with the backup.
-func (d releasedData) restore() *node.Node {
-	backup, err := os.ReadFile(d.file("backup.snap"))
+// restore starts a new node with a backup.
+func (d releasedData) restore(path string) *node.Node {
+	backup, err := os.ReadFile(path)
 	must(d.t, err)
 	cfg := d.config()
 	cfg.EncryptionKeyFile = d.file("encryption-keys")
 	n := start(d.t, cfg)
 	wait.Until(d.t, "the backup to be restored", func() bool {
-		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodPost, n.RESTURL()+"/v1/cluster/restore", bytes.NewReader(backup))
-		must(d.t, err)
-		req.Close = true
-		resp, err := http.DefaultClient.Do(req)
-		must(d.t, err)
-		resp.Body.Close()
-		return resp.StatusCode == http.StatusOK
+		status, _ := do(d.t, http.MethodPost, asOperator(n, "/v1/cluster/restore"), string(backup))
+		return status == http.StatusOK
 	})
 	return n
+}
+
+// backupsWithFiles returns the paths of the manual backup with uploaded files, and of the automatic ones.
+func (d releasedData) backupsWithFiles() []string {
+	manual := d.file("backup-with-files.snap")
+	if manual == "" {
+		return nil
+	}
+	automatic, _ := filepath.Glob(filepath.Join(d.dir, "backups", "*.snap"))
+	if len(automatic) == 0 {
+		d.t.Error("the automatic backup is missing")
+	}
+	return append(automatic, manual)
 }
 
 // file returns the path of a file, or "" if this release has none.
@@ -130,67 +150,11 @@ func (d releasedData) recorded(name string, into any) bool {
 	return true
 }
 
-type object = map[string]any
-
-func (d releasedData) compare(what string, recorded, today any) {
-	d.t.Helper()
-	for _, change := range released.Changes(what, recorded, today) {
-		d.t.Error(change)
-	}
-}
-
-func (d releasedData) checkDrivers(n *node.Node) {
-	d.t.Helper()
-	var want object
-	if !d.recorded("drivers.json", &want) {
-		return
-	}
-	got := object{}
-	for _, driver := range answer[struct{ Drivers []object }](d.t, n, "/v1/drivers?limit=1000").Drivers {
-		driver["attempts"] = driver["attemptCount"]
-		got[driver["id"].(string)] = driver
-	}
-	d.compare("drivers", want, got)
-	if len(got) != len(want) {
-		d.t.Errorf("got %d drivers, want %d", len(got), len(want))
-	}
-}
-
-// checkSettings compares the limits and the definitions of schedules.
-func (d releasedData) checkSettings(n *node.Node) {
-	d.t.Helper()
-	var shown struct {
-		Quotas []api.Quota                  `json:"user list"`
-		Export struct{ Schedules []object } `json:"schedule export"`
-	}
-	if !d.recorded("shown.json", &shown) {
-		return
-	}
-	want := slices.DeleteFunc(shown.Quotas, func(q api.Quota) bool { return q == api.Quota{User: q.User} }) // users without limits
-	if got := answer[struct{ Quotas []api.Quota }](d.t, n, "/v1/quotas").Quotas; !slices.Equal(got, want) {
-		d.t.Errorf("got the limits\n%+v\nwant\n%+v", got, want)
-	}
-	for _, s := range shown.Export.Schedules {
-		path := fmt.Sprint("/v1/schedules/", s["name"])
-		d.compare(path, object{"cron": s["cron"], "timezone": s["timezone"], "properties": s["sparkProperties"]}, answer[any](d.t, n, path))
-	}
-}
-
-// checkProgress compares queues, and the runs and backfills of schedules, which a restore would stop.
-func (d releasedData) checkProgress(n *node.Node) {
-	d.t.Helper()
-	var shown object
-	if d.recorded("shown.json", &shown) {
-		d.compare("schedules", shown["schedule list"], answer[object](d.t, n, "/v1/schedules")["schedules"])
-		d.compare("queues", shown["queue list"], answer[object](d.t, n, "/v1/queues")["queues"])
-	}
-}
-
 // answer waits for a linearizable answer, and decodes it.
 func answer[T any](t *testing.T, n *node.Node, path string) (value T) {
 	t.Helper()
 	wait.Until(t, "an answer to "+path, func() bool {
-		status, body := get(t, n.RESTURL()+path)
+		status, body := get(t, asOperator(n, path))
 		if status >= http.StatusInternalServerError {
 			return false
 		}
