@@ -16,11 +16,78 @@ import (
 )
 
 func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
-	old, current := buildCounters(t)
+	source, err := filepath.Abs("testdata/library")
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := func(commit string, moreFiles ...string) string {
+		return fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), commit, source+"/main.go", moreFiles...) })
+	}
+	withoutTimers := build("ef7ea87")
+	last := build(released.Last.Commit, source+"/editions.go")
+	current := filepath.Join(t.TempDir(), "current")
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", current, source).CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", source, err, out)
+	}
+	t.Run("0.4.0", func(t *testing.T) { mixWithoutTimers(t, withoutTimers, current) })
+	t.Run("the last release", func(t *testing.T) { mixWithTimers(t, last, current) })
+}
+
+// mixWithTimers upgrades and rolls back a cluster whose releases both have timers and keys.
+func mixWithTimers(t *testing.T, old, current string) {
+	t.Parallel()
 	for _, edition := range []string{"plain", "background"} {
 		t.Run("upgrade and rollback of "+edition, func(t *testing.T) {
 			t.Parallel()
-			c := startCounters(t, old, 1)
+			c := startCounters(t, old, 1, edition)
+			c.roll(current, 1, edition, 0, 1, 2)
+			c.roll(old, 1, edition, 0, 1, 2)
+		})
+	}
+	t.Run("timers and keys", func(t *testing.T) {
+		t.Parallel()
+		c := startCounters(t, old, 2, "timers")
+		results := map[string]int{} // of each command with a key
+		// useBoth uses a new key and a timer through a node, and repeats all keys through every node.
+		useBoth := func(i int) {
+			key := fmt.Sprint("key ", len(results))
+			c.sum++
+			results[key] = c.sum
+			c.until(i, key, c.sum)
+			c.want(i, "timer", c.sum)
+			c.sum++
+			c.until(i, "read", c.sum)
+			for j := range c.nodes {
+				for key, result := range results {
+					c.until(j, key, result)
+				}
+				c.until(j, "misuse key 0", true)
+			}
+			c.count()
+		}
+		useBoth(0)
+		for _, program := range []string{current, old} {
+			c.want(0, "later", c.sum)
+			for i := range c.nodes {
+				c.roll(program, 2, "timers", i)
+				useBoth(i)
+			}
+			for i := range c.nodes {
+				c.want(i, "pending", true)
+			}
+			c.want(0, "cancel", c.sum)
+			c.want(1, "pending", false)
+		}
+	})
+}
+
+// mixWithoutTimers upgrades from the last release that had neither timers nor keys.
+func mixWithoutTimers(t *testing.T, old, current string) {
+	t.Parallel()
+	for _, edition := range []string{"plain", "background"} {
+		t.Run("upgrade and rollback of "+edition, func(t *testing.T) {
+			t.Parallel()
+			c := startCounters(t, old, 1, "plain")
 			c.roll(current, 1, edition, 0, 1, 2)
 			c.roll(old, 1, "plain", 0, 1, 2)
 		})
@@ -28,7 +95,7 @@ func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
 	for name, from := range map[string]int{"a higher version": 1, "the same version": 2} {
 		t.Run("timers and keys with "+name, func(t *testing.T) {
 			t.Parallel()
-			c := startCounters(t, old, from)
+			c := startCounters(t, old, from, "plain")
 			c.roll(current, 2, "timers", 0, 1)
 			c.until(0, "lead", true)
 			for verb, want := range map[string]string{"key": "keys", "timer": "before all members"} {
@@ -50,22 +117,7 @@ func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
 	}
 }
 
-// buildCounters builds testdata/library with 0.4.0, the last release without timers and keys, and with this tree.
-func buildCounters(t *testing.T) (old, current string) {
-	t.Helper()
-	source, err := filepath.Abs("testdata/library")
-	if err != nil {
-		t.Fatal(err)
-	}
-	old = fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), "ef7ea87", source+"/main.go") })
-	current = filepath.Join(t.TempDir(), "current")
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", current, source).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", source, err, out)
-	}
-	return old, current
-}
-
-// counters is a cluster of such programs.
+// counters is a cluster of the program in testdata/library.
 type counters struct {
 	t          *testing.T
 	dir, peers string
@@ -80,7 +132,7 @@ type counter struct {
 	kill func()
 }
 
-func startCounters(t *testing.T, program string, version int) *counters {
+func startCounters(t *testing.T, program string, version int, edition string) *counters {
 	t.Helper()
 	c := &counters{t: t, dir: t.TempDir(), peers: port.Addr(t) + "," + port.Addr(t) + "," + port.Addr(t)}
 	t.Cleanup(func() {
@@ -89,7 +141,7 @@ func startCounters(t *testing.T, program string, version int) *counters {
 		}
 	})
 	for i := range c.nodes {
-		c.start(i, program, version, "plain")
+		c.start(i, program, version, edition)
 	}
 	c.count()
 	return c

@@ -1,8 +1,14 @@
 package main
 
-import "github.com/ha-dispatcher/ha-dispatcher/raftstore"
+import (
+	"errors"
+	"strings"
+	"time"
 
-// These editions need the current library.
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// These editions need the library of 0.5.0 or later.
 func init() {
 	editions["background"] = func(cfg raftstore.Config) {
 		cfg.BackgroundSnapshots = true
@@ -25,16 +31,30 @@ type timedCounter struct {
 }
 
 func (s *timedCounter) apply(c command) (int, error) {
-	if c.Verb == "timer" {
+	switch c.Verb {
+	case "timer":
 		s.Timers.Set("add", c.Now, command{Verb: "add"})
+	case "later":
+		s.Timers.Set("later", c.Now.Add(time.Hour), command{Verb: "add"})
+	case "cancel":
+		s.Timers.Cancel("later")
 	}
 	return s.Counter.apply(c)
 }
 
 func answerMore[S any](node *raftstore.Replicated[S, command, int], verb string) (any, error) {
-	switch verb {
-	case "key":
-		return node.DoWithKey(ctx, "key", command{Verb: "add"})
+	switch word, _, _ := strings.Cut(verb, " "); word {
+	case "key": // the whole line is the key
+		return node.DoWithKey(ctx, verb, command{Verb: "add"})
+	case "misuse": // sends another command with the key that follows
+		_, err := node.DoWithKey(ctx, strings.TrimPrefix(verb, "misuse "), command{Verb: "cancel"})
+		return errors.Is(err, raftstore.ErrInvalidKey), nil
+	case "pending":
+		var pending bool
+		err := node.Read(ctx, func(s *S) {
+			any(s).(*timedCounter).Timers.Each(func(name string, _ time.Time, _ command) { pending = pending || name == "later" })
+		})
+		return pending, err
 	case "add": // takes the result from Watch
 		index, err := node.ReadWithIndex(ctx, func(*S) {})
 		if err == nil {
