@@ -124,8 +124,9 @@ func TestPortableSnapshotsLoseNothing(t *testing.T) {
 func TestRealReleasedCommandLinesReadEveryArchive(t *testing.T) {
 	dir := t.TempDir()
 	var programs []string
-	for _, commit := range []string{"87dd0c1", "ef7ea87"} {
-		programs = append(programs, realfixture.Require(t, func() (string, error) { return released.Build(dir, commit, "./cmd/ha-dispatcher") }))
+	for _, r := range released.Since("87dd0c1") {
+		build := func() (string, error) { return released.Build(dir, r.Commit, "./cmd/ha-dispatcher") }
+		programs = append(programs, realfixture.Require(t, build))
 	}
 	file := filepath.Join(dir, "backup")
 	richStates(t, *modelCases/4, func(name string, s *State) {
