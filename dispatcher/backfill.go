@@ -29,6 +29,19 @@ func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times 
 	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), IgnorePause: true}, req, times...)
 }
 
+// BackfillPeriod is RunSchedule for all times that the current expression has in a period. Their runs get the variables
+// of that expression and zone, even if they ran before, so that they cover the period without a gap. Until every
+// member has command set 9, such times keep their variables instead.
+func (s *Service) BackfillPeriod(ctx context.Context, name string, times []time.Time, ignorePause bool, req Request) (string, error) {
+	if ignorePause {
+		if err := s.requireCommandSet(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
+			return "", err
+		}
+	}
+	body := &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), Period: true, IgnorePause: ignorePause}
+	return s.requestRuns(ctx, body, req, times...)
+}
+
 // BackfillMissing is RunSchedule for those of the times that are still failed, killed, skipped, missed or paused.
 func (s *Service) BackfillMissing(ctx context.Context, name string, times []time.Time, ignorePause bool, req Request) (id string, err error) {
 	if err := s.requireCommandSet(ctx, commandset.OutcomesSince, "a backfill of missing times"); err != nil {

@@ -2544,6 +2544,8 @@ components:
       description: >-
         `from` and `to` are required unless `failed` is set, and both are included. Each is a time in RFC 3339 format, or a date, which
         means that whole day in the schedule's time zone. If `to` is a date and the period has begun, it ends now at the latest.
+        The runs of a period get their variables from the current expression and zone. With `failed`, `missing`, or one exact time as
+        both `from` and `to`, times that ran before keep their variables.
       properties:
         from: {type: string}
         to: {type: string}

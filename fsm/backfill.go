@@ -22,6 +22,8 @@ type Backfill struct {
 	FailedMs []int64
 	// IgnorePause means that one of its requests has asked for it to run while the schedule is paused.
 	IgnorePause bool `json:",omitempty"`
+	// Rules has those of WaitingMs that had another expression or zone before a backfill of a period asked for them.
+	Rules []BackfillRule `json:",omitempty"`
 }
 
 // HoldsBackfill reports whether a pause keeps the runs of the schedule's backfill from starting.
@@ -111,6 +113,9 @@ func (t *txn) backfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	b.User, b.Total = Clip(c.User, maxName), b.Total+uint32(len(times))
 	b.WaitingMs, b.FailedMs = slices.Concat(b.WaitingMs, times), without(b.FailedMs, times...)
 	b.IgnorePause = b.IgnorePause || c.IgnorePause && t.set >= commandset.IgnorePauseSince
+	if c.Period && t.set >= commandset.PeriodBackfillSince {
+		b.useRule(s.rule(), times, t.records.outcomes(s, t.timeMs))
+	}
 	next := *s
 	next.Backfill = &b
 	next.setUncertain(without(s.uncertain(), times...))
@@ -139,9 +144,7 @@ func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 	next.WaitingMs = nil // earlier releases have put their backfills there
 	switch {
 	case s.Backfill.InProgress():
-		b := *s.Backfill
-		b.Cancelled, b.WaitingMs = b.Cancelled+uint32(len(b.WaitingMs)), nil
-		next.Backfill = &b
+		next.Backfill = s.Backfill.withoutWaiting()
 		t.record(&next, func(r *outcome.Record) { r.Withdraw(without(s.PendingMs(), next.PendingMs()...)) })
 	case len(s.WaitingMs) > 0:
 	case s.Backfill != nil && len(s.Backfill.FailedMs) > 0:
@@ -189,7 +192,7 @@ func backfillToPB(b *Backfill) *fsmpb.Backfill {
 	}
 	return &fsmpb.Backfill{
 		User: b.User, Total: b.Total, Succeeded: b.Succeeded, Failed: b.Failed, Cancelled: b.Cancelled, WaitingMs: b.WaitingMs, FailedMs: b.FailedMs,
-		IgnorePause: b.IgnorePause,
+		IgnorePause: b.IgnorePause, Rules: backfillRulesToPB(b.Rules),
 	}
 }
 
@@ -199,6 +202,6 @@ func backfillFromPB(p *fsmpb.Backfill) *Backfill {
 	}
 	return &Backfill{
 		User: p.User, Total: p.Total, Succeeded: p.Succeeded, Failed: p.Failed, Cancelled: p.Cancelled, WaitingMs: p.WaitingMs, FailedMs: p.FailedMs,
-		IgnorePause: p.IgnorePause,
+		IgnorePause: p.IgnorePause, Rules: backfillRulesFromPB(p.Rules),
 	}
 }

@@ -174,7 +174,10 @@ func (c *workload) schedule(v *View) (Number, proto.Message) {
 	case n < 15 && c.set() >= commandset.ScheduleRunsSince:
 		first := int64(1+c.pick("first", 4)) * minuteMs
 		times := []int64{first, first + minuteMs, first + 2*minuteMs}
-		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, Kind: string(RunBackfill), TimesMs: times[:1+c.pick("times", 3)], IgnorePause: c.oneIn(5)}
+		times = times[:1+c.pick("times", 3)]
+		return NumberRunSchedule, &fsmpb.RunSchedule{
+			Name: name, Kind: string(RunBackfill), TimesMs: times, IgnorePause: c.oneIn(5), Period: len(times) > 1,
+		}
 	case n < 16:
 		first := int64(c.count) * 2
 		return NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{first, first + 1}[:1+c.pick("times", 2)]}

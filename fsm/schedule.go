@@ -180,9 +180,7 @@ func (s *Schedule) dropFirstWaiting() {
 	case len(s.WaitingMs) > 0:
 		s.WaitingMs = s.WaitingMs[1:]
 	default:
-		b := *s.Backfill
-		b.WaitingMs = b.WaitingMs[1:]
-		s.Backfill = &b
+		s.Backfill = s.Backfill.withoutFirst()
 	}
 }
 

@@ -21,16 +21,15 @@ func (s *State) markSchedulesRestored() {
 	for _, old := range v.allSchedules() {
 		next, pending := *old, old.PendingMs()
 		next.Restored, next.Blocked = true, false
-		if b := old.Backfill; b != nil {
-			stopped := *b
-			stopped.Cancelled, stopped.WaitingMs = b.Cancelled+uint32(len(b.WaitingMs)), nil
-			next.Backfill = &stopped
+		if old.Backfill != nil {
+			next.Backfill = old.Backfill.withoutWaiting()
 		}
 		next.setUncertain(latestOf(old.uncertain(), pending...))
 		next.QueuedMs, next.WaitingMs, next.DelayedMs = 0, nil, nil
 		t.record(&next, func(r *outcome.Record) {
 			for _, ms := range pending {
 				r.MarkUncertain(ms, outcome.Rule{})
+				old.Backfill.recordRule(r, ms)
 			}
 			r.SplitPause(max(madeMs, old.ChangedMs), outcome.Uncertain) // it may have been resumed since
 		})

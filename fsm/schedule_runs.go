@@ -140,6 +140,7 @@ func (t *txn) startRuns(name string) (first string) {
 		case Code(r.Code) == CodeForbidden && kind == RunBackfill:
 			next.Backfill = next.Backfill.refused(ms)
 			t.record(&next, func(r *outcome.Record) {
+				s.Backfill.recordRule(r, ms)
 				e := r.Put(ms, outcome.Rule{})
 				e.Outcome, e.Flags = cmp.Or(e.Outcome, outcome.Failed), e.Flags|outcome.BackfillFailed
 			})
@@ -184,6 +185,9 @@ func (t *txn) runOf(s *Schedule, ms int64, kind RunKind) Run {
 	run := Run{Schedule: s.Name, TimeMs: ms, Kind: kind}
 	if t.set >= commandset.ScheduleRunsSince {
 		rule := cmp.Or(outcome.Decode(s.Outcomes).Rule(ms), s.rule())
+		if requested, found := s.Backfill.ruleFor(ms); found && kind == RunBackfill {
+			rule = requested
+		}
 		run.Cron, run.Timezone = rule.Cron, rule.Timezone
 	}
 	return run
@@ -258,7 +262,12 @@ func (t *txn) runEnded(d *Driver) {
 		t.countOutcome(&next, d)
 		next.Backfill = next.Backfill.after(d)
 	}
-	t.record(&next, func(r *outcome.Record) { recordEnd(r, s, d) })
+	t.record(&next, func(r *outcome.Record) {
+		recordEnd(r, s, d)
+		if t.set >= commandset.PeriodBackfillSince && replacesRule(d) {
+			r.SetRule(d.Run.TimeMs, d.Run.rule())
+		}
+	})
 	t.setSchedule(&next)
 	t.forgetRuns(s.Name)
 	t.startRuns(s.Name)

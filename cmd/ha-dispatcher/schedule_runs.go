@@ -97,7 +97,10 @@ Regular runs go first, and 'schedule pause' holds the backfill unless you add --
 its progress.
 
 A date means that whole day in the schedule's time zone. If --to is a date and the period has begun, times that have
-not come yet are left to their regular runs. A time without an offset is in your local time zone.`
+not come yet are left to their regular runs. A time without an offset is in your local time zone.
+
+The runs of a period get their variables from the current expression and zone, even for times that ran before. With
+--failed, --missing, or one exact time as both --from and --to, they keep the variables that they had.`
 	c.Example = `  ha-dispatcher schedule backfill nightly --from 2026-11-01 --to 2026-11-05 --dry-run
   ha-dispatcher schedule backfill nightly --from 2026-11-01 --to 2026-11-30 --missing
   ha-dispatcher schedule backfill nightly --failed

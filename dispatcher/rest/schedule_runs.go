@@ -109,11 +109,12 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	if !ok {
 		return
 	}
-	out, err := x.backfillTimes(schedules, v, s, c)
+	selected, err := x.backfillTimes(schedules, v, s, c)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
+	out := selected.ScheduledRuns
 	times := out.Times
 	timesMs := make([]int64, len(times))
 	for i, t := range times {
@@ -126,12 +127,15 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	}
 	missing, noMissing := x.s.service.missingBackfiller.get()
 	paused, noPaused := x.s.service.pausedBackfiller.get()
+	periods, noPeriods := x.s.service.periodBackfiller.get()
 	switch ctx := x.r.Context(); {
 	case c.Missing && noMissing != nil:
 		x.fail(noMissing)
 		return
 	case c.Missing:
 		out.DriverID, err = missing.BackfillMissing(ctx, s.Name, times, c.IgnorePause, r)
+	case selected.period && noPeriods == nil:
+		out.DriverID, err = periods.BackfillPeriod(ctx, s.Name, times, c.IgnorePause, r)
 	case c.IgnorePause && noPaused != nil:
 		x.fail(noPaused)
 		return
@@ -147,8 +151,14 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	x.replyJSONStatus(http.StatusCreated, out)
 }
 
+// backfillSelection is what a request for a backfill selects.
+type backfillSelection struct {
+	api.ScheduledRuns
+	period bool // the times are all that the current expression has in a period, as opposed to repeats of earlier runs
+}
+
 // backfillTimes returns the times that a request selects. Only a request for failed or missing times can select none.
-func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedule, c *backfillRequest) (out api.ScheduledRuns, err error) {
+func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedule, c *backfillRequest) (out backfillSelection, err error) {
 	zone, err := zoneOf(s)
 	if err != nil && (c.From.Date || c.To.Date) {
 		return out, err
@@ -173,9 +183,10 @@ func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedu
 		}
 		return out, nil
 	case c.Missing:
-		out, err = missingTimes(v, s, from, to)
+		out.ScheduledRuns, err = missingTimes(v, s, from, to)
 	default:
 		out.Times, err = schedules.ScheduleTimes(x.r.Context(), s.Name, from.Add(-time.Nanosecond), to, fsm.MaxRuns+1)
+		out.period = len(out.Times) > 0 && to.After(from)
 		if len(out.Times) == 0 { // the request can only mean times of an earlier expression
 			out.Times = query.RepeatableTimes(s, from, to, zone)
 		}

@@ -34,6 +34,7 @@ type service struct {
 	runController     optional[runController]
 	pausedBackfiller  optional[pausedBackfiller]
 	missingBackfiller optional[missingBackfiller]
+	periodBackfiller  optional[periodBackfiller]
 }
 
 func newService(d Dispatcher) *service {
@@ -57,6 +58,7 @@ func newService(d Dispatcher) *service {
 		runController:     orUnsupported[runController](d, "This node cannot cancel backfills."),
 		pausedBackfiller:  orUnsupported[pausedBackfiller](d, "This node cannot ignore a pause; resume the schedule instead."),
 		missingBackfiller: orUnsupported[missingBackfiller](d, "This node cannot run only the missing times; backfill their periods instead."),
+		periodBackfiller:  orUnsupported[periodBackfiller](d, "This node cannot tell a period from single times."),
 	}
 }
 
@@ -94,6 +96,9 @@ type (
 	missingBackfiller interface {
 		BackfillMissing(ctx context.Context, name string, times []time.Time, ignorePause bool, r dispatcher.Request) (id string, err error)
 	}
+	periodBackfiller interface {
+		BackfillPeriod(ctx context.Context, name string, times []time.Time, ignorePause bool, r dispatcher.Request) (id string, err error)
+	}
 	pausedBackfiller interface {
 		BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (id string, err error)
 	}
@@ -109,6 +114,7 @@ var (
 	_ runController     = (*dispatcher.Service)(nil)
 	_ pausedBackfiller  = (*dispatcher.Service)(nil)
 	_ missingBackfiller = (*dispatcher.Service)(nil)
+	_ periodBackfiller  = (*dispatcher.Service)(nil)
 )
 
 // optional is an interface that the Dispatcher may lack.

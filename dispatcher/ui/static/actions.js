@@ -136,6 +136,14 @@
         (said) => asked === latest && offer(said), (error) => asked === latest && fail(error)), 200);
     }
 
+    // previewed returns a period without the times that have fallen due since the preview. A period must not shrink
+    // to one exact time, because that would keep the variables of an earlier expression.
+    function previewed(times) {
+      const exact = latest.from?.includes(":") && Date.parse(latest.from) === Date.parse(latest.to);
+      if (failed || latest.missing || exact || times.length > 1) return { from: times[0], to: times.at(-1) };
+      return { from: times[0], to: new Date(Date.parse(times[0]) + 1).toISOString() };
+    }
+
     function offer({ times = [], uncertain = [], unknown = [], alreadyRequested = 0, olderFailures }) {
       const runs = times.length - alreadyRequested, leftOut = uncertain.length + unknown.length;
       status.textContent = [
@@ -153,7 +161,7 @@
       go.onclick = async () => {
         go.disabled = fields.disabled = true;
         try {
-          await send(schedule.backfill, { ...latest, from: times[0], to: times.at(-1) }); // not what has fallen due since the preview
+          await send(schedule.backfill, { ...latest, ...previewed(times) });
           update();
           if (go.isConnected) dialog.close();
         } catch (error) {

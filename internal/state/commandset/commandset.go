@@ -87,3 +87,9 @@ const (
 	// QueueAccessSince: a queue can be restricted to some users, and an application in client mode can name a queue.
 	QueueAccessSince = 8
 )
+
+// Release 0.6.0.
+const (
+	// PeriodBackfillSince: a backfill of a period uses the current expression and zone, even for times that ran before.
+	PeriodBackfillSince = 9
+)

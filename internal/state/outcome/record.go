@@ -107,6 +107,11 @@ func (r *Record) Put(ms int64, rule Rule) *Time {
 	return t
 }
 
+// SetRule replaces the rule of a time, because it has been repeated with another one.
+func (r *Record) SetRule(ms int64, rule Rule) {
+	r.Put(ms, rule).rule = int32(intern(&r.rules, rule))
+}
+
 // Withdraw removes the entries of those of the sorted times that have no outcome, because they will not run after all.
 func (r *Record) Withdraw(times []int64) {
 	r.Times = slices.DeleteFunc(r.Times, func(t Time) bool {
