@@ -152,7 +152,10 @@ paths:
       - {name: user, in: query, description: Filter by the user who submitted the driver., schema: {type: string}}
       - name: label
         in: query
-        description: Filter by the labels of the driver's task, each given as `key:value` or just `key`. For several labels, repeat the parameter or separate them with commas. A driver must have all of them.
+        description: >-
+          Filter by the labels of the driver's task, each given as `key:value` or just `key`. For several labels, repeat the parameter or
+          separate them with commas. A driver must have all of them. A label that is redacted matches its real text only if the caller
+          may kill the driver.
         schema: {type: array, items: {type: string}}
         style: form
         explode: true

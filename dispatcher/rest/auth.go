@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 )
 
@@ -87,7 +88,7 @@ type caller struct {
 func (a *authenticator) check(x *exchange) *failure {
 	nets := a.cfg.Auth
 	var source netip.Addr
-	if len(nets.AllowedNetworks)+len(nets.TrustedNetworks) > 0 {
+	if len(nets.AllowedNetworks) > 0 {
 		source = sourceOf(x.r.RemoteAddr)
 	}
 	if len(nets.AllowedNetworks) > 0 && !within(source, nets.AllowedNetworks) {
@@ -123,11 +124,24 @@ func (a *authenticator) check(x *exchange) *failure {
 			status: http.StatusForbidden, outcome: notExecuted,
 			message: fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", needed, x.user, x.role),
 		}
-	case x.route.spark && x.r.Header.Get("Authorization") == "" && within(source, nets.TrustedNetworks):
+	case x.route.spark && x.trusted():
 		x.role, x.auth = fsm.RoleSubmit, "network"
 		return nil
 	}
 	return x.unauthorized()
+}
+
+// trusted reports whether the client may submit and kill drivers because of its network, without credentials.
+func (x *exchange) trusted() bool {
+	return x.r.Header.Get("Authorization") == "" && within(sourceOf(x.r.RemoteAddr), x.s.auth.cfg.Auth.TrustedNetworks)
+}
+
+// searcher returns the caller of a read, with the role in which they could kill a driver.
+func (x *exchange) searcher() query.Caller {
+	if x.role == "" && x.trusted() {
+		return query.Caller{Role: fsm.RoleSubmit}
+	}
+	return query.Caller{User: x.user, Role: x.role}
 }
 
 // requireLogin refuses a client that was let in only because reads need no credentials.

@@ -37,7 +37,7 @@ func (x *exchange) listDrivers() {
 	if q.Stuck != nil {
 		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil)}
 	}
-	q.Redactor = x.redactor()
+	q.Redactor, q.Caller = x.redactor(), x.searcher()
 	list := x.driverList(v, q.Page(v))
 	if q.Why {
 		x.explain(list.Drivers)

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/apps"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sse"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
 
 // Server handles HTTP requests for one node. It has no state about drivers: it
@@ -207,7 +208,7 @@ func (s *Server) GuardReads(next http.Handler) http.Handler {
 		f := x.admit()
 		if f == nil {
 			defer x.releaseSlot()
-			next.ServeHTTP(x.w, x.r)
+			next.ServeHTTP(x.w, x.r.WithContext(query.WithCaller(x.r.Context(), x.searcher())))
 		}
 		return f
 	})

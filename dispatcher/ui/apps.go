@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
@@ -45,7 +46,7 @@ func (v *pageRequest) apps() (any, error) {
 	all := v.cfg.Applications.Apps(v.view).Applications
 	text := strings.ToLower(strings.TrimSpace(body.Query))
 	all = slices.DeleteFunc(all, func(a api.AppStatus) bool {
-		return !strings.Contains(strings.ToLower(a.ID+"\n"+a.Name+"\n"+a.User+"\n"+a.RegisteredBy), text)
+		return !strings.Contains(strings.ToLower(v.searchedText(&a)), text)
 	})
 	slices.Reverse(all) // latest first
 	slices.SortStableFunc(all, func(a, b api.AppStatus) int { return urgency(&a) - urgency(&b) })
@@ -65,6 +66,15 @@ func (v *pageRequest) apps() (any, error) {
 		body.Lines.Rows = append(body.Lines.Rows, r)
 	}
 	return body, nil
+}
+
+// searchedText returns the text in which a search looks for an application.
+func (v *pageRequest) searchedText(a *api.AppStatus) string {
+	texts := []string{a.ID, a.Name, a.User, a.RegisteredBy}
+	if stored, found := v.view.App(a.ID); found && v.caller().MayChangeApp(stored) {
+		texts = append(texts, query.Text(stored.Name), query.Text(stored.RegisteredBy))
+	}
+	return strings.Join(texts, "\n")
 }
 
 // urgency returns a sort key: applications that want executors but have none come first, and finished ones last.

@@ -76,6 +76,7 @@ func (v *pageRequest) drivers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	q.Caller = v.caller()
 	v.search = q.Text
 	if q.Stuck != nil {
 		*q.Stuck = v.now()

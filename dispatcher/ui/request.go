@@ -136,6 +136,16 @@ func (v *pageRequest) read() (err error) {
 	return nil
 }
 
+// caller returns who has asked for the page. Without actions, the pages may be open to visitors who cannot reach
+// the REST port, so only credentials show that they may change something.
+func (v *pageRequest) caller() query.Caller {
+	c := query.CallerOf(v.r.Context())
+	if c.User == "" && !v.cfg.Actions {
+		return query.Caller{}
+	}
+	return c
+}
+
 func (v *pageRequest) explain(err error) *problem {
 	var p *problem
 	switch {

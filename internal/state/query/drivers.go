@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 )
 
 // Drivers selects the drivers to list. Zero values do not filter.
@@ -19,7 +21,8 @@ type Drivers struct {
 	Queue, Name   string
 	User          string
 	Labels        []string // all must match; each is key:value, or just a key
-	Redactor      Redactor // labels match as they are shown, so that a filter cannot confirm a secret
+	Redactor      Redactor // as for Summary, so that filters match what is shown
+	Caller        Caller   // in drivers that they may change, filters also match what is redacted
 	Cause         string   // see Cause
 	Text          string   // substring of the ID, name, main class or user; case-insensitive
 	SinceMs       int64    // submitted at this time or later
@@ -28,6 +31,8 @@ type Drivers struct {
 	Limit         int      // maximum number of drivers on a page; at least 1
 	Why           bool     // also explain what queued drivers are waiting for
 	Stuck         *Now     // if set, only drivers that are stuck at that time
+
+	givenCause string // before Alike, which would disguise a secret that has digits
 }
 
 // ParseDrivers parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
@@ -36,6 +41,7 @@ func ParseDrivers(v url.Values) (Drivers, error) {
 	q := Drivers{
 		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: Alike(v.Get("cause")), Text: strings.TrimSpace(v.Get("q")), Limit: 100,
 	}
+	q.givenCause = v.Get("cause")
 	for _, list := range v["label"] {
 		q.Labels = append(q.Labels, splitLabels(list)...)
 	}
@@ -240,10 +246,34 @@ func (q Drivers) Matches(v *fsm.View, d *fsm.Driver) bool {
 		q.UntilMs != 0 && d.SubmittedMs >= q.UntilMs:
 		return false
 	}
-	if q.Stuck != nil && !q.Stuck.stuck(v, d) || !labelled(d, q.Labels, q.Redactor) || q.Cause != "" && q.Cause != Cause(d) {
+	if q.Stuck != nil && !q.Stuck.stuck(v, d) || !q.matchesLabels(d) || !q.matchesCause(d) {
 		return false
 	}
-	return q.Text == "" || q.in(d.ID) || q.in(d.Name) || q.in(d.MainClass) || q.in(d.User)
+	return q.Text == "" || q.in(d.ID) || q.in(d.Name) || q.inMainClass(d) || q.in(d.User)
+}
+
+// matchesCause reports whether a driver has failed for the wanted reason. Messages are redacted before they are stored,
+// so a real cause is compared by redacting it in the same way.
+func (q Drivers) matchesCause(d *fsm.Driver) bool {
+	if q.Cause == "" {
+		return true
+	}
+	cause := Cause(d)
+	if cause == q.Cause {
+		return true
+	}
+	if !strings.Contains(cause, sparkconf.RedactedText) || !q.Caller.MayChange(d) {
+		return false
+	}
+	return cause == Alike(q.Redactor.text(d.Spec, cmp.Or(q.givenCause, q.Cause)))
+}
+
+// inMainClass reports whether a driver's main class has the wanted text. Only its submission has the real one.
+func (q Drivers) inMainClass(d *fsm.Driver) bool {
+	if q.in(d.MainClass) {
+		return true
+	}
+	return strings.Contains(d.MainClass, sparkconf.RedactedText) && q.Caller.MayChange(d) && q.in(Text(string(specwire.MainClass(d.Spec))))
 }
 
 func (q Drivers) in(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }

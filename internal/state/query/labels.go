@@ -24,9 +24,17 @@ func Labels(d *fsm.Driver, r Redactor) []string {
 
 // LabelsIn returns the labels in the value of LabelsKey.
 func LabelsIn(value string) (labels []string) {
+	for _, l := range realLabelsIn(value) {
+		labels = append(labels, Text(l))
+	}
+	return labels
+}
+
+// realLabelsIn is LabelsIn without redaction.
+func realLabelsIn(value string) (labels []string) {
 	parsed, _ := mesosutil.LabelsLenient(value) // checked at submission
 	for _, l := range parsed {
-		labels = append(labels, Text(l.Key+":"+l.GetValue()))
+		labels = append(labels, l.Key+":"+l.GetValue())
 	}
 	return labels
 }
@@ -61,18 +69,22 @@ func HasLabels(labels, wanted []string) bool {
 	return true
 }
 
-// labelled reports whether a driver has all wanted labels. It parses them only if they could match.
-func labelled(d *fsm.Driver, wanted []string, r Redactor) bool {
-	if len(wanted) == 0 {
+// matchesLabels reports whether a driver has all wanted labels. It parses them only if they could match.
+func (q Drivers) matchesLabels(d *fsm.Driver) bool {
+	if len(q.Labels) == 0 {
 		return true
 	}
 	value := labelsProperty(d)
-	for _, w := range wanted {
+	for _, w := range q.Labels {
 		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) && !strings.Contains(w, sparkconf.RedactedText) {
 			return false
 		}
 	}
-	return HasLabels(Labels(d, r), wanted)
+	labels := Labels(d, q.Redactor)
+	if q.Caller.MayChange(d) {
+		labels = append(labels, realLabelsIn(string(value))...)
+	}
+	return HasLabels(labels, q.Labels)
 }
 
 // labelsProperty returns a driver's value of LabelsKey, or nil.

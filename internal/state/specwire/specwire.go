@@ -6,6 +6,7 @@ import "google.golang.org/protobuf/encoding/protowire"
 
 // Field numbers in spec.proto.
 const (
+	mainClassField       = 3 // of Spec
 	propertiesField      = 6 // of Spec
 	keyField, valueField = 1, 2
 )
@@ -25,6 +26,9 @@ func Property(spec []byte, key string) (value []byte, ok bool) {
 	}
 	return nil, true
 }
+
+// MainClass returns the main class, or nil. It is a part of spec.
+func MainClass(spec []byte) []byte { return first(spec, mainClassField) }
 
 // first returns the content of the first field with this number, or nil.
 func first(message []byte, wanted protowire.Number) []byte {

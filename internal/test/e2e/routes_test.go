@@ -214,6 +214,7 @@ func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
 			args := append(withTokens(t), "--pprof", fmt.Sprint("--auth-reads=", anonymous == everyone))
 			s := plantMarkers(t, start(t, devcluster.Options{Nodes: 1, NodeArgs: args, Awaiting: true}))
 			s.tokens[anonymous] = ""
+			s.checkSearches(t)
 			// Changes come last, because they destroy what the reads look for.
 			for _, method := range []string{"GET", "PUT", "PATCH", "POST", "DELETE"} {
 				for _, route := range slices.Sorted(maps.Keys(exposures)) {
@@ -312,13 +313,6 @@ esac
 	if out := c.asAnn(t, "ha-dispatcher schedule export > exported && ha-dispatcher schedule apply exported"); !strings.Contains(out, "unchanged") {
 		t.Errorf("applying an export printed %q, want the schedule unchanged", out)
 	}
-	for label, want := range map[string]bool{"team:etl": true, "copy": true, "copy:" + secretMarker: false, secretMarker: false} {
-		for _, list := range []string{c.rest(0) + "/v1/drivers", s.ports["web"] + "/drivers"} {
-			if _, body, err := s.ask(t.Context(), "GET", list+"?label="+label, annsToken); err != nil || strings.Contains(body, s.drivers[0]) != want {
-				t.Errorf("%s with the label %s: %v, want a match: %t\n%.300s", list, label, err, want, body)
-			}
-		}
-	}
 	h := host(t, c, api.Application{
 		ID: "app", Name: "app " + secretMarker, WebUIURL: "http://127.0.0.1/" + secretMarker,
 		DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7000", SparkHome: home,
@@ -340,6 +334,38 @@ esac
 	await("/v1/drivers/"+s.drivers[3], failureMarker)
 	await("/v1/drivers/"+s.drivers[5], `"finishedAt"`)
 	return s
+}
+
+// checkSearches checks that a filter matches a secret only for those who may change the driver or the application.
+func (s *scene) checkSearches(t *testing.T) {
+	for search, found := range s.searchesWith(t, annsToken) {
+		if !found {
+			t.Errorf("%s has no match for an operator", search)
+		}
+	}
+	for search, found := range s.searchesWith(t, s.tokens[loggedIn]) {
+		if want := !strings.Contains(search, secretMarker); found != want {
+			t.Errorf("%s has a match for a reader: %t, want %t", search, found, want)
+		}
+	}
+}
+
+// searchesWith returns, for some searches, whether they find anything with a token.
+func (s *scene) searchesWith(t *testing.T, token string) map[string]bool {
+	results := map[string]string{s.ports["web"] + "/apps?q=" + secretMarker: "app?id=app"}
+	for _, list := range []string{s.ports["rest"] + "/v1/drivers", s.ports["web"] + "/drivers"} {
+		for _, label := range []string{"team:etl", "copy", "copy:" + secretMarker, secretMarker} {
+			results[list+"?label="+label] = s.drivers[0]
+		}
+		results[list+"?q=org."+secretMarker] = s.drivers[5]
+	}
+	found := map[string]bool{}
+	for search, result := range results {
+		_, body, err := s.ask(t.Context(), "GET", search, token)
+		check(t, err)
+		found[search] = strings.Contains(body, result)
+	}
+	return found
 }
 
 func shuffleURL(t *testing.T) string {
