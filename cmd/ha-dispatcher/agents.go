@@ -63,7 +63,7 @@ reserved for other roles are not free. The last line is the sum of all agents th
 		return cf.complete(c, func(ctx context.Context, cl *client.Client) []string { return agentHosts(ctx, cl, word) })
 	})
 	completeWords(c, "state", api.AgentStates)
-	return c
+	return lenient(c)
 }
 
 // agents returns the first agents that match; limit 0 means all.

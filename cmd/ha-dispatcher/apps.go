@@ -29,7 +29,7 @@ func newApps() *cobra.Command {
 		})
 	cf.registerStale(c)
 	c.AddCommand(newAppStatus(), newAppExecutors(), newAppLogs(), newAppEvents(), newAppStop(), newAppScale(), newAppKill(), newAppExclude(), newAppAdmit())
-	return c
+	return lenient(c)
 }
 
 // appVerb returns a command that queries or changes applications on a server.
@@ -126,7 +126,7 @@ func number(total int64) string {
 }
 
 func newAppStatus() *cobra.Command {
-	return oneAppVerb("status APP-ID", "Show an application", cobra.ExactArgs(1),
+	c := oneAppVerb("status APP-ID", "Show an application", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			a, err := cl.App(ctx, args[0])
 			if err != nil {
@@ -134,6 +134,7 @@ func newAppStatus() *cobra.Command {
 			}
 			return show(asJSON, a, func(w io.Writer) { writeApp(w, a) })
 		})
+	return lenient(c)
 }
 
 func writeApp(w io.Writer, a *api.AppStatus) {
@@ -193,7 +194,7 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 }
 
 func newAppExecutors() *cobra.Command {
-	return oneAppVerb("executors APP-ID", "List live executors, and the latest that have ended", cobra.ExactArgs(1),
+	c := oneAppVerb("executors APP-ID", "List live executors, and the latest that have ended", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			list, err := cl.AppExecutors(ctx, args[0])
 			if err != nil {
@@ -208,6 +209,7 @@ func newAppExecutors() *cobra.Command {
 				}
 			})
 		})
+	return lenient(c)
 }
 
 func newAppEvents() *cobra.Command {
@@ -231,7 +233,7 @@ func newAppEvents() *cobra.Command {
 			return nil
 		})
 	c.Flags().Uint64Var(&since, "since", 0, "continue after the change with this number; 0 starts with the current state")
-	return c
+	return lenient(c)
 }
 
 func appEventLine(e *api.AppEvent) string {

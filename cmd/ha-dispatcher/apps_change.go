@@ -29,6 +29,8 @@ func newAppStop() *cobra.Command {
 			return committed(asJSON, args[0], "is being stopped")
 		})
 	c.Flags().StringVar(&reason, "reason", "", "reason to show in the application's status and events (default: who stopped it)")
+	optional(c.Flags(), "--reason")
+	notARequiredValue(c.Flags(), "--reason")
 	return c
 }
 
@@ -57,6 +59,7 @@ func newAppScale() *cobra.Command {
 unchanged. The application's driver may request a different number at any time.
 Lowering the total does not kill executors: use 'apps kill' for that.`
 	c.Flags().Uint32Var(&profile, "profile", 0, "resource profile; 0 is the default one")
+	neverAValue(c.Flags(), "--profile")
 	return c
 }
 
@@ -100,6 +103,9 @@ func newAppExclude() *cobra.Command {
 		})
 	c.Flags().DurationVar(&duration, "for", 0, "how long to exclude the host; 0 means indefinitely")
 	c.Flags().StringVar(&e.Reason, "reason", "", "reason to show in the application's status and events (default: who excluded it)")
+	optional(c.Flags(), "--reason")
+	neverAValue(c.Flags(), "--for")
+	notARequiredValue(c.Flags(), "--reason")
 	return c
 }
 

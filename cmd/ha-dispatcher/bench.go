@@ -66,6 +66,11 @@ Exit code 1: an acknowledged submission is missing, or no request succeeded.`,
 	fl.DurationVar(&f.cfg.Timeout, "timeout", 30*time.Second, "time limit for each request; 0 means the default")
 	fl.BoolVar(&f.noVerify, "no-verify", false, "do not check the acknowledged submissions at the end")
 	fl.BoolVar(&f.json, "json", false, "print the report as JSON")
+	optional(fl, "--token-file", "--ca", "--cert", "--key")
+	neverAValue(fl, "--server", "--any-host", "--mode", "--clients", "--count", "--duration", "--rate", "--seed", "--close")
+	neverAValue(fl, "--properties", "--conf", "--idempotency-keys", "--status-share", "--stale", "--token-file", "--ca")
+	neverAValue(fl, "--cert", "--key", "--timeout", "--no-verify")
+	notARequiredValue(fl, "--json")
 	return c
 }
 

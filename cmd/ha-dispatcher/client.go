@@ -41,6 +41,7 @@ func (f *clientFlags) registerServers(c *cobra.Command) {
 	f.flags = c.Flags()
 	f.flags.StringVar(&f.context, "context", os.Getenv("HA_DISPATCHER_CONTEXT"), "use this cluster; 'ha-dispatcher context' lists them")
 	f.flags.DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to keep retrying; one attempt can take up to 15s")
+	neverAValue(f.flags, "--context", "--timeout")
 	_ = c.RegisterFlagCompletionFunc("context", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		names, _ := contexts()
 		return names, cobra.ShellCompDirectiveNoFileComp
@@ -60,17 +61,21 @@ func (f *clientFlags) registerConnection(c *cobra.Command) {
 	fl.StringVar(&f.caFile, "ca", os.Getenv("HA_DISPATCHER_CA"), "CA of the servers' certificates (PEM); implies HTTPS; or set $HA_DISPATCHER_CA")
 	fl.StringVar(&f.certFile, "cert", "", "certificate to authenticate with (PEM)")
 	fl.StringVar(&f.keyFile, "key", "", "private key for --cert")
+	optional(fl, "--token-file", "--ca", "--cert", "--key")
+	neverAValue(fl, "--server", "--token-file", "--ca", "--cert", "--key")
 }
 
 // register adds the flags of a command that can print JSON.
 func (f *clientFlags) register(c *cobra.Command) {
 	f.registerServers(c)
 	c.Flags().BoolVar(&f.json, "json", false, "print JSON")
+	notARequiredValue(c.Flags(), "--json")
 }
 
 // registerStale adds --stale, for commands that can work without a leader.
 func (f *clientFlags) registerStale(c *cobra.Command) {
 	c.Flags().BoolVar(&f.stale, "stale", false, "accept possibly stale data; works without a leader")
+	neverAValue(c.Flags(), "--stale")
 }
 
 func (f *clientFlags) client() (*client.Client, error) {

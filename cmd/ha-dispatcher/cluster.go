@@ -53,7 +53,7 @@ func newMembers() *cobra.Command {
 	cf.register(c)
 	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
 	registerKeyFile(c, &keyFile)
-	return c
+	return lenient(c)
 }
 
 func printMembers(c *api.Cluster) error {
@@ -116,7 +116,7 @@ func newClusterEvents() *cobra.Command {
 user actions other than submissions. The latest event comes last; with --json, it comes first.
 This works without a leader.`
 	c.Flags().StringVarP(&output, "output", "o", "", "wide: also show the values that each change has set")
-	return c
+	return lenient(c)
 }
 
 func newHealth() *cobra.Command {
@@ -135,7 +135,7 @@ count as problems.`,
 		},
 	}
 	cf.register(c)
-	return c
+	return lenient(c)
 }
 
 func health(ctx context.Context, c *client.Client, asJSON bool) error {

@@ -47,6 +47,7 @@ If a member has moved, use this command to tell the cluster its new address.`,
 		cobra.ExactArgs(2),
 		func(c *cobra.Command) {
 			c.Flags().BoolVar(&nonVoter, "non-voter", false, "replicate data to the node, but do not give it a vote")
+			neverAValue(c.Flags(), "--non-voter")
 		},
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
 			return c.Join(ctx, args[0], args[1], !nonVoter)

@@ -23,6 +23,8 @@ const keyFileFlag = "encryption-key-file"
 // registerKeyFile adds the key file flag, for commands that read a node's data.
 func registerKeyFile(c *cobra.Command, file *string) {
 	c.Flags().StringVar(file, keyFileFlag, "", "file with the node's keys, if its data is encrypted")
+	optional(c.Flags(), "--"+keyFileFlag)
+	neverAValue(c.Flags(), "--"+keyFileFlag)
 }
 
 // withKeyAdvice adds a hint to an error about a missing key.
@@ -111,6 +113,8 @@ that the other nodes have a leader, because they must have everything that this 
 	}
 	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")
 	c.Flags().StringVar(&id, "node-id", "", "id of the node")
+	optional(c.Flags(), "--offline")
+	neverAValue(c.Flags(), "--offline", "--node-id")
 	return c
 }
 
@@ -152,6 +156,9 @@ were never acknowledged may take effect.`,
 	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")
 	c.Flags().StringVar(&peers, "peers", "", "the new members: id=raftaddr,…")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the membership")
+	optional(c.Flags(), "--offline")
+	neverAValue(c.Flags(), "--offline", "--peers")
+	notARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)
 	return c
 }

@@ -72,7 +72,7 @@ them. Run this as the user of the node, who must be able to read the keys.`,
 	}
 	f.register(check)
 	check.Flags().VisitAll(func(flag *pflag.Flag) { flag.Hidden = flag.Name != "help" })
-	c.AddCommand(check)
+	c.AddCommand(lenient(check))
 	return c
 }
 

@@ -49,6 +49,7 @@ var textFlags = []struct{ flag, property, usage string }{
 	{"keytab", sparkconf.KerberosKeytab.Name, "path of the keytab for --principal on the agents; it is not uploaded"},
 }
 
+// register adds the flags to those of a command. All are optional, because they only describe the driver.
 func (s *driverFlags) register(fl *pflag.FlagSet) {
 	fl.SetInterspersed(false)
 	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -58,6 +59,16 @@ func (s *driverFlags) register(fl *pflag.FlagSet) {
 		return pflag.NormalizedName(name)
 	})
 	s.flags = fl
+	own := pflag.NewFlagSet("", pflag.ContinueOnError)
+	s.declare(own)
+	own.VisitAll(func(f *pflag.Flag) { optional(own, "--"+f.Name) })
+	fl.AddFlagSet(own)
+	neverAValue(fl, "--command", "--conf", "--env", "--queue", "--max-run-time", "--max-queue-time", "--keep-for")
+	neverAValue(fl, "--jars", "--files", "--archives", "--py-files", "--packages")
+	notARequiredValue(fl, "--name", "--class", "--supervise", "--cores", "--driver-cores", "--memory", "--driver-memory")
+}
+
+func (s *driverFlags) declare(fl *pflag.FlagSet) {
 	s.spark.register(fl)
 	for _, text := range textFlags {
 		fl.String(text.flag, "", text.usage)

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -8,83 +10,72 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// lenient are the commands whose flag values are not checked, because they only read, or start a server. Every
-// other command is checked, including any new one.
-var lenient = []string{
-	"agents", "events", "list", "logs", "status", "version",
-	"apps", "apps events", "apps executors", "apps logs", "apps status",
-	"cluster events", "cluster health", "cluster members", "cluster snapshot inspect",
-	"schedule export", "schedule list", "schedule next", "schedule runs", "schedule status",
-	"queue list", "token list", "user list",
-	"config check", "dev", "executor", "mesos", "serve", "shuffle-service",
-}
-
-// optionalFlags select nothing. An empty value means none or the default, or the command has a better error for it.
-var optionalFlags = []string{
-	"arg", "ca", "cert", keyFileFlag, "idempotency-key", "key", "note", "offline", "overlap", "quarantine", "reason", "resource", "timezone",
-	"token-file", "total-memory",
-}
-
-// harmlessFlags neither restrict nor redirect a command, so it does no more if one is taken for another flag's value.
-var harmlessFlags = []string{"again", "class", "cores", "follow", "json", "memory", "name", "note", "reason", "supervise", "wait", "yes"}
-
-// validAsValues lists, by command, the flags that are also accepted as another flag's value. A flag that is added to
-// a released command belongs here, because scripts may already pass that word as a value.
-var validAsValues = map[string][]string{
-	"cluster events":        {"-o", "--output"},
-	"cluster snapshot save": {"--with-files"},
-	"context add":           {"--upload"},
-	"kill":                  {"--wait"},
-	"migrate":               {"--conf", "--properties-file", "--rollback"},
-	"queue limit":           {"--guaranteed-cores", "--guaranteed-memory"},
-	"schedule apply":        {"--upload"},
-	"schedule backfill":     {"--ignore-pause"},
-	"schedule set":          {"--upload"},
-	"schedule update":       driverFlagsValidAsValues,
-	"submit":                append([]string{"--replace"}, driverFlagsValidAsValues...),
-}
-
-var driverFlagsValidAsValues = []string{
-	"-c", "-v", "--deploy-mode", "--driver-class-path", "--driver-default-class-path", "--driver-java-options", "--driver-library-path",
-	"--exclude-packages", "--executor-cores", "--executor-memory", "--extra-properties-file", "--keytab", "--kill", "--load-spark-defaults",
-	"--master", "--num-executors", "--principal", "--properties-file", "--proxy-user", "--remote", "--repositories", "--status",
-	"--total-executor-cores", "--upload", "--verbose", "--version",
-}
-
-// subcommandPath returns the words of a command without the program's name.
-func subcommandPath(c *cobra.Command) string {
-	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
-}
-
-// checkFlagValues refuses the values that an unset shell variable leaves behind: an empty one, or the next flag.
-// Otherwise, kill --user "$U" would select everybody's drivers, and --context "$C" the default cluster.
+// checkFlagValues looks for the values that an unset shell variable leaves behind: an empty one, or the next flag.
+// Otherwise, kill --user "$U" would select everybody's drivers, and --context "$C" the default cluster. The declarations
+// of the command and its flags say what is refused; see empty_rules.go. Any other swallowed flag gets a warning.
 //
 // It reads the arguments as they were typed, because parsing drops empty lists and overwritten values.
-func checkFlagValues(args []string) error {
+func checkFlagValues(args []string, stderr io.Writer) error {
 	c, args, err := newRoot().Find(args) // a copy, so that the real flags are parsed only once
-	if err != nil || c.DisableFlagParsing || slices.Contains(lenient, subcommandPath(c)) {
+	if err != nil || c.DisableFlagParsing {
 		return nil // running the command reports it
 	}
+	guardHelp(c)
+	if err := refuseFlagValues(c, args); err != nil {
+		return err
+	}
+	warnOfSwallowedFlags(c.Flags(), args, stderr)
+	return nil
+}
+
+// guardHelp declares the help flag, which Cobra adds only when it runs a command.
+func guardHelp(c *cobra.Command) {
 	c.InitDefaultHelpFlag()
-	var flags []*pflag.Flag
-	var values []string
-	given := map[string]bool{}
-	err = c.Flags().ParseAll(args, func(f *pflag.Flag, value string) error {
-		flags, values, given[f.Name] = append(flags, f), append(values, value), true
+	neverAValue(c.Flags(), "--help")
+	if c.Flags().ShorthandLookup("h") == c.Flags().Lookup("help") {
+		neverAValue(c.Flags(), "-h")
+	}
+}
+
+// givenFlag is one use of a flag on the command line.
+type givenFlag struct {
+	*pflag.Flag
+	value string
+}
+
+// givenFlags returns the flags in args without setting them. It returns none if the command is not going to run,
+// because a flag is unknown or asks for help.
+func givenFlags(fl *pflag.FlagSet, args []string) (given []givenFlag) {
+	err := fl.ParseAll(args, func(f *pflag.Flag, value string) error {
+		given = append(given, givenFlag{f, value})
 		return nil
 	})
-	if err != nil || given["help"] {
-		return nil // running the command reports it
+	if err != nil || hasFlag(given, "help") {
+		return nil
 	}
-	for i, f := range flags {
-		switch value := values[i]; {
-		case swallowsFlag(c, f, value) && !slices.Contains(args, "--"+f.Name+"="+value):
-			return usageError("--%[1]s has no value: it is followed by %[2]s. Is a variable unset? If that is the value, write --%[1]s=%[2]s", f.Name, value)
-		case mayBeEmpty(c, f), f.Name == "context" && given["server"]: // that overrides $HA_DISPATCHER_CONTEXT
-		case strings.TrimSpace(value) == "":
+	return given
+}
+
+func hasFlag(given []givenFlag, name string) bool {
+	return slices.ContainsFunc(given, func(f givenFlag) bool { return f.Name == name })
+}
+
+// refuseFlagValues returns an error for the first value that the declarations refuse.
+func refuseFlagValues(c *cobra.Command, args []string) error {
+	if isLenient(c) {
+		return nil
+	}
+	given := givenFlags(c.Flags(), args)
+	for _, f := range given {
+		switch {
+		case refusesAsValue(c.Flags(), f.Flag, f.value) && !slices.Contains(args, "--"+f.Name+"="+f.value):
+			return usageError("--%[1]s has no value: it is followed by %[2]s. Is a variable unset? "+
+				"If that is the value, write --%[1]s=%[2]s", f.Name, f.value)
+		case isOptional(f.Flag), f.Name == "context" && hasFlag(given, "server"): // that overrides $HA_DISPATCHER_CONTEXT
+		case strings.TrimSpace(f.value) == "":
 			return emptyFlagError(f.Name)
-		case hasEmptyPart(f, value):
-			return usageError("--%s %q has an empty part. Is a variable unset? Complete that part, or remove it", f.Name, value)
+		case hasEmptyPart(f.Flag, f.value):
+			return usageError("--%s %q has an empty part. Is a variable unset? Complete that part, or remove it", f.Name, f.value)
 		}
 	}
 	return nil
@@ -94,38 +85,48 @@ func emptyFlagError(name string) error {
 	return usageError("--%s is empty. Is a variable unset? Give it a value, or omit the flag", name)
 }
 
-// swallowsFlag reports whether the value of f is another flag, and taking it for a value could do harm.
-func swallowsFlag(c *cobra.Command, f *pflag.Flag, value string) bool {
-	if word, _, _ := strings.Cut(value, "="); f.Name == "arg" || slices.Contains(validAsValues[subcommandPath(c)], word) {
-		return false
+// warnOfSwallowedFlags warns about each flag in args that takes the next flag, or --, as its value.
+func warnOfSwallowedFlags(fl *pflag.FlagSet, args []string, stderr io.Writer) {
+	for _, f := range givenFlags(fl, args) {
+		next := flagOf(fl, f.value)
+		if takesFlags(f.Flag) || next == nil && f.value != "--" || !followsFlag(fl, args, f) {
+			continue
+		}
+		swallowed := "--"
+		if next != nil {
+			swallowed += next.Name // the rest of the word may be a secret
+		}
+		fmt.Fprintf(stderr, "warning: --%[1]s takes %[2]s as its value, so %[2]s has no effect. Is a variable unset? "+
+			"If that is the value, join the two with =\n", f.Name, swallowed)
 	}
-	if value == "--" {
-		return !mayBeEmpty(c, f)
-	}
-	next := flagOf(c, value)
-	return next != nil && (!mayBeEmpty(c, f) || !slices.Contains(harmlessFlags, next.Name))
 }
 
-// flagOf returns the flag of c that a word names, or nil.
-func flagOf(c *cobra.Command, word string) *pflag.Flag {
+// followsFlag reports whether the value of f was typed as a word of its own, and not joined to the flag.
+func followsFlag(fl *pflag.FlagSet, args []string, f givenFlag) bool {
+	for i := 1; i < len(args); i++ {
+		if args[i] == f.value && !strings.Contains(args[i-1], "=") && flagOf(fl, args[i-1]) == f.Flag {
+			return true
+		}
+	}
+	return false
+}
+
+// flagOf returns the flag that a word names, or nil. Of several shorthands in one word, it returns the last.
+func flagOf(fl *pflag.FlagSet, word string) (f *pflag.Flag) {
+	word, _, _ = strings.Cut(word, "=")
 	if name, long := strings.CutPrefix(word, "--"); long {
-		name, _, _ = strings.Cut(name, "=")
-		return c.Flags().Lookup(name)
+		return fl.Lookup(name)
 	}
-	if len(word) == 2 && word[0] == '-' {
-		return c.Flags().ShorthandLookup(word[1:])
+	if !strings.HasPrefix(word, "-") {
+		return nil
 	}
-	return nil
-}
-
-// mayBeEmpty reports whether a flag is optional, or describes a driver to submit.
-func mayBeEmpty(c *cobra.Command, f *pflag.Flag) bool {
-	if f.Name == "user" && c.Parent().Name() == "token" { // not a filter: the default is the token's name
-		return true
+	for i := 1; i < len(word); i++ {
+		f = fl.ShorthandLookup(word[i : i+1])
+		if f == nil || f.NoOptDefVal == "" { // the rest would be its value
+			break
+		}
 	}
-	ofDriver := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(driverFlags).register(ofDriver)
-	return slices.Contains(optionalFlags, f.Name) || c.Flags().Lookup("command") != nil && ofDriver.Lookup(f.Name) != nil
+	return f
 }
 
 // hasEmptyPart reports whether a list has an empty element, or a label an empty key or value.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -11,41 +12,117 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// Every flag of every command is checked, unless it is listed as an exception.
-func TestEveryCommandRefusesEmptyValues(t *testing.T) {
-	commands, flags := map[string]bool{}, map[string]bool{}
-	var walk func(c *cobra.Command, path []string)
-	walk = func(c *cobra.Command, path []string) {
-		for _, sub := range c.Commands() {
-			walk(sub, append(slices.Clone(path), sub.Name()))
+// decide returns what checkFlagValues does with a command line: its warnings, or its refusal.
+func decide(args ...string) (warnings string, err error) {
+	var stderr strings.Builder
+	err = checkFlagValues(args, &stderr)
+	return stderr.String(), err
+}
+
+// eachCommand visits a command and all those beneath it.
+func eachCommand(c *cobra.Command, visit func(*cobra.Command)) {
+	c.InitDefaultHelpFlag()
+	visit(c)
+	for _, sub := range c.Commands() {
+		eachCommand(sub, visit)
+	}
+}
+
+// spellings returns, in order, -- and the words that name the flags of a command, other than for help.
+func spellings(c *cobra.Command) []string {
+	words := []string{"--"}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name == "help" {
+			return
 		}
-		name := strings.Join(path, " ")
-		commands[name] = true
+		words = append(words, "--"+f.Name)
+		if f.Shorthand != "" {
+			words = append(words, "-"+f.Shorthand)
+		}
+		if alias := "driver-" + f.Name; c.Flags().Lookup(alias) == f {
+			words = append(words, "--"+alias)
+		}
+	})
+	slices.Sort(words)
+	return words
+}
+
+// Each line of the file has a command, some of its flags, and all the values that 0.5.0 refuses for them, where two quotes
+// are the empty one. Refusing another word would break scripts, so the file never changes.
+func TestSwallowedFlagsAreRefusedAsInTheRelease(t *testing.T) {
+	text, err := os.ReadFile("testdata/refused-values.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := newRoot()
+	for line := range strings.Lines(string(text)) {
+		columns := strings.Split(line, "|")
+		c, _, err := root.Find(strings.Fields(columns[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for flag := range strings.FieldsSeq(columns[1]) {
+			var refused []string
+			for _, word := range append([]string{"''"}, spellings(c)...) {
+				if refuseFlagValues(c, []string{flag, strings.Trim(word, "'")}) != nil {
+					refused = append(refused, word)
+				}
+			}
+			if want := strings.Fields(columns[2]); !slices.Equal(refused, want) {
+				t.Errorf("%s %s refuses %v, want %v", c.CommandPath(), flag, refused, want)
+			}
+		}
+	}
+}
+
+func TestNoSwallowedFlagIsSilent(t *testing.T) {
+	eachCommand(newRoot(), func(c *cobra.Command) {
+		words := append(spellings(c), "--help")
 		c.Flags().VisitAll(func(f *pflag.Flag) {
-			flags[f.Name] = true
-			if f.NoOptDefVal != "" || c.DisableFlagParsing {
+			if f.NoOptDefVal != "" {
 				return
 			}
-			checked := !slices.Contains(lenient, name)
-			for value, refused := range map[string]bool{" ": checked && !mayBeEmpty(c, f), "--help": checked && f.Name != "arg"} {
-				if !checked && value != " " {
-					continue
-				}
-				if err := checkFlagValues(append(slices.Clone(path), "--"+f.Name, value)); (err != nil) != refused {
-					t.Errorf("%s --%s %q: got %v, want an error: %t", name, f.Name, value, err, refused)
+			for _, word := range words {
+				var stderr strings.Builder
+				warnOfSwallowedFlags(c.Flags(), []string{"--" + f.Name, word}, &stderr)
+				if warned := stderr.Len() > 0; warned == (f.Name == "arg") {
+					t.Errorf("%s --%s %s: got a warning: %t", c.CommandPath(), f.Name, word, warned)
 				}
 			}
 		})
-	}
-	walk(newRoot(), nil)
-	for _, name := range lenient {
-		if !commands[name] {
-			t.Errorf("there is no command %q", name)
+	})
+}
+
+func TestOnlySwallowedFlagsGetAWarning(t *testing.T) {
+	for line, want := range map[string]string{
+		"submit --idempotency-key --replace --command true": "--idempotency-key takes --replace as its value",
+		"submit --name -fv":                  "--name takes --verbose as",
+		"submit --name -cpassword=x":         "--name takes --conf as",
+		"submit --name=--json --name --json": "--name takes --json as",
+		"list --user --queue=etl":            "--user takes --queue as",
+		"list -qo --json":                    "--output takes --json as",
+		"serve --name --auth-reads":          "--name takes --auth-reads as",
+		"submit --name=--json --json":        "",
+		"submit app.py --name --json":        "",
+		"list -o--json":                      "",
+		"list --search -etl":                 "",
+		"list --search -":                    "",
+		"list --user --json --help":          "",
+	} {
+		got, err := decide(strings.Fields(line)...)
+		if err != nil || !strings.Contains(got, want) || want == "" && got != "" || strings.Contains(got, "password") {
+			t.Errorf("%s: got %q and %v, want %q", line, got, err, want)
 		}
 	}
-	for _, name := range slices.Concat(optionalFlags, harmlessFlags) {
-		if !flags[name] {
-			t.Errorf("there is no flag --%s", name)
+}
+
+func TestSwallowedFlagsOfASchedulesDriverGetAWarning(t *testing.T) {
+	url := fewDrivers(t)
+	for _, verb := range []string{"set", "update"} {
+		code, out := command(t, "schedule", verb, "x", "--server", url, "--cron", "@daily",
+			"--", "--queue", "--supervise", "--command", "true")
+		if code == exitUsage || strings.Count(out, "warning: --queue takes --supervise as its value") != 1 {
+			t.Errorf("%s: got exit code %d, want no usage error and one warning:\n%s", verb, code, out)
 		}
 	}
 }
@@ -69,8 +146,9 @@ func TestAnUnsetShellVariableSelectsNoDrivers(t *testing.T) {
 		{"kill", "driver-1", "--context", ""}, {"schedule", "backfill", "x", "--failed", "--from", "", "--to", ""},
 		{"submit", "--name", "--dry-run", "--command", "true"}, {"token", "create", "x", "--user", "--role"}, {"migrate", "--mesos", ""},
 		{"queue", "pause", "x", "--note", "--server=h"}, {"kill", "--user", "--"},
+		{"kill", "--user", "--help"}, {"submit", "--name", "-h"},
 	} {
-		if checkFlagValues(slip) == nil {
+		if _, err := decide(slip...); err == nil {
 			t.Errorf("%q: got no error, want one", slip)
 		}
 	}
@@ -86,7 +164,7 @@ func TestMeaningfulEmptyValuesAreAccepted(t *testing.T) {
 		{"queue", "pause", "x", "--note", ""}, {"kill", "x", "--token-file", ""}, {"kill", "x", "--context", "", "--server", "h"},
 		{"kill", "--search=--yes"}, {"kill", "--search", "-etl"}, {"kill", "--label", `k:YQ==,urgent,a:b\,`}, {"kill", "--user", "", "--help"},
 	} {
-		if err := checkFlagValues(args); err != nil {
+		if _, err := decide(args...); err != nil {
 			t.Errorf("%q: got %v, want no error", args, err)
 		}
 	}
@@ -110,7 +188,7 @@ func TestAnEmptyValueDoesNotSilentlyResetASchedule(t *testing.T) {
 
 func TestAnAddedFlagRemainsAValidValue(t *testing.T) {
 	for value, want := range map[string]bool{"-c": true, "--replace": true, "--master=yarn": true, "--conf": false, "--dry-run": false} {
-		if err := checkFlagValues([]string{"submit", "--name", value}); (err == nil) != want {
+		if _, err := decide("submit", "--name", value); (err == nil) != want {
 			t.Errorf("--name %s: got %v, want accepted = %t", value, err, want)
 		}
 	}

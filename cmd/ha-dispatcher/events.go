@@ -40,7 +40,7 @@ With DRIVER-ID, it starts with that driver's past events, if they are among the 
 	cf.register(c)
 	find.register(c.Flags())
 	c.Flags().Uint64Var(&since, "since", 0, "print events after this number (default: only new ones, or all events of one driver)")
-	return c
+	return lenient(c)
 }
 
 // events calls show for each event until ctx ends or show returns false.

@@ -59,6 +59,7 @@ func (f *filter) register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Cause, "cause", "", "only drivers that failed for this reason, as 'list --group' shows it")
 	fl.Var(&f.since, "since", "only drivers submitted within this time, such as 90m or 7d")
 	fl.StringVar(&f.Text, "search", "", "only drivers with this text in their id, name, main class or user")
+	neverAValue(fl, "--state", "--queue", "--user", "--label", "--cause", "--since", "--search")
 }
 
 // filterFlags are the names of the flags that select drivers.

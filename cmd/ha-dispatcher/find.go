@@ -41,6 +41,7 @@ func isTooShort(prefix string, d api.Summary) bool {
 
 func (f *finder) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.latest, "latest", false, "if several drivers match a name, use the most recently submitted one")
+	neverAValue(fl, "--latest")
 }
 
 // driver resolves word, which is a driver's id, id prefix or name, to an id. If several drivers match, it fails

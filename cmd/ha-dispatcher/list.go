@@ -80,7 +80,7 @@ func newList() *cobra.Command {
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")
 	fl.BoolVar(&group, "group", false, "count drivers by failure reason; by default, covers all that have failed or are waiting to be retried")
 	fl.StringVarP(&output, "output", "o", "", "'wide' also shows agent, queue, user, resources, labels and reason")
-	return c
+	return lenient(c)
 }
 
 // printDrivers prints a table that fits into a terminal of 80 columns, unless it is wide.

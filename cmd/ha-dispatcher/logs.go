@@ -82,7 +82,7 @@ Mesos, so it is available until Mesos deletes the driver's sandbox.
 	find.register(c.Flags())
 	c.Flags().Var(&since, "since", "print only what was written within this time, such as 10m, if the lines start with timestamps")
 	c.Flags().IntVar(&f.Attempt, "attempt", 0, "print only the attempt with this number, as in 'status' (default: the latest)")
-	return c
+	return lenient(c)
 }
 
 // driverLogs prints the output of the driver that word identifies. If since is 0, it prints all of it.
@@ -135,7 +135,7 @@ APP-ID can also be the id of a driver, which stands for its latest application.
 	}
 	cf.registerServers(c)
 	f.register(c, "keep printing until the executor has ended")
-	return c
+	return lenient(c)
 }
 
 // logsSince prints a driver's output, starting at the first line with a timestamp after since.

@@ -49,9 +49,10 @@ func stopSignals() []os.Signal {
 
 func run(ctx context.Context, args []string, stderr io.Writer) int {
 	root := newRoot()
-	root.SetArgs(upgradeLegacyArgs(args))
+	args = upgradeLegacyArgs(args)
+	root.SetArgs(args)
 	root.SetErr(stderr)
-	err := checkFlagValues(args)
+	err := checkFlagValues(args, stderr)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
 	}

@@ -74,7 +74,7 @@ here, and the secret is sent over plain HTTP, so use a network that you trust:
 	fl.StringVar(&f.workDir, "work-dir", "", "directory for the sandboxes (default: a temporary one, removed at the end)")
 	fl.StringVar(&f.readyFile, "ready-file", "", "when Mesos is up, write its URL to this file (JSON)")
 	fl.BoolVar(&f.verbose, "verbose", false, "log what the master and agents do")
-	return c
+	return lenient(c)
 }
 
 // readCredentials reads a file in one of the formats of mesos-master --credentials.

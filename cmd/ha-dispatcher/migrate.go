@@ -49,6 +49,8 @@ To go back with --rollback, follow the steps in docs/migration.md.`,
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false, "print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
+	optional(fl, "--quarantine")
+	neverAValue(fl, "--from-zookeeper", "--zk-dir", "--quarantine", "--dry-run", "--force")
 	return c
 }
 

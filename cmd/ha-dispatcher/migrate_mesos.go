@@ -33,6 +33,7 @@ func (f *migrateMesosFlags) register(fl *pflag.FlagSet) {
 	fl.StringVar(&f.properties.file, "properties-file", "", "file with the credentials for --mesos, as for serve; "+
 		"or set $SPARK_MESOS_PRINCIPAL and $SPARK_MESOS_SECRET or $SPARK_MESOS_SECRET_FILE")
 	fl.StringArrayVar(&f.properties.conf, "conf", nil, "credentials for --mesos as KEY=VALUE: spark.mesos.principal, and spark.mesos.secret or spark.mesos.secret.file")
+	neverAValue(fl, "--mesos")
 }
 
 // asker returns the function for zkmigrate.Options.Mesos, or nil without --mesos.

@@ -81,7 +81,7 @@ What applications without a queue hold follows on standard error. With --json, i
 	}
 	cf.register(c)
 	cf.registerStale(c)
-	return c
+	return lenient(c)
 }
 
 func printQueues(queues []api.Queue) error {

@@ -59,6 +59,9 @@ any limit of their own gets no part of the default.`
 	fl.Float64Var(&f.cores, "cores", 0, "maximum cores of launched drivers, without executors; 0 removes the limit")
 	fl.Float64Var(&f.totalCores, "total-cores", 0, "maximum cores of drivers, executors and tasks together; 0 removes the limit")
 	fl.StringVar(&f.totalMemory, "total-memory", "", "maximum memory of drivers, executors and tasks together, such as 64g; 0 removes the limit")
+	optional(fl, "--total-memory")
+	neverAValue(fl, "--running", "--total-cores", "--total-memory")
+	notARequiredValue(fl, "--cores")
 	if whose == "queue" {
 		c.Long += `
 
@@ -130,6 +133,8 @@ func newQueuePause(verb, short string, paused bool) *cobra.Command {
 	})
 	if paused {
 		c.Flags().StringVar(&note, "note", "", "reason to show to users whose drivers are waiting")
+		optional(c.Flags(), "--note")
+		notARequiredValue(c.Flags(), "--note")
 	}
 	return c
 }

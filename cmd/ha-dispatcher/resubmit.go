@@ -101,6 +101,9 @@ The new driver belongs to you, even if the original was somebody else's.
 	c.Flags().BoolVar(&again, "again", false, "also select drivers that have been resubmitted already; this can run a job twice")
 	after.register(c.Flags())
 	c.Flags().StringVar(&key, "idempotency-key", "", keyUsage)
+	optional(c.Flags(), "--idempotency-key")
+	neverAValue(c.Flags(), "--failed", "--idempotency-key")
+	notARequiredValue(c.Flags(), "--again")
 	return c
 }
 

@@ -91,6 +91,8 @@ the week, FRI#3 is the third Friday of the month, and FRI#L or 5L the last one.`
 	fl.DurationVar(&jitter, "jitter", 0, "spread the runs of many schedules over this period")
 	fl.IntVar(&s.Keep, "keep", 10, "number of finished runs to keep")
 	fl.Bool("upload", false, uploadUsage)
+	optional(fl, "--timezone", "--overlap")
+	neverAValue(fl, "--cron", "--timezone", "--overlap", "--catch-up", "--jitter", "--keep")
 	return c
 }
 
@@ -107,6 +109,7 @@ func (s *driverFlags) parse(outer *cobra.Command, args []string) (api.CreateRequ
 	if len(args) == 0 {
 		return api.CreateRequest{}, usageError("specify what to submit after --, as for 'ha-dispatcher submit'")
 	}
+	warnOfSwallowedFlags(c.Flags(), args, outer.ErrOrStderr())
 	if err := c.Flags().Parse(args); err != nil {
 		return api.CreateRequest{}, usageError("after --: %v; see 'ha-dispatcher submit --help'", err)
 	}
@@ -134,6 +137,8 @@ func newSchedulePause() *cobra.Command {
 			return cl.PauseSchedule(ctx, name, note)
 		}, "%s is paused")
 	c.Flags().StringVar(&note, "note", "", "reason to show to other users")
+	optional(c.Flags(), "--note")
+	notARequiredValue(c.Flags(), "--note")
 	return c
 }
 

@@ -52,7 +52,7 @@ and everything that they submit, but not their owners, their runs or whether the
 
 Secrets are redacted. 'schedule apply' keeps the stored ones, so the file alone cannot recreate a schedule with secrets.`
 	c.Example = "  ha-dispatcher schedule export > schedules.json"
-	return c
+	return lenient(c)
 }
 
 func newScheduleApply() *cobra.Command {
@@ -104,6 +104,7 @@ write the real secret into it.`
 	c.Example = `  ha-dispatcher schedule apply schedules.json --dry-run
   ha-dispatcher schedule apply schedules.json`
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show what would change, without changing anything")
+	neverAValue(c.Flags(), "--dry-run")
 	flag := c.Flags().Bool("upload", false, "upload the local files that the schedules name; relative paths start at the directory of FILE")
 	c.PreRun = func(*cobra.Command, []string) { upload = *flag } // not a context's default: the paths in an export are on the agents
 	c.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)

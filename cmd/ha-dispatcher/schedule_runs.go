@@ -31,7 +31,7 @@ func newScheduleNext() *cobra.Command {
 			})
 		})
 	c.Flags().IntVarP(&limit, "limit", "n", 5, "number of run times to show, up to 100")
-	return c
+	return lenient(c)
 }
 
 func showRuns(out *api.ScheduledRuns, err error, name string, asJSON bool) error {
@@ -64,6 +64,7 @@ func newScheduleRun() *cobra.Command {
 	c.Long = `Starts a run for the current time, even if the schedule is paused.
 If the restore of a backup has left it uncertain whether some times ran, the run is for the latest of those instead.`
 	c.Flags().BoolVar(&now, "now", false, "run for the current time, even if there are uncertain times")
+	neverAValue(c.Flags(), "--now")
 	return c
 }
 
@@ -112,6 +113,7 @@ The runs of a period get their variables from the current expression and zone, e
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print the times, and start nothing")
 	fl.BoolVar(&f.ignorePause, "ignore-pause", false, "run the backfill, including times requested earlier, even while the schedule is paused")
 	fl.BoolVar(&f.cancel, "cancel", false, "drop the runs of the backfill that have not been launched, or, if it has ended, dismiss its failed times")
+	neverAValue(fl, "--missing", "--failed", "--dry-run", "--cancel")
 	return c
 }
 

@@ -43,7 +43,7 @@ func newScheduleList() *cobra.Command {
 		})
 	c.Aliases = []string{"ls"}
 	cf.registerStale(c)
-	return c
+	return lenient(c)
 }
 
 // localTimes formats times in the local zone, and collects the zone's names, which change with daylight saving time.
@@ -79,7 +79,7 @@ func inZoneOf(s *api.Schedule, t time.Time) string {
 }
 
 func newScheduleStatus() *cobra.Command {
-	return appVerb("status NAME", "Show a schedule", cobra.ExactArgs(1),
+	c := appVerb("status NAME", "Show a schedule", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			s, err := cl.Schedule(ctx, args[0])
 			if err != nil {
@@ -87,6 +87,7 @@ func newScheduleStatus() *cobra.Command {
 			}
 			return show(asJSON, s, func(w io.Writer) { writeSchedule(w, s) })
 		})
+	return lenient(c)
 }
 
 func writeSchedule(w io.Writer, s *api.Schedule) {
@@ -166,7 +167,7 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 }
 
 func newScheduleRuns() *cobra.Command {
-	return appVerb("runs NAME", "List the retained runs of a schedule, latest first", cobra.ExactArgs(1),
+	c := appVerb("runs NAME", "List the retained runs of a schedule, latest first", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			list, err := cl.ScheduleRuns(ctx, args[0])
 			if err != nil {
@@ -187,4 +188,5 @@ func newScheduleRuns() *cobra.Command {
 				}
 			})
 		})
+	return lenient(c)
 }

@@ -104,6 +104,7 @@ type periodFlags struct{ from, to string }
 func (p *periodFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&p.from, "from", "", "start of the period, such as 2026-11-01 or 2026-11-01T02:00:00+01:00")
 	c.Flags().StringVar(&p.to, "to", "", "end of the period, which is included")
+	neverAValue(c.Flags(), "--from", "--to")
 }
 
 func (p *periodFlags) parse(required bool) (from, to period.End, err error) {

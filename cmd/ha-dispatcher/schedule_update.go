@@ -76,6 +76,10 @@ An application that was named after its command is renamed with --command, unles
 	fl.BoolVar(&f.noArgs, "no-args", false, "remove all arguments of the application")
 	fl.StringArrayVar(&f.unset, "unset", nil, "remove the Spark property with this key")
 	fl.StringArrayVar(&f.unsetEnv, "unset-env", nil, "remove the environment variable with this name, which --env has set")
+	mayTakeFlags(fl, "--arg")
+	optional(fl, "--timezone", "--overlap", "--resource", "--arg")
+	neverAValue(fl, "--cron", "--timezone", "--overlap", "--catch-up", "--jitter", "--keep", "--resource", "--arg", "--no-args")
+	neverAValue(fl, "--unset", "--unset-env")
 	return c
 }
 
@@ -98,6 +102,7 @@ func (f *updateFlags) update(c *cobra.Command, words []string) (u api.ScheduleUp
 	fl := c.Flags()
 	fl.SetInterspersed(false)
 	if len(words) > 0 {
+		warnOfSwallowedFlags(fl, words, c.ErrOrStderr())
 		if err := fl.Parse(words); err != nil {
 			return u, usageError("after --: %v; see 'ha-dispatcher schedule update --help'", err)
 		}

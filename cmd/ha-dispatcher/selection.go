@@ -32,6 +32,7 @@ func (s *several) register(c *cobra.Command) {
 	s.filter.register(c.Flags())
 	s.finder.register(c.Flags())
 	c.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask for confirmation")
+	notARequiredValue(c.Flags(), "--yes", "-y")
 }
 
 func (s *several) check(c *cobra.Command, words []string) error {

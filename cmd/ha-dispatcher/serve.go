@@ -100,7 +100,7 @@ A single node needs neither --node-id nor --peers.`,
 	f.register(c)
 	c.SetUsageFunc(serveUsage)
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return withUsage(c, errors.New(sparkFlagError(err))) })
-	return c
+	return lenient(c)
 }
 
 // withUsage prints the usage, as Spark does, and returns a usage error, which is then printed below it.

@@ -37,7 +37,7 @@ See docs/shuffle.md.`,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c) },
 	}
 	f.register(c)
-	return c
+	return lenient(c)
 }
 
 func (f *shuffleFlags) register(c *cobra.Command) {

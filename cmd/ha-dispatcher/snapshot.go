@@ -54,6 +54,8 @@ leader runs with --encryption-key-file. It replaces an earlier backup, but no ot
 	cf.registerServers(c)
 	c.Flags().BoolVar(&withFiles, "with-files", false, "include the uploaded files")
 	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
+	optional(c.Flags(), "--offline")
+	neverAValue(c.Flags(), "--offline")
 	registerKeyFile(c, &keyFile)
 	return c
 }
@@ -111,7 +113,7 @@ func newSnapshotInspect() *cobra.Command {
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	registerKeyFile(c, &keyFile)
-	return c
+	return lenient(c)
 }
 
 func newSnapshotRestore() *cobra.Command {
@@ -147,6 +149,7 @@ does not have the key, add --encryption-key-file.`,
 	}
 	cf.registerServers(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the state")
+	notARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)
 	return c
 }

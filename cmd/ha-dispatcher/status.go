@@ -55,7 +55,7 @@ func newStatus() *cobra.Command {
 	cf.registerStale(c)
 	find.register(c.Flags())
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "show each change until the driver has ended")
-	return c
+	return lenient(c)
 }
 
 // status prints a driver. With watch, it prints it again after each change until the driver has ended.

@@ -68,6 +68,8 @@ Without --upload, the agents must be able to fetch every file themselves.
 	fl.BoolVar(&replace, "replace", false, "kill your drivers that have the same --name, and start this one once they have ended")
 	after.register(fl)
 	fl.BoolVar(&dry, "dry-run", false, "check the submission and say which agents could run it, without submitting")
+	optional(fl, "--idempotency-key")
+	neverAValue(fl, "--idempotency-key", "--dry-run")
 	return c
 }
 

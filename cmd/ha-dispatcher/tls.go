@@ -46,6 +46,7 @@ To renew certificates or to add nodes, run the command again with the same --dir
 	}
 	create.Flags().StringVar(&dir, "dir", "certs", "directory for the files; keep its ca.key secret, and do not copy it to the nodes")
 	create.Flags().IntVar(&days, "days", 365, "number of days until the nodes' certificates expire")
+	neverAValue(create.Flags(), "--dir", "--days")
 	c.AddCommand(create)
 	return c
 }

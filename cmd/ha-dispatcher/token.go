@@ -59,6 +59,8 @@ same user; operate can do everything.`
 	fl.StringVar(&t.Role, "role", "", "what the token allows: read, submit or operate (required)")
 	fl.StringVar(&t.User, "user", "", "user that the token belongs to; tokens of the same user can kill each other's drivers (default: NAME)")
 	fl.IntVar(&days, "days", 0, "number of days until the token expires; 0 means never")
+	optional(fl, "--user") // not a filter: the default is the token's name
+	neverAValue(fl, "--role", "--user", "--days")
 	return c
 }
 
@@ -66,7 +68,7 @@ same user; operate can do everything.`
 const maxTokenDays = 36500
 
 func newTokenList() *cobra.Command {
-	return appVerb("list", "List the tokens, without their secrets", cobra.NoArgs,
+	c := appVerb("list", "List the tokens, without their secrets", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 			list, err := cl.Tokens(ctx)
 			if err != nil {
@@ -83,6 +85,7 @@ func newTokenList() *cobra.Command {
 				}
 			})
 		})
+	return lenient(c)
 }
 
 func newTokenRevoke() *cobra.Command {

@@ -36,7 +36,7 @@ func newUserList() *cobra.Command {
 HELD is how many of the waiting drivers the user's limits hold back. 'ha-dispatcher list --user NAME' shows the drivers.
 
 With --json, each entry has the limits that are set for its queue or user, if any, and "usage".`
-	return c
+	return lenient(c)
 }
 
 // quotaInUse is an entry of 'user list --json'.

@@ -57,5 +57,5 @@ func newVersion() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON, for programs")
-	return c
+	return lenient(c)
 }

@@ -23,6 +23,7 @@ type waitFlags struct{ wait, follow bool }
 func (a *waitFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&a.wait, "wait", false, "wait until the driver has ended; the exit code is 1 unless it is FINISHED")
 	fl.BoolVarP(&a.follow, "follow", "f", false, "like --wait, and also print the driver's output")
+	notARequiredValue(fl, "--wait", "--follow", "-f")
 }
 
 func (a *waitFlags) check(cf *clientFlags) error {
