@@ -20,7 +20,8 @@ import (
 // A cluster is founded once, by the first node in Config.Peers, after every other
 // node has reported that its directory is empty too: a node that doesn't answer
 // may hold the data. The founder starts alone, with all others as members without
-// a vote, and then admits them like any other node; see admission.go.
+// a vote, and then admits them like any other node; see admission.go. The cluster
+// starts with the lowest version that any of them has reported.
 //
 // A first start may fail at any point. Until the first entry is in the log, the
 // founder starts over; after that, it continues from the log.
@@ -43,9 +44,9 @@ func (m *Manager) bootstrapWhenReady() {
 		if m.dir.Info().Status() == storage.Member {
 			return
 		}
-		err := m.othersEmpty(ctx)
+		version, err := m.probeFounders(ctx)
 		if err == nil {
-			err = m.bootstrap(ctx)
+			err = m.bootstrap(ctx, version)
 		}
 		previous := m.bootstrapErr.Swap(&err)
 		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
@@ -55,8 +56,9 @@ func (m *Manager) bootstrapWhenReady() {
 	}
 }
 
-// othersEmpty returns nil if all other nodes in the list are empty too.
-func (m *Manager) othersEmpty(ctx context.Context) error {
+// probeFounders returns the lowest version among the nodes in the list. It fails unless all the others are empty too.
+func (m *Manager) probeFounders(ctx context.Context) (uint32, error) {
+	lowest := m.cfg.Version
 	for _, p := range m.cfg.Peers {
 		if p.ID == m.node.ID {
 			continue
@@ -64,21 +66,22 @@ func (m *Manager) othersEmpty(ctx context.Context) error {
 		h, err := m.monitor.Probe(ctx, p)
 		switch {
 		case errors.Is(err, errs.ErrRefused):
-			return fmt.Errorf("%s refuses this node, which may have to be joined to its cluster: %w", p.ID, err)
+			return 0, fmt.Errorf("%s refuses this node, which may have to be joined to its cluster: %w", p.ID, err)
 		case err != nil:
-			return fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
+			return 0, fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
 		case !h.Empty:
-			return fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
+			return 0, fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
 		case h.Founder != m.node.ID:
-			return fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
+			return 0, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
 		}
+		lowest = min(lowest, h.Version)
 	}
-	return nil
+	return lowest, nil
 }
 
-func (m *Manager) bootstrap(ctx context.Context) error {
+func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
 	err := m.dir.Update(func(info *storage.NodeInfo) {
-		info.Founding, info.Version = true, m.cfg.Version
+		info.Founding, info.Version = true, version
 		if info.Cluster == "" {
 			info.Cluster = format.NewClusterID()
 		}

@@ -157,7 +157,7 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 	case now != nil:
 		next = *now
 	case own != "": // founded by this node
-		next = format.Metadata{Cluster: own, Version: m.cfg.Version, Founders: len(m.cfg.Peers)}
+		next = format.Metadata{Cluster: own, Version: m.MinVersion(), Founders: len(m.cfg.Peers)}
 	case all:
 		next = format.Metadata{Cluster: format.NewClusterID(), Version: version}
 	default:
