@@ -146,7 +146,7 @@ func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 	if err != nil {
 		return err
 	}
-	r, err := fsm.DecodeResult(fsm.New().Apply(1, fsm.StampClock(entry, s.cfg.Clock().UnixMilli(), fsm.CommandVersion)))
+	r, err := fsm.DecodeResult(fsm.New().Apply(1, fsm.StampClock(entry, s.cfg.Clock().UnixMilli(), s.commandSet())))
 	if err != nil {
 		return err
 	}

@@ -143,6 +143,7 @@ func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
 		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: storage.LogKind(s.cfg.LogStore),
 		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, Logger: s.log,
+		Format3Since: format3Since(s.applier.machine), VersionOf: s.commandSetOf,
 		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
 		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop,
 	}

@@ -56,6 +56,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := cfg.validate(); err != nil {
 		return err
 	}
+	if err := o.dir.UseFormat3Since(format3Since(m)); err != nil {
+		return err
+	}
 	if err := o.files.Check(); err != nil {
 		return err
 	}

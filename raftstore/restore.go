@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -88,7 +89,8 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	result, err := s.node.Commit(ctx, raft.Log{Extensions: []byte{format.EntryRestore}})
+	version := binary.AppendUvarint(nil, uint64(s.MinVersion()))
+	result, err := s.node.Commit(ctx, raft.Log{Data: version, Extensions: []byte{format.EntryRestore}})
 	switch refused, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err

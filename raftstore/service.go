@@ -70,7 +70,11 @@ func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
 
 // Admit is the only call that a node accepts before it is admitted.
 func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
-	if err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version}); err != nil {
+	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version})
+	if errors.Is(err, ErrTooOld) && v.s.holds() { // it would wait forever, and only the leader's log would say why
+		v.s.fail(err)
+	}
+	if err != nil {
 		fail(r, err)
 	}
 	return nil

@@ -112,7 +112,7 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 	members := s.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.cfg.Version, Embedded: s.ownEmbeddedVersion(), Routine: routine}
+	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.releaseVersion(), Embedded: s.ownEmbeddedVersion(), Routine: routine}
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
@@ -179,7 +179,7 @@ func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 
 func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 	machine, ok := s.applier.machine.(Deterministic)
-	if !ok || q.Version != s.cfg.Version || q.Embedded != s.ownEmbeddedVersion() {
+	if !ok || q.Version != s.releaseVersion() || q.Embedded != s.ownEmbeddedVersion() {
 		return nil, errOtherRelease
 	}
 	ctx, cancel := s.node.Gate.WhileOpen(ctx)

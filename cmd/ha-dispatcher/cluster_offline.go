@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -72,7 +71,7 @@ func exportOffline(dataDir, keyFile, file string) error {
 		return err
 	}
 	return withKeyAdvice(writeBackup(file, func(f *os.File) error {
-		return raftstore.ExportSnapshot(dataDir, keyFile, node.MachineName, replica.Machine{State: fsm.New()}, f)
+		return raftstore.ExportSnapshot(dataDir, keyFile, node.MachineName, node.EmptyMachine(), f)
 	}))
 }
 
@@ -143,7 +142,7 @@ were never acknowledged may take effect.`,
 			if err := refuseNewerData(dataDir, keyFile); err != nil {
 				return err
 			}
-			if err := raftstore.RecoverPeers(dataDir, keyFile, replica.Machine{State: fsm.New()}, members); err != nil {
+			if err := raftstore.RecoverPeers(dataDir, keyFile, node.EmptyMachine(), members); err != nil {
 				return withKeyAdvice(err)
 			}
 			if err := keepOwner(dataDir); err != nil {

@@ -35,7 +35,8 @@ type Config struct {
 	//   - Logger gets everything that the node logs, with secrets redacted.
 	//   - Registerer gets all the node's metrics. It must be a *prometheus.Registry that no node
 	//     has used before, because /metrics serves it. Default: a new one.
-	//   - Version, MachineName, MaxCommandBytes, Able, Answer and Clock are set by the node.
+	//   - Version, MachineName, MaxCommandBytes, Able, Answer and Clock are set by the node. To hold the
+	//     cluster at an older command set, put spark.mesos.dispatcher.holdCommandSet in Properties.
 	Raft raftstore.Config
 	// Join makes a node without data wait until it is added to a running cluster, with
 	// client.Client.Join. Raft.Peers must be empty then.

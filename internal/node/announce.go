@@ -27,14 +27,14 @@ var pluginHash = sync.OnceValue(func() []byte {
 func (n *Node) describe() *fsm.Node {
 	self := &fsm.Node{
 		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
-		Version: n.cfg.Version, CommandVersion: fsm.CommandVersion,
+		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
 	}
 	set := n.commandSet()
 	if set >= commandset.CertificatesSince {
 		self.Certificates = n.certificates()
 	}
 	if set >= commandset.UnusableFilesSince {
-		self.Warnings = n.unusableFiles()
+		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
 	}
 	if set >= fsm.BootstrapSince {
 		self.PluginSha256 = pluginHash()

@@ -26,7 +26,7 @@ func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
 	if sparkconf.AuthSecret.IsSet(c.Spark) {
 		return dispatcher.Config{}, errSecretSet
 	}
-	wrong := c.checkProperties()
+	wrong := append([]error{c.checkHold()}, c.checkProperties()...)
 	dc, err := dispatcher.ConfigOf(c.Spark)
 	wrong = append(wrong, err, c.uiConfig().Validate())
 	_, err = upload.LimitsOf(c.Spark)
@@ -172,6 +172,9 @@ func (r restDispatcher) Join(ctx context.Context, id, raftAddr string, voter boo
 	if errors.Is(err, raftstore.ErrWrongCluster) {
 		return fmt.Errorf("%w; %s", err, joinHelp)
 	}
+	if errors.Is(err, raftstore.ErrTooOld) {
+		return fmt.Errorf("%w; if the new node has %s, remove it", err, sparkconf.HoldCommandSet.Name)
+	}
 	return err
 }
 
@@ -212,5 +215,5 @@ func (r restDispatcher) RestoreSnapshot(ctx context.Context, in io.Reader) error
 	if errors.As(err, new(*raftstore.KeyError)) {
 		return fmt.Errorf("%w; nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file FILE' decrypts it for the cluster", err)
 	}
-	return err
+	return r.node.explainHeldRestore(err)
 }

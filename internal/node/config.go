@@ -20,7 +20,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/zookeeper/zkmaster"
@@ -210,7 +209,8 @@ func (c *Config) raftConfig() raftstore.Config {
 	rc.Profile, rc.TLS, rc.LogStore, rc.EncryptionKeyFile = c.Profile, c.RaftTLS, c.LogStore, c.EncryptionKeyFile
 	rc.SnapshotThreshold, rc.SnapshotInterval = c.SnapshotEntries, c.SnapshotInterval
 	rc.Logger, rc.Registerer, rc.Transport, rc.Hooks = c.raftLogger, c.Registry, c.Transport, c.Hooks
-	rc.Version, rc.MachineName, rc.MaxCommandBytes = fsm.CommandVersion, MachineName, maxCommand
+	rc.Version = c.reportedCommandSet()
+	rc.MachineName, rc.MaxCommandBytes = MachineName, maxCommand
 	rc.Able, rc.JoinHelp, rc.Peers = c.probeMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
 	for _, p := range c.Peers {
 		rc.Peers = append(rc.Peers, raftstore.Peer{ID: p.ID, Addr: p.Raft})

@@ -127,8 +127,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	rc.Clock = dc.Clock
 	clock := replica.NewClock(dc.Clock)
 	n.logTime, dc.LogTime = clock.Now, clock.Now
-	if n.store, err = raftstore.Open(ctx, rc, replica.Machine{State: n.state, Clock: clock}); err != nil {
-		return nil, err
+	if n.store, err = raftstore.Open(ctx, rc, Machine{replica.Machine{State: n.state, Clock: clock}}); err != nil {
+		return nil, cfg.explainLateHold(err)
 	}
 	undo = append(undo, n.store.Crash)
 	if err := n.loadKeyPairs(); err != nil {
@@ -339,7 +339,7 @@ func (n *Node) LeaderStatus() dispatcher.LeaderStatus { return n.leader.Status()
 func (n *Node) Done() <-chan struct{} { return n.closed }
 
 // Err returns the error that caused the node to stop on its own, or nil.
-func (n *Node) Err() error { return n.store.Err() }
+func (n *Node) Err() error { return n.cfg.explainLateHold(n.store.Err()) }
 
 // Close stops the node gracefully. ctx limits the wait for clients.
 func (n *Node) Close(ctx context.Context) error {

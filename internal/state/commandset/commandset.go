@@ -92,4 +92,6 @@ const (
 const (
 	// PeriodBackfillSince: a backfill of a period uses the current expression and zone, even for times that ran before.
 	PeriodBackfillSince = 9
+	// DirectoryFormatSince: a dispatcher's data directory has a format that earlier releases refuse.
+	DirectoryFormatSince = 9
 )

@@ -2,11 +2,13 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
@@ -24,6 +27,9 @@ func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
 	return fixture.Require(t, func() (string, error) { return released.Build(t.TempDir(), commit, "./cmd/ha-dispatcher") })
 }
+
+// refusal matches what an old release logs about a cluster, or a data directory, that has left it behind.
+var refusal = regexp.MustCompile("too old for the cluster|unknown format version")
 
 // release installs a program where the runbooks expect it on the host of node
 // i.
@@ -98,7 +104,7 @@ func rollingUpgrade(t *testing.T, from released.Release) {
 	}
 	eventually(t, "the old release to be refused, by itself or by the others", func() string {
 		for _, node := range []string{"n1", "n3"} {
-			if log, err := os.ReadFile(c.LogFile(node)); err != nil || strings.Contains(string(log), "too old for the cluster") {
+			if log, err := os.ReadFile(c.LogFile(node)); err != nil || refusal.Match(log) {
 				return text(err)
 			}
 		}
@@ -113,6 +119,129 @@ func rollingUpgrade(t *testing.T, from released.Release) {
 	c.restart(t, 2) // converts its data directory
 	c.ready(t)
 	s.check(t)
+}
+
+// With the hold of the runbook, all nodes are upgraded, do some work, and are rolled back. They are then upgraded
+// for good, after which the old release refuses their data.
+func TestAHeldUpgradeFromRealReleasesCanBeUndone(t *testing.T) {
+	t.Parallel()
+	for _, r := range released.Since("ef7ea87") {
+		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
+			u := startHeldUpgrade(t, r)
+			whileClientsSubmit(t, u.story, []int{0, 1, 2}, func(context.Context) { u.upgradeTwice(t) })
+			u.check(t)
+			u.checkRefusal(t)
+			u.foundMixedCluster(t)
+		})
+	}
+}
+
+// heldUpgrade is a cluster whose nodes share a configuration file, which each reads when it starts.
+type heldUpgrade struct {
+	*story
+	old    string // the program
+	config string
+	hold   string // the line for the configuration file
+	steps  int
+}
+
+func startHeldUpgrade(t *testing.T, from released.Release) *heldUpgrade {
+	u := &heldUpgrade{
+		old: releasedBinary(t, from.Commit), config: filepath.Join(t.TempDir(), "ha-dispatcher.conf"),
+		hold: fmt.Sprintf("conf = %s=%d\n", sparkconf.HoldCommandSet.Name, from.CommandSet),
+	}
+	page, err := os.ReadFile("../../../docs/runbooks.md")
+	check(t, err)
+	if from.Commit == released.Last.Commit && !strings.Contains(string(page), u.hold) {
+		t.Errorf("the runbook lacks the line %q", u.hold)
+	}
+	touch(t, u.config)
+	c := start(t, devcluster.Options{Binary: u.old, NodeArgs: []string{"--config", u.config}})
+	u.story = &story{cluster: c, journal: newJournal(c.dir), think: 500 * time.Millisecond}
+	for i := range c.nodes() {
+		c.release(t, i, u.old)
+		check(t, os.Symlink(binary(t), filepath.Join(c.operator(t, i), "ha-dispatcher.new")))
+	}
+	return u
+}
+
+func (u *heldUpgrade) upgradeTwice(t *testing.T) {
+	c := u.cluster
+	u.onEachNode(t, "Upgrade", u.hold)
+	u.awaitHolds(t, 3)
+	c.shellWithRetries(t, "ha-dispatcher cluster snapshot save held.snap", true)
+	u.onEachNode(t, "Roll back", u.hold)
+	u.awaitHolds(t, 0)
+	u.onEachNode(t, "Upgrade", u.hold)
+	u.awaitHolds(t, 3)
+	u.onEachNode(t, "Finish an upgrade", "")
+	u.awaitHolds(t, 0)
+}
+
+// onEachNode follows a runbook on all nodes, the leader last, and restarts them with this configuration.
+func (u *heldUpgrade) onEachNode(t *testing.T, page, config string) {
+	c := u.cluster
+	check(t, os.WriteFile(u.config, []byte(config), 0o644))
+	leader := c.ready(t)
+	for _, i := range []int{(leader + 1) % 3, (leader + 2) % 3, leader} {
+		c.runbook(t, page, i, func() {
+			check(t, c.Signal(i, syscall.SIGTERM, true))
+			c.restart(t, i)
+		})
+		u.steps++
+		u.nextAcceptance(t, fmt.Sprint("step-", u.steps), i)
+	}
+}
+
+func (u *heldUpgrade) awaitHolds(t *testing.T, want int) {
+	t.Helper()
+	for _, flag := range []string{"", "--json"} {
+		eventually(t, fmt.Sprint("health to show ", want, " holds"), func() string {
+			out, err := u.cluster.operate(t.Context(), binary(t), "ha-dispatcher cluster health "+flag)
+			if err != nil || strings.Count(out, "holds the cluster") != want {
+				return fmt.Sprint(out, err)
+			}
+			return ""
+		})
+	}
+}
+
+// checkRefusal checks that the old release neither saves nor serves the data of an upgraded node.
+func (u *heldUpgrade) checkRefusal(t *testing.T) {
+	c := u.cluster
+	check(t, c.Kill(2))
+	save := " cluster snapshot save --offline n3 offline.snap"
+	if out := c.shell(t, u.old+save, false); !refusal.MatchString(out) {
+		t.Errorf("the old release does not say why it saves nothing: %s", out)
+	}
+	c.release(t, 2, u.old)
+	c.restart(t, 2)
+	eventually(t, "the old release to refuse the data", func() string {
+		if c.Running(2) || !refusal.MatchString(c.log(t, 2)) {
+			return "it has not"
+		}
+		return ""
+	})
+	c.shell(t, "ha-dispatcher"+save, true)
+}
+
+// foundMixedCluster starts over with the new release on the first node, and the old one on the last, which
+// restores the backup from the hold.
+func (u *heldUpgrade) foundMixedCluster(t *testing.T) {
+	c := u.cluster
+	check(t, errors.Join(c.Kill(0), c.Kill(1)))
+	for _, n := range c.Info().Nodes {
+		check(t, os.RemoveAll(filepath.Join(c.dir, n.ID)))
+	}
+	for i := range c.nodes() {
+		c.restart(t, i)
+	}
+	c.ready(t)
+	c.allWell(t)
+	c.shellWithRetries(t, "ha-dispatcher cluster transfer n3; "+u.old+" cluster snapshot restore held.snap --yes", true)
+	check(t, c.Kill(0))
+	c.shell(t, u.old+" cluster snapshot save --offline n1 mixed.snap", true)
 }
 
 // registerDuringUpgrade registers an application at a node that was just upgraded.

@@ -22,7 +22,7 @@ const (
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
 	EntryPart    // a part of a state to restore; see raftstore/restore.go
-	EntryRestore // replaces the state with the parts before it
+	EntryRestore // replaces the state with the parts before it; its data, if any, is the cluster's version as a uvarint
 )
 
 // ChecksumLen is the length of the extensions of an entry with a checksum.

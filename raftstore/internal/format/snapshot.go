@@ -1,6 +1,7 @@
 package format
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -208,6 +209,15 @@ func (c *SnapshotChecker) need() int {
 		return streamFixed + 4
 	}
 	return streamFixed + 4 + int(binary.BigEndian.Uint32(c.header[streamFixed:]))
+}
+
+// Version returns the version in the metadata of a complete stream, or 0 if it has none.
+func (c *SnapshotChecker) Version() uint32 {
+	h, err := ReadSnapshotHeader(bytes.NewReader(c.header))
+	if err != nil || h.Metadata == nil {
+		return 0
+	}
+	return h.Metadata.Version
 }
 
 // Check returns an error if what was written is incomplete or has the wrong checksum.

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	formatVersion = 2
+	formatVersion = 2 // of a new directory; see also format3.go
 	metaFile      = "node.json"
 	lockFile      = "LOCK"
 	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
@@ -35,6 +35,8 @@ type NodeInfo struct {
 	Format int     `json:"format"`
 	NodeID string  `json:"node_id"`
 	Log    LogKind `json:"log,omitempty"`
+	// Unconverted means that the log and the votes are still in format 1, although Format is 3.
+	Unconverted bool `json:"unconverted,omitempty"`
 	// Cluster is the id of the node's cluster. It is empty if the node doesn't
 	// belong to one yet, or if the cluster has no id yet.
 	Cluster string `json:"cluster,omitempty"`
@@ -80,6 +82,8 @@ type Dir struct {
 	lock    *os.File
 	Keys    *crypt.Keyring
 	Retrier Retrier
+
+	format3Since uint32 // see UseFormat3Since; 0 means never
 
 	updating sync.Mutex // held while node.json is written, so that readers don't wait for the disk
 	mu       sync.Mutex // guards meta once the node runs
@@ -151,7 +155,9 @@ func (d *Dir) Update(change func(*NodeInfo)) error {
 	defer d.updating.Unlock()
 	was := d.Info()
 	next := was
-	if change(&next); next == was {
+	change(&next)
+	d.raiseFormat(&next)
+	if next == was {
 		return nil
 	}
 	b, err := json.Marshal(next)
@@ -210,8 +216,8 @@ func (d *Dir) checkMeta(id string) error {
 		return damage(filepath.Join(d.Path, metaFile), "the file", err)
 	}
 	d.meta = meta
-	if d.meta.Format < 1 || d.meta.Format > formatVersion {
-		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, formatVersion)
+	if d.meta.Format < 1 || d.meta.Format > format3 {
+		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, format3)
 	}
 	if id != "" && d.meta.NodeID != id {
 		return fmt.Errorf("%w: %s holds the data of node %q, not %q", errs.ErrWrongNode, d.Path, d.meta.NodeID, id)
@@ -287,5 +293,8 @@ func EmptyDir(path, id string) error {
 	}
 	return d.Update(func(m *NodeInfo) {
 		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
+		if was.Format == format3 {
+			m.Format = format3
+		}
 	})
 }

@@ -33,7 +33,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 		return nil, errors.Join(err, next.closeLog())
 	}
 	next.Votes = from.Votes
-	if d.meta.Format == 1 {
+	if d.meta.hasFormat1Files() {
 		if next.Votes, err = openVotes(filepath.Join(d.Path, votesFile)); err == nil {
 			err = next.Votes.write(from.Votes.rec)
 		}
@@ -42,7 +42,10 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 		err = durable.SyncDir(d.Path)
 	}
 	if err == nil {
-		err = d.Update(func(m *NodeInfo) { m.Format, m.Log = formatVersion, to })
+		err = d.Update(func(m *NodeInfo) {
+			m.Format = max(m.Format, formatVersion)
+			m.Log, m.Unconverted = to, false
+		})
 	}
 	if err != nil {
 		return nil, errors.Join(err, next.closeLog())

@@ -95,7 +95,7 @@ func (d *Dir) openChecked(want LogKind, log *slog.Logger) (*LogFiles, error) {
 // OpenLogFiles opens the log and the votes. If one of them is missing, the node
 // has lost data, and that is recorded.
 func (d *Dir) OpenLogFiles(want LogKind, log *slog.Logger) (*LogFiles, error) {
-	if d.meta.Format == 1 {
+	if d.meta.hasFormat1Files() {
 		return d.openFormat1(want, log)
 	}
 	if d.meta.Log == "" {

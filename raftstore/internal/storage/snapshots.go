@@ -44,6 +44,8 @@ type SnapshotStore struct {
 	Outdated atomic.Bool
 	retrier  *Retrier
 
+	prepareFor func(version uint32) error // see Dir.prepareFor
+
 	retain int
 	log    *slog.Logger
 }
@@ -62,6 +64,7 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
+	s.prepareFor = d.prepareFor
 	return s, errors.Join(s.check(), durable.SyncDir(d.Path))
 }
 
@@ -247,11 +250,15 @@ func (s *checkedSink) Write(p []byte) (int, error) {
 }
 
 func (s *checkedSink) Close() error {
-	if err := errors.Join(s.check.Check(), s.state.Close(), durable.SyncDir(s.tmp)); err != nil {
+	err := errors.Join(s.check.Check(), s.state.Close(), durable.SyncDir(s.tmp))
+	if err == nil {
+		err = s.store.prepareFor(s.check.Version())
+	}
+	if err != nil {
 		_ = s.Cancel() // err is the error to report
 		return err
 	}
-	err := s.SnapshotSink.Close()
+	err = s.SnapshotSink.Close()
 	if err == nil {
 		err = addDescriptionSum(strings.TrimSuffix(s.tmp, ".tmp"))
 	}

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
@@ -19,6 +21,11 @@ type Config struct {
 	DiskDeadline    time.Duration
 	Logger          *slog.Logger
 	Hook            Hook
+
+	// Format3Since is the argument of Dir.UseFormat3Since, or 0. It needs VersionOf, which returns a version that
+	// the cluster had committed when an entry was created, or 0.
+	Format3Since uint32
+	VersionOf    func(*raft.Log) uint32
 
 	OnAppend  func(took time.Duration)
 	OnStall   func()      // an append has missed its deadline
@@ -68,6 +75,9 @@ func Open(cfg Config) (_ *Storage, err error) {
 }
 
 func (s *Storage) open(cfg Config) (err error) {
+	if err := s.Dir.UseFormat3Since(cfg.Format3Since); err != nil {
+		return err
+	}
 	if v := s.Dir.meta.Version; v > cfg.Version {
 		return fmt.Errorf("%w: its log needs command version %d, but this release has %d", errs.ErrTooOld, v, cfg.Version)
 	}
@@ -83,7 +93,7 @@ func (s *Storage) open(cfg Config) (err error) {
 	if err := s.detectDataLoss(); err != nil {
 		return err
 	}
-	s.Log = newDeadlineLog(&logCache{LogStore: s.Files.Log}, cfg)
+	s.Log = newDeadlineLog(&logCache{LogStore: versionedLog{s.Files.Log, s.Dir, cfg.VersionOf}}, cfg)
 	if err := DropReplaced(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}

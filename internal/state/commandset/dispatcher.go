@@ -1,0 +1,10 @@
+package commandset
+
+// Dispatcher is implemented only by the state machine of a dispatcher node. It tells raftstore that Config.Version
+// is a command set, rather than a number that some other program has chosen.
+type Dispatcher interface {
+	// NewestCommandSet returns the set of this release. Config.Version is lower during a hold.
+	NewestCommandSet() uint32
+	// CommandSetOf returns the set that the leader has stamped on a command, or 0.
+	CommandSetOf(command []byte) uint32
+}

@@ -1,0 +1,54 @@
+package raftstore
+
+import (
+	"encoding/binary"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// This file has what applies only to the dispatcher, whose Config.Version is a command set.
+
+// format3Since returns the version from which a machine's data directory has format 3, or 0 for never.
+func format3Since(m Machine) uint32 {
+	if _, ok := m.(commandset.Dispatcher); ok {
+		return commandset.DirectoryFormatSince
+	}
+	return 0
+}
+
+// commandSetOf returns the command set that the cluster used when an entry was created, or 0 if the entry does not say.
+func (s *Store) commandSetOf(l *raft.Log) uint32 {
+	m, ok := s.applier.machine.(commandset.Dispatcher)
+	if !ok || l.Type != raft.LogCommand {
+		return 0
+	}
+	switch format.EntryKind(l) {
+	case format.EntryCommand:
+		return m.CommandSetOf(l.Data)
+	case format.EntryShared: // all its commands have the same set
+		if len(l.Data) < lengthSize { // damaged, which its checksum will show
+			return 0
+		}
+		first := l.Data[lengthSize:]
+		size := min(binary.BigEndian.Uint32(l.Data), uint32(len(first)))
+		return m.CommandSetOf(first[:size])
+	case format.EntryRestore:
+		set, _ := binary.Uvarint(l.Data)
+		return uint32(set)
+	}
+	return 0
+}
+
+// releaseVersion returns Config.Version as it would be without a hold.
+func (s *Store) releaseVersion() uint32 {
+	if m, ok := s.applier.machine.(commandset.Dispatcher); ok {
+		return m.NewestCommandSet()
+	}
+	return s.cfg.Version
+}
+
+// holds reports whether this node reports an older command set than it supports.
+func (s *Store) holds() bool { return s.cfg.Version < s.releaseVersion() }

@@ -1,0 +1,63 @@
+package storage
+
+import "github.com/hashicorp/raft"
+
+// format3 has the same files as format 2. Its only purpose is that earlier releases refuse it: the offline commands
+// of some of them ignore NodeInfo.Version, and would silently drop the data that they don't know.
+//
+// So node.json must get this format before any such data reaches the disk, but not before the cluster has committed
+// the version, because a rollback is possible until then. Applying the metadata is too late for a follower, which
+// stores entries and snapshots first. It therefore takes the version from those.
+const format3 = 3
+
+// UseFormat3Since gives the directory format 3 as soon as its cluster uses this version, which may be now.
+// 0 means never. Call it before the directory is shared with other goroutines.
+func (d *Dir) UseFormat3Since(version uint32) error {
+	d.format3Since = version
+	return d.Update(func(*NodeInfo) {})
+}
+
+// raiseFormat is part of every update, so that the version and the format change in the same write.
+func (d *Dir) raiseFormat(m *NodeInfo) {
+	if d.format3Since == 0 || m.Version < d.format3Since || m.Founding { // a founder may start over with a lower version
+		return
+	}
+	m.Unconverted = m.hasFormat1Files()
+	m.Format = format3
+}
+
+// hasFormat1Files reports whether the log and the votes are in format 1. They are converted only when a node starts.
+func (m NodeInfo) hasFormat1Files() bool { return m.Format == 1 || m.Unconverted }
+
+// awaitsFormat3 reports whether the directory has yet to reach the version for format 3.
+func (d *Dir) awaitsFormat3() bool { return d.Info().Version < d.format3Since }
+
+// prepareFor must be called before data of a committed version is stored.
+func (d *Dir) prepareFor(version uint32) error {
+	if !d.awaitsFormat3() || version < d.format3Since {
+		return nil
+	}
+	return d.Update(func(m *NodeInfo) { m.Version = max(m.Version, version) })
+}
+
+// versionedLog prepares the directory for the entries that it stores.
+type versionedLog struct {
+	raft.LogStore
+	dir       *Dir
+	versionOf func(*raft.Log) uint32
+}
+
+func (l versionedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+func (l versionedLog) StoreLogs(entries []*raft.Log) error {
+	if l.dir.awaitsFormat3() {
+		var version uint32
+		for _, entry := range entries {
+			version = max(version, l.versionOf(entry))
+		}
+		if err := l.dir.prepareFor(version); err != nil {
+			return err
+		}
+	}
+	return l.LogStore.StoreLogs(entries)
+}

@@ -1,0 +1,97 @@
+package storage
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// dirWithFormat3Since9 opens a directory with the given node.json.
+func dirWithFormat3Since9(t *testing.T, info string) *Dir {
+	t.Helper()
+	path := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(path, metaFile), []byte(info), 0o600))
+	d, err := OpenDir(path, "n1", &crypt.Keyring{})
+	must(t, err)
+	t.Cleanup(d.Close)
+	must(t, d.UseFormat3Since(9))
+	return d
+}
+
+func TestTheFormatFollowsTheVersion(t *testing.T) {
+	for info, want := range map[string]int{
+		`{"format":2,"node_id":"n1","version":8}`:                               2,
+		`{"format":2,"node_id":"n1","version":9}`:                               3,
+		`{"format":2,"node_id":"n1","version":9,"forgot":true,"founding":true}`: 2,
+	} {
+		if got := dirWithFormat3Since9(t, info).Info().Format; got != want {
+			t.Errorf("%s: got format %d, want %d", info, got, want)
+		}
+	}
+}
+
+func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
+	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","version":8}`)
+	store, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 5})
+	must(t, err)
+	_, transport := raft.NewInmemTransport("")
+	defer transport.Close()
+	save := func(index uint64, version uint32) error {
+		sink, err := store.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, transport)
+		must(t, err)
+		must(t, format.WriteSnapshot(sink, &format.Metadata{Cluster: "c", Version: version}, writeSomeState))
+		return sink.Close()
+	}
+	must(t, save(1, 8))
+
+	obstacle := filepath.Join(d.Path, metaFile+".tmp")
+	must(t, os.Mkdir(obstacle, 0o700))
+	err = save(2, 9)
+	list, listErr := store.List()
+	if err == nil || len(list) != 1 || d.Info().Format != 2 {
+		t.Fatalf("while node.json cannot be written: error %v, %d snapshots, %+v", err, len(list), d.Info())
+	}
+	must(t, errors.Join(listErr, os.Remove(obstacle), save(3, 9)))
+	if info := d.Info(); info.Format != 3 || info.Version != 9 {
+		t.Errorf("got %+v, want format 3 and version 9", info)
+	}
+}
+
+// A node that is upgraded from the first release keeps its files until its next start.
+func TestFilesInFormat1SurviveFormat3(t *testing.T) {
+	d := dirWithFormat3Since9(t, `{"format":1,"node_id":"n1"}`)
+	must(t, os.WriteFile(filepath.Join(d.Path, format1Log), nil, 0o600))
+	files, err := d.OpenLogFiles(WAL, slog.New(slog.DiscardHandler))
+	must(t, err)
+	vote(t, files)
+	fill(t, files, 1, 3)
+	must(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
+	must(t, files.Close())
+	for range 2 {
+		must(t, d.checkMeta("n1"))
+		if d.Info().Format != 3 {
+			t.Errorf("got %+v, want format 3", d.Info())
+		}
+		files, err = d.OpenLogFiles(WAL, slog.New(slog.DiscardHandler))
+		must(t, err)
+		last, err := files.Log.LastIndex()
+		must(t, errors.Join(err, files.Close()))
+		if last != 3 || d.has(format1Log) || d.Info().Status() != Member {
+			t.Errorf("after the conversion, the log ends at %d: %+v", last, d.Info())
+		}
+	}
+}
