@@ -17,6 +17,7 @@ TESTTIMEOUT ?= 10m
 N           ?= 20
 GOTESTFLAGS ?=
 RUN         ?=
+SLOW        ?=
 PKG         ?= ./...
 FUZZTIME    ?= 10s
 BENCH       ?= .
@@ -89,13 +90,16 @@ endef
 packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # These packages start first, so that the others compile while their tests wait.
-SLOW := ./raftstore ./internal/testcluster ./internal/test/e2e
+FIRST := ./raftstore ./internal/testcluster ./internal/test/e2e
+# Slow tests run with SLOW=1, or if RUN selects them.
+SELECTION = $(if $(RUN),-run '$(RUN)',$(if $(SLOW),,-short))
 test: PARALLEL = 4
-test: ## every test that needs nothing but Go; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
-	$(call run_tests,$(GOTEST) $(if $(RUN),-run '$(RUN)') $(if $(filter ./...,$(PKG)),$(SLOW)) $(PKG))
-	$(if $(filter ./...,$(PKG)),$(IN_EXAMPLES) && $(GOTEST) $(if $(RUN),-run '$(RUN)') ./...)
+test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
+	$(call run_tests,$(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(FIRST)) $(PKG))
+	$(if $(filter ./...,$(PKG)),$(IN_EXAMPLES) && $(GOTEST) $(SELECTION) ./...)
 
-test-release: test ## make test, with the toolchain of releases
+test-release: SLOW = 1
+test-release: test ## make test SLOW=1, with the toolchain of releases
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \

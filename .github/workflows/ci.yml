@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180 # more than the limits of all steps in .ci/run
+    timeout-minutes: 80 # .ci/run ends within 70
     container:
       image: golang:1.26-bookworm # Debian 12, as root
       # Tests create network namespaces and boot systemd-nspawn. --init reaps orphaned tasks.
