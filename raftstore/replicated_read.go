@@ -41,8 +41,8 @@ func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) 
 // initial state, and the index is 0.
 //
 // To judge the age of the state, see Status. If LastIndex is above the index, the log has entries that the state lacks.
-// LastContact is when the node last heard from a leader since it started. To know when the state last changed, let apply
-// store the time of each command; see Timed.
+// LastContact is when the node last heard from a leader, voted or stepped down. To know when the state last changed,
+// let apply store the time of each command; see Timed.
 //
 // Errors: ErrClosed, ErrRemoved, the ctx error.
 func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (index uint64, err error) {

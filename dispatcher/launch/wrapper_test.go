@@ -137,15 +137,37 @@ func TestTheDriverGetsTheAgentsBashEnv(t *testing.T) {
 		{"missing", "", "BASH_ENV=missing\nspark.from spark-3/conf\n"},
 		{"$MESOS_SANDBOX/rc", useSite, "BASH_ENV=$MESOS_SANDBOX/rc\nspark.from site\n"},
 		{"./rc", useSite + "unset BASH_ENV", "spark.from site\n"},
+		{"~/rc", useSite, "BASH_ENV=~/rc\nspark.from site\n"},
+		{"./rc", useSite + "set -e; [ -f missing ] && . missing", "BASH_ENV=./rc\nspark.from site\n"},
 	} {
 		s := newSandbox(t, printHook)
 		s.wrap(t, "/bin/sh", startSpark+` "$@"`)
 		s.write(t, "rc", tc.script)
 		cmd := s.driver(t, forms["wrapper"], pluginAndSecret)
-		cmd.Env = append(cmd.Env, "BASH_ENV="+tc.variable)
+		cmd.Env = append(cmd.Env, "BASH_ENV="+tc.variable, "HOME="+s.path(""))
 		if got := output(t, cmd); got != tc.want {
 			t.Errorf("with BASH_ENV=%s: got %q, want %q", tc.variable, got, tc.want)
 		}
+	}
+}
+
+func TestAWrappersEditsOfThePropertiesStay(t *testing.T) {
+	s := newSandbox(t, "cat "+secretsFile)
+	edit := `{ echo spark.added 1; grep -v '^#' ` + secretsFile + `; } >edited; cat edited >` + secretsFile + "; "
+	s.wrap(t, "/bin/sh", edit+startSpark+` "$@"`)
+	file, err := ReadConf(strings.NewReader(output(t, s.driver(t, forms["wrapper"], pluginAndSecret))))
+	if got := file.Map(); err != nil || got["spark.added"] != "1" || got["spark.my.password"] != "mine" {
+		t.Errorf("properties = %v, %v, want the wrapper's line and the secret", got, err)
+	}
+}
+
+func TestBashInPosixModeGetsTheSettingsAroundSparkSubmit(t *testing.T) {
+	s := newSandbox(t, "cat "+secretsFile)
+	s.wrap(t, "/bin/sh", startSpark+` "$@"`)
+	cmd := s.driver(t, forms["wrapper"], pluginAndSecret)
+	cmd.Env = append(cmd.Env, "POSIXLY_CORRECT=1")
+	if got := output(t, cmd); !strings.Contains(got, "spark.from usr/conf") {
+		t.Errorf("properties = %q, want those of usr/conf", got)
 	}
 }
 

@@ -3,7 +3,9 @@
 # Run the agent's own BASH_ENV, which bash would expand. It may name another one for later scripts.
 ha_dispatcher_hook=${BASH_ENV-}
 eval "ha_dispatcher_own=\"${ha_dispatcher_env-}\""
-[ ! -f "$ha_dispatcher_own" ] || . "$ha_dispatcher_own"
+case $ha_dispatcher_own in "~/"*) ha_dispatcher_own=~/${ha_dispatcher_own#*/}; esac
+# As in bash, a last command that fails does not end the script.
+[ ! -f "$ha_dispatcher_own" ] || . "$ha_dispatcher_own" || :
 [ "${BASH_ENV-}" = "$ha_dispatcher_hook" ] || export ha_dispatcher_env=${BASH_ENV-} BASH_ENV=$ha_dispatcher_hook
 
 # Reads the settings again, and sets ha_dispatcher_args to the arguments with the new list of jars.

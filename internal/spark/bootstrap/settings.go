@@ -52,7 +52,9 @@ func (s Settings) Command() string {
 		"printf %s " + script + " >" + file,
 		"ha_dispatcher_jar=" + s.Plugin,
 		"export ha_dispatcher_jar ha_dispatcher_jars ha_dispatcher_env",
-		"ha_dispatcher_jars=$(BASH_ENV=" + file + ` bash -c 'ha_dispatcher_read "$@"' "$(command -v ` + s.SparkSubmit + `)"` + options + ")",
+		// In POSIX mode, bash would ignore BASH_ENV.
+		`ha_dispatcher_jars=$(BASH_ENV= bash -c '. "$1"; shift; ha_dispatcher_read "$@"' ` +
+			`"$(command -v ` + s.SparkSubmit + `)" ` + file + options + ")",
 		"ha_dispatcher_env=$BASH_ENV",
 		"export BASH_ENV=" + file,
 	}

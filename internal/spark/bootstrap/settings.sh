@@ -17,7 +17,12 @@ ha_dispatcher_read() (
     [[ $word = --*=* ]] && pair=$word option=
     case $pair in
       --properties-file=*/@SECRETS_FILE@)
-        cp -p "$word" "$word~" && { settings; sed -n '/^@SECRETS_HEADING@$/,$p' "$word"; } >"$word~" && mv "$word~" "$word"
+        # A file that a wrapper has edited stays as it is.
+        [[ -f $word.sum && $(cksum <"$word") != "$(<"$word.sum")" ]] && break
+        umask 077
+        { settings; sed -n '/^@SECRETS_HEADING@$/,$p' "$word"; } >"$word~" && cat "$word~" >"$word"
+        cksum <"$word" >"$word.sum"
+        rm -f "$word~"
         break ;;
       --properties-file=*) file=${pair#*=} ;;
       --jars=*"$ha_dispatcher_jar"*)

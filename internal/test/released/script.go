@@ -86,8 +86,14 @@ func (s *Script) Replay(ctx context.Context, env []string) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// Record runs the script, and writes the output into its file.
+// corrected starts a script whose output a release got wrong.
+const corrected = "# Corrected:"
+
+// Record runs the script, and writes the output into its file. It leaves a corrected script as it is.
 func (s *Script) Record(ctx context.Context, env []string) error {
+	if len(s.steps) > 0 && strings.HasPrefix(s.steps[0].comment, corrected) {
+		return nil
+	}
 	results, err := s.run(ctx, env)
 	if err != nil {
 		return err
