@@ -78,6 +78,16 @@ func replacesRule(d *Driver) bool {
 	return d.Run.Kind == RunBackfill && d.Run.Cron != "" && !withdrawn
 }
 
+// repeatsReplacedRule reports whether d repeats a run whose time has since been backfilled with another rule. It then
+// does other work than the time now stands for, so its end says nothing about that time.
+func repeatsReplacedRule(s *Schedule, d *Driver) bool {
+	if d.Run.Kind != RunAgain || d.Run.Cron == "" {
+		return false
+	}
+	recorded := outcome.Decode(s.Outcomes).Rule(d.Run.TimeMs)
+	return recorded.Cron != "" && recorded != d.Run.rule()
+}
+
 func backfillRulesToPB(rules []BackfillRule) (out []*fsmpb.BackfillRule) {
 	for _, r := range rules {
 		out = append(out, &fsmpb.BackfillRule{Cron: r.Cron, Timezone: r.Timezone, TimesMs: r.TimesMs})

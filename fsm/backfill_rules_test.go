@@ -88,3 +88,14 @@ func TestUncertainTimesOfAPeriodAreRepeatedWithItsRule(t *testing.T) {
 	n.backfill("s", 1, 2, 3)
 	n.wantRules(weekly, weekly, nightly)
 }
+
+func TestResubmittingARunOfAnEarlierRuleHidesNoFailure(t *testing.T) {
+	n := becameWeekly(t)
+	nightlyRun := n.schedule("s").Runs[0]
+	n.backfillPeriod(1, 4)
+	n.runAll(1)
+	n.resubmit(nightlyRun)
+	n.runAll()
+	wantEqual(t, "outcome", n.outcomeAt("s", 1), outcome.Failed)
+	wantEqual(t, "still to repeat", slices.Contains(n.schedule("s").Backfill.FailedMs, 1), true)
+}

@@ -260,17 +260,26 @@ func (t *txn) runEnded(d *Driver) {
 	}
 	if t.set >= commandset.ScheduleRunsSince {
 		t.countOutcome(&next, d)
+	}
+	if t.set < commandset.PeriodBackfillSince || !repeatsReplacedRule(s, d) {
+		t.settleTime(&next, s, d)
+	}
+	t.setSchedule(&next)
+	t.forgetRuns(s.Name)
+	t.startRuns(s.Name)
+}
+
+// settleTime makes the end of a run the outcome of its time, in next, which is a copy of s.
+func (t *txn) settleTime(next, s *Schedule, d *Driver) {
+	if t.set >= commandset.ScheduleRunsSince {
 		next.Backfill = next.Backfill.after(d)
 	}
-	t.record(&next, func(r *outcome.Record) {
+	t.record(next, func(r *outcome.Record) {
 		recordEnd(r, s, d)
 		if t.set >= commandset.PeriodBackfillSince && replacesRule(d) {
 			r.SetRule(d.Run.TimeMs, d.Run.rule())
 		}
 	})
-	t.setSchedule(&next)
-	t.forgetRuns(s.Name)
-	t.startRuns(s.Name)
 }
 
 // countOutcome notes a failure, or the success that makes up for the latest one. The failures of a backfill
