@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -23,6 +24,7 @@ var clusterSeeds = flag.Int("cluster-seeds", 4, "how many histories TestACluster
 // Real nodes hold their own elections while system calls fail, the power goes off, the network splits and an
 // operator uses the tools for stopped nodes. The seed fixes the steps, but not their timing.
 func TestAClusterSurvivesAnyHistory(t *testing.T) {
+	slow.Require(t)
 	if !diskfault.RequireOwnProcess(t) {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -43,6 +44,7 @@ func (c narrowConn) Write(p []byte) (written int, err error) {
 
 // A message may take longer than any timeout, as long as it moves on.
 func TestALargeCommandIsCommittedOverASlowNetwork(t *testing.T) {
+	slow.Require(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			cfg.MaxCommandBytes, cfg.Transport = 8<<20, narrow{cfg.Transport}

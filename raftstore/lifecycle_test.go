@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -372,6 +373,7 @@ func TestAClosedStoreReturnsErrClosed(t *testing.T) {
 // A follower has missed far more than fits into one message. If the leader has
 // compacted its log, the follower gets a snapshot and the rest.
 func TestAFollowerFarBehindCatchesUp(t *testing.T) {
+	slow.Require(t)
 	const missed = 24 // entries of 1 MiB
 	t.Parallel()
 	for name, keep := range map[string]uint64{"log": 1 << 20, "snapshot": missed / 3} {

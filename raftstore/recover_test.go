@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -31,6 +32,7 @@ func wantCommands(t *testing.T, c *cluster, n *node, want string) {
 
 // With 50 entries, the node's state is at a higher index than the new leader's whole log.
 func TestARecoveredNodeDropsWhatTheNewLeaderLacks(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for _, uncommitted := range []int{1, 50} {
 		t.Run(fmt.Sprint(uncommitted), func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -16,6 +17,7 @@ import (
 // The power of the leader fails behind each of its writes during a restore. The others
 // go on, and it must agree with them when it comes back.
 func TestARestoreIsAtomicIfPowerFails(t *testing.T) {
+	slow.Require(t)
 	var writes atomic.Int64 // left until the power fails
 	var victim atomic.Value
 	failed := make(chan struct{})

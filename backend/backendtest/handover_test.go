@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -26,6 +27,7 @@ func scale(c *cluster, n *member, executors int) {
 }
 
 func TestALeaderThatCannotReachMesosHandsOverToANodeThatRunsTheBackend(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	m := mesostest.Start(t, mesostest.Options{Simulated: true})
 	c := backendtest.Start(t, m, coarse, storetest.Options{})
@@ -42,6 +44,7 @@ func TestALeaderThatCannotReachMesosHandsOverToANodeThatRunsTheBackend(t *testin
 }
 
 func TestALeaderThatCannotHandOverSaysSoUntilMesosIsBack(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	m := mesostest.Start(t, mesostest.Options{Simulated: true})
 	c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -22,6 +23,7 @@ import (
 )
 
 func TestAProgramGetsEachEventOnceWhereverTheLeaderDies(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for _, point := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
 		t.Run(point, func(t *testing.T) {
@@ -48,6 +50,7 @@ func TestAProgramGetsEachEventOnceWhereverTheLeaderDies(t *testing.T) {
 }
 
 func TestResultsArriveUpToTheLimit(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
 	var keys []string // more than one entry holds

@@ -24,6 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -205,6 +206,7 @@ func each(ids []string, do func(id string)) {
 // kills one of its executors while the leader dies. Every acknowledged request
 // takes effect, and all other executors keep running.
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
+	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	leader := h.Ready()
 	var ids []string
@@ -254,6 +256,7 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 // TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats checks that a silent driver loses its executors, and
 // that one that returns in time keeps them.
 func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
+	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	stays, goes := application("stays"), application("goes")
@@ -296,6 +299,7 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 // All nodes are down for longer than the failover timeout. Their clocks jump, so that the timeout can be longer
 // than any delay on a busy machine.
 func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
+	slow.Require(t)
 	var outage atomic.Int64
 	h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 		d.Clock = func() time.Time { return time.Now().Add(time.Duration(outage.Load())) }

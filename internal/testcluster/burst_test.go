@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -114,6 +115,7 @@ func (b *burst) finish(ids []string) {
 }
 
 func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
+	slow.Require(t)
 	b := newBurst(t, map[string]string{})
 	b.submit(10)
 	b.settled(4, "waiting for room for an executor: the driver fits, but not together with its first executor")
@@ -130,6 +132,7 @@ func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
 }
 
 func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
+	slow.Require(t)
 	b := newBurst(t, map[string]string{})
 	b.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: new(5.0)}, nil)
 	b.submit(5)
@@ -142,6 +145,7 @@ func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
 }
 
 func TestDriversFillTheClusterWithoutTheReserve(t *testing.T) {
+	slow.Require(t)
 	b := newBurst(t, map[string]string{"spark.mesos.dispatcher.reserveForExecutors": "false"})
 	b.submit(9)
 	b.settled(8, "0 of 2 agents have 1 cpu free")

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -30,6 +31,7 @@ func first(n int32, typ scheduler.Call_Type, action localmesos.Action) localmeso
 
 // Whatever happens to an ACCEPT, the driver runs once.
 func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		action   localmesos.Action

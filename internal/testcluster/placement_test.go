@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -21,6 +22,7 @@ import (
 // offers: reserved resources first, GPUs, ports, attributes of each type, and
 // all offers of one agent together.
 func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
+	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{
 		Memory: true,
 		Conf:   map[string]string{"spark.mesos.role": "spark", "spark.mesos.gpus.max": "1"},

@@ -22,6 +22,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -207,6 +208,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 }
 
 func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for name, anonymous := range map[string]audience{"default": readers, "auth-reads": everyone} {
 		t.Run(name, func(t *testing.T) {

@@ -1,0 +1,13 @@
+// Package slow marks the tests that `make test` leaves out, so that it ends within five minutes.
+// `make test SLOW=1`, CI and a plain `go test` run them.
+package slow
+
+import "testing"
+
+// Require skips a test under -short. Call it first in a test that needs more than a few seconds.
+func Require(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("run by `make test SLOW=1`")
+	}
+}
