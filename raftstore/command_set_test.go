@@ -96,7 +96,8 @@ func raiseFormatOfSlowFollower(t *testing.T, by string) {
 			cfg.Hooks.BeforeApply = func(raftstore.Entry) { <-stuck }
 		}
 	}})
-	leader, slow, held := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	leader := c.Nodes[0]
+	slow, held := c.Nodes[1], c.Nodes[2]
 	awaitLog := func() {
 		c.Until("n2 to store the log", func() bool { return slow.Store().Status().LastIndex == leader.Store().Status().LastIndex })
 	}

@@ -161,7 +161,11 @@ func (d releasedData) checkApplications(n *node.Node) {
 		}
 		want = append(want, app)
 	}
-	d.compare("apps", want, answer[object](d.t, n, "/v1/apps")["applications"])
+	got := answer[object](d.t, n, "/v1/apps")["applications"]
+	for _, app := range objects(got) {
+		app["state"] = whileMesosWasThere(fmt.Sprint(app["state"]))
+	}
+	d.compare("apps", want, got)
 }
 
 // checkClaimAndReplacement checks what the data of 0.5.0 has, but its recorded output lacks.

@@ -174,8 +174,16 @@ func inventory(t *testing.T, n *node.Node) string {
 		lines = append(lines, fmt.Sprintln("driver", d.ID, d.Name, d.State, d.AttemptCount))
 	}
 	for _, a := range answer[api.AppList](t, n, "/v1/apps").Applications {
-		lines = append(lines, fmt.Sprintln("application", a.ID, a.State))
+		lines = append(lines, fmt.Sprintln("application", a.ID, whileMesosWasThere(a.State)))
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")
+}
+
+// whileMesosWasThere returns the state that an application had before the leader noticed that Mesos is away.
+func whileMesosWasThere(state string) string {
+	if state == api.AppDisconnected {
+		return api.AppRunning
+	}
+	return state
 }

@@ -113,7 +113,8 @@ var doors = []struct {
 	{bolt, []string{"raftstore", "internal/testcluster"}, "raftstore is the only door to the log"},
 	{looplab, []string{"fsm/lifecycle"}, "lifecycle.Machine makes it safe to use in apply"},
 	{zookeeper, []string{"internal/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
-	{"testing", []string{"internal/testcluster", "internal/test/diskfault", "internal/test/slow"}, "it registers flags in every program that imports it"},
+	{"testing", []string{"internal/testcluster", "internal/test/diskfault", "internal/test/slow"},
+		"it registers flags in every program that imports it"},
 }
 
 var listOurs = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "./...") })
