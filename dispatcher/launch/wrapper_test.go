@@ -137,6 +137,7 @@ func TestTheDriverGetsTheAgentsBashEnv(t *testing.T) {
 		{"missing", "", "BASH_ENV=missing\nspark.from spark-3/conf\n"},
 		{"$MESOS_SANDBOX/rc", useSite, "BASH_ENV=$MESOS_SANDBOX/rc\nspark.from site\n"},
 		{"./rc", useSite + "unset BASH_ENV", "spark.from site\n"},
+		{"./rc", useSite + "set -o noclobber", "BASH_ENV=./rc\nspark.from site\n"},
 		{"~/rc", useSite, "BASH_ENV=~/rc\nspark.from site\n"},
 		{"./rc", useSite + "set -e; [ -f missing ] && . missing", "BASH_ENV=./rc\nspark.from site\n"},
 	} {
@@ -148,6 +149,17 @@ func TestTheDriverGetsTheAgentsBashEnv(t *testing.T) {
 		if got := output(t, cmd); got != tc.want {
 			t.Errorf("with BASH_ENV=%s: got %q, want %q", tc.variable, got, tc.want)
 		}
+	}
+}
+
+func TestTheAgentsBashEnvCanStopTheDriver(t *testing.T) {
+	s := newSandbox(t, "echo started")
+	s.wrap(t, "/bin/sh", startSpark+` "$@"`)
+	s.write(t, "rc", `case $0 in */spark-class) set -e; test -d missing; true; esac`)
+	cmd := s.driver(t, forms["wrapper"], pluginAndSecret)
+	cmd.Env = append(cmd.Env, "BASH_ENV=./rc")
+	if out, err := cmd.Output(); err == nil {
+		t.Errorf("output = %q, want the driver to fail", out)
 	}
 }
 

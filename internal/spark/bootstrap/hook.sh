@@ -3,9 +3,17 @@
 # Run the agent's own BASH_ENV, which bash would expand. It may name another one for later scripts.
 ha_dispatcher_hook=${BASH_ENV-}
 eval "ha_dispatcher_own=\"${ha_dispatcher_env-}\""
-case $ha_dispatcher_own in "~/"*) ha_dispatcher_own=~/${ha_dispatcher_own#*/}; esac
-# As in bash, a last command that fails does not end the script.
-[ ! -f "$ha_dispatcher_own" ] || . "$ha_dispatcher_own" || :
+if [[ $ha_dispatcher_own =~ ^(~[[:alnum:]_.-]*)/ ]]; then
+  eval "ha_dispatcher_own=${BASH_REMATCH[1]}/\${ha_dispatcher_own#*/}"
+fi
+if [ -f "$ha_dispatcher_own" ]; then
+  # As in bash, set -e applies within that file, but not to the status with which it ends.
+  ha_dispatcher_strict=
+  trap '[[ $BASH_SOURCE = "$ha_dispatcher_hook" && $- = *e* ]] && set +e && ha_dispatcher_strict=1; :' RETURN
+  . "$ha_dispatcher_own"
+  trap - RETURN
+  [ -z "$ha_dispatcher_strict" ] || set -e
+fi
 [ "${BASH_ENV-}" = "$ha_dispatcher_hook" ] || export ha_dispatcher_env=${BASH_ENV-} BASH_ENV=$ha_dispatcher_hook
 
 # Reads the settings again, and sets ha_dispatcher_args to the arguments with the new list of jars.

@@ -2,7 +2,7 @@
 # and $0 is a script in Spark's bin. It puts the settings before the secrets in the dispatcher's properties file. If
 # --jars names the plug-in, $ha_dispatcher_jar, it prints the jars that must follow it.
 ha_dispatcher_read() (
-  set +eu
+  set +euC
   unset IFS file own option
   settings() {
     for each in "${SPARK_CONF_DIR:-${SPARK_HOME:-${0%/*}/..}/conf}/spark-defaults.conf" "$file"; do

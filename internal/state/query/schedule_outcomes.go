@@ -130,6 +130,8 @@ func singleTimes(v *fsm.View, s *fsm.Schedule, r *outcome.Record) map[int64]api.
 			t.Outcome = api.TimeWaiting
 		case t.DriverID != "", t.Outcome == api.TimeWaiting, t.Outcome == api.TimeSucceeded && d.State != fsm.DriverFinished:
 			continue
+		case t.Outcome == api.TimeFailed && d.State == fsm.DriverFinished: // it ran with an earlier expression
+			continue
 		case t.Outcome == "" && d.State == fsm.DriverFinished: // too old for a full record
 			t.Outcome = api.TimeSucceeded
 		}
