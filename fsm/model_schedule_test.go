@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 var (
@@ -27,6 +28,7 @@ var (
 // Whatever happens to schedules in a short queue with quotas, Apply returns, keeps the limits, and neither
 // loses nor repeats a run. A node that starts from a snapshot has the same indexes, results and state.
 func TestSchedulesKeepTheirRulesForAnyLog(t *testing.T) {
+	slow.Require(t)
 	var applying atomic.Pointer[trial]
 	defer stopEndlessLoops(&applying)()
 	reached := map[string]int{}

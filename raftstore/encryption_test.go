@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -65,6 +66,7 @@ func holding(t *testing.T, dir, text string) (paths []string) {
 // does so again with a new key, and the old one is no longer needed. No two nodes have the same key,
 // not even one that joins and gets a snapshot.
 func TestEncryptionIsTurnedOnNodeByNode(t *testing.T) {
+	slow.Require(t)
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
 			dir, on := t.TempDir(), false

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -22,6 +23,7 @@ func held(c *cluster) (h [3]int) {
 
 // Not parallel, because it counts resources of the whole process.
 func TestReconnectsLeaveNothingBehind(t *testing.T) {
+	slow.Require(t)
 	const rounds, slack = 40, 30 // raft keeps up to three idle connections to each node
 	c := storetest.New(t, func() *list { return &list{} }, steady(storetest.Options{TCP: true}))
 	round := func() {

@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // Firewalls often stop only one direction. The leader then still sends heartbeats, so nobody stands for election.
 func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
+	slow.Require(t)
 	for name, c := range map[string]struct {
 		shut func(n *storetest.Network, leader, a, b string)
 		next string // "" if both may lead

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
@@ -154,6 +155,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 // Clients that send a part of a large request and stop occupy all memory for such
 // requests. They lose their connections as soon as somebody else needs it.
 func TestHalfSentRequestsLockNobodyOut(t *testing.T) {
+	slow.Require(t)
 	s := start(t, func(c *shuffle.Config) { c.MemoryBytes = 1 << 20 })
 	for range 40 {
 		c := dial(t, s, nil)

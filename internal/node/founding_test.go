@@ -9,10 +9,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
 func TestRequestsWithATokenNameTheNodesThatAreMissing(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	cfg := single(t)
 	cfg.Peers, cfg.REST.Auth.TokenFile = append(cfg.Peers, node.Peer{ID: "n2", Raft: "n2"}, node.Peer{ID: "n3", Raft: "n3"}), tokens(t)

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	dir, later, roots := t.TempDir(), time.Now().Add(time.Hour), x509.NewCertPool()
 	file, link, caFile := filepath.Join(dir, "node.pem"), filepath.Join(dir, "link.pem"), filepath.Join(dir, "ca.pem")

@@ -373,6 +373,7 @@ func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 // TestANodeRecoversApplicationsFromASnapshot stops a node before the applications
 // are registered; it leads soon after its return.
 func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
+	slow.Require(t)
 	h := newHosting(t, testcluster.Options{Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
 		r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5
 	}})

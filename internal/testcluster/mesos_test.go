@@ -148,6 +148,7 @@ func attempts(d *fsm.Driver) (text string) {
 
 // TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy checks both policies for unreachable agents.
 func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	const wait = "spark.mesos.dispatcher.unreachable"
 	for _, tc := range []struct {

@@ -110,6 +110,7 @@ func (r *tasksOf) used(task string) (map[string]float64, []mesos.Value_Range) {
 // The master fails between the committed intent
 // and its ACCEPT, and between the ACCEPT and the first status.
 func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for name, fail := range map[string]func(*testcluster.Cluster, *testcluster.Node) string{
 		"before the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
@@ -152,6 +153,7 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 
 // When an agent is removed, its drivers end.
 func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for _, policy := range []string{"relaunch", "wait"} {
 		t.Run(policy, func(t *testing.T) {
@@ -186,6 +188,7 @@ func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 // A driver gets its requested time between SIGTERM and
 // SIGKILL. In this Mesos, the default is 1 s.
 func TestAKillHonorsTheGracePeriod(t *testing.T) {
+	slow.Require(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		grace  string

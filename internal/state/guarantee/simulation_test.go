@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 var seeds = flag.Uint64("seeds", 25, "how many random clusters to simulate")
@@ -91,6 +92,7 @@ func simulate(t *testing.T, test func(*testing.T, *world, *rand.Rand)) {
 }
 
 func TestAJobStartsInTimeIfEnoughCanBeTakenAndTakesNoMore(t *testing.T) {
+	slow.Require(t)
 	simulate(t, func(t *testing.T, w *world, r *rand.Rand) {
 		size, failover := 1+r.Int64N(4), r.IntN(2*delay)
 		possible, free, before := w.enoughCanBeTaken(size), w.free(), w.live("")
@@ -120,6 +122,7 @@ func TestAJobStartsInTimeIfEnoughCanBeTakenAndTakesNoMore(t *testing.T) {
 }
 
 func TestGreedyQueuesDoNotPreemptBackAndForth(t *testing.T) {
+	slow.Require(t)
 	simulate(t, func(t *testing.T, w *world, r *rand.Rand) {
 		for i := range 4 {
 			queue := []string{"etl", "ml"}[i%2]
