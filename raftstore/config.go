@@ -20,7 +20,8 @@ import (
 type Peer struct{ ID, Addr string }
 
 // Profile is a set of raft timers. It must be the same on all nodes, because the
-// slowest one decides for the cluster. The zero value means LAN.
+// slowest one decides for the cluster. The zero value means LAN. Nodes allow more
+// time than Election while syncs or round trips are slow, or elections fail.
 type Profile struct {
 	Name      string
 	Heartbeat time.Duration // a follower waits [Heartbeat, 2*Heartbeat) before it stands for election
@@ -31,7 +32,7 @@ type Profile struct {
 var (
 	// LAN is for nodes within a millisecond or two of each other.
 	LAN = Profile{"lan", 200 * time.Millisecond, 200 * time.Millisecond, 200 * time.Millisecond}
-	// WAN is for slow or distant nodes (hashicorp/raft's defaults).
+	// WAN is for distant nodes (hashicorp/raft's defaults).
 	WAN = Profile{"wan", time.Second, time.Second, 500 * time.Millisecond}
 )
 
@@ -137,7 +138,8 @@ type Config struct {
 	// committed if no new ones follow. Default 10 ms.
 	CommitTimeout time.Duration
 	// DiskDeadline is the time limit for one write to the log, plus a second for each 10 MiB.
-	// A leader whose disk misses it gives up leadership. Default 5 * Profile.Heartbeat.
+	// A leader whose disk misses it gives up leadership. Default 5 * Profile.Heartbeat, or on a disk
+	// that is always slow, the time of 12 syncs, up to 3 s.
 	DiskDeadline time.Duration
 	// DisableCrashDetector leaves failover to the timers alone.
 	DisableCrashDetector bool

@@ -82,3 +82,8 @@ func AppendOffline(dir, command string, n int) error {
 func (s *Store) HeartbeatTimeout() time.Duration {
 	return s.node.Raft.ReloadableConfig().HeartbeatTimeout
 }
+
+// ElectionTimeout returns raft's current election timeout.
+func (s *Store) ElectionTimeout() time.Duration {
+	return s.node.Raft.ReloadableConfig().ElectionTimeout
+}

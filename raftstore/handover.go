@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
@@ -153,7 +152,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	if len(s.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := workaround.AwaitSuccessor(ctx, s.node, toID, s.cfg.Profile.Election, s.liveness.HasLog)
+	to, err := workaround.AwaitSuccessor(ctx, s.node, toID, s.election.Timeout(), s.liveness.HasLog)
 	if err == nil {
 		err = s.node.Await(ctx, s.node.Raft.LeadershipTransferToServer(to.ID, to.Address))
 	}
@@ -175,13 +174,7 @@ func (s *Store) diskFailed(err error) {
 	}
 	s.node.Background.Go(func() {
 		defer s.node.Gate.Leave()
-		var best string
-		var at format.Position
-		for id, pos := range s.liveness.Positions("") {
-			if best == "" || at.Before(pos) {
-				best, at = id, pos
-			}
-		}
+		best := s.election.LongestLog(context.Background())
 		if addr := s.node.AddrOf(best); addr != "" {
 			if err := s.timeoutNow(raftnode.Peer{ID: best, Addr: addr}); err != nil {
 				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
@@ -191,16 +184,22 @@ func (s *Store) diskFailed(err error) {
 }
 
 func (s *Store) timeoutNow(p raftnode.Peer) error {
-	q := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+	return s.transport.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), s.timeoutNowRequest(), &raft.TimeoutNowResponse{})
+}
+
+// timeoutNowRequest returns the message that makes a node stand for election at once.
+func (s *Store) timeoutNowRequest() *raft.TimeoutNowRequest {
+	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
 		ID:              []byte(s.cfg.NodeID),
 		Addr:            []byte(s.node.Addr),
 	}}
-	return s.transport.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), &q, &raft.TimeoutNowResponse{})
 }
 
-// campaign makes this node stand for election now, as if its timer had fired.
-func (s *Store) campaign() error {
-	s.metrics.takeovers.Inc()
-	return s.timeoutNow(raftnode.Peer{ID: s.node.ID, Addr: s.node.Addr})
+// takeOver replaces the dead leader of a term, unless another node does.
+func (s *Store) takeOver(term uint64) {
+	s.election.TakeOver(term, func() error {
+		s.metrics.takeovers.Inc()
+		return s.inbox.Call(s.timeoutNowRequest(), nil).Error
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
@@ -36,6 +37,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if v, ok := m.(Versioner); ok && cfg.Version == 0 {
 		cfg.Version = v.CommandVersion()
 	}
+	adaptiveDeadline := cfg.DiskDeadline == 0
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -48,6 +50,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	s := newStore(cfg, m)
+	s.adaptiveDeadline = adaptiveDeadline
 
 	// If a step fails, undo the earlier ones in reverse order.
 	var undo []func()
@@ -142,7 +145,7 @@ func (s *Store) openNetwork() (err error) {
 func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
 		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: storage.LogKind(s.cfg.LogStore),
-		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, Logger: s.log,
+		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, AdaptiveDeadline: s.adaptiveDeadline, Logger: s.log,
 		Format3Since: format3Since(s.applier.machine), VersionOf: s.commandSetOf,
 		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
 		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop,
@@ -158,9 +161,16 @@ func (s *Store) connectParts() {
 	profile := liveness.Timers(s.cfg.Profile)
 	s.peers = peerrpc.NewClient(s.node, s.mux, profile.Heartbeat)
 
-	watch := liveness.Config{Profile: profile, Hello: s.hello, OnHello: s.observeHello, CouldServeMore: s.couldServeMore, Yield: s.yield}
+	s.election = election.New(s.node, s.peers, election.Config{
+		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: s.storage.Log.Syncs.Expected,
+	})
+
+	watch := liveness.Config{
+		Profile: profile, Hello: s.hello, OnHello: s.observeHello, OnPoll: s.election.NoteSpeed,
+		CouldServeMore: s.couldServeMore, Yield: s.yield,
+	}
 	if !s.cfg.DisableCrashDetector {
-		watch.Campaign = s.campaign
+		watch.TakeOver = s.takeOver
 	}
 	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
 
@@ -199,7 +209,9 @@ func (s *Store) openRaft() (err error) {
 			panic(why)
 		}
 	}()
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, workaround.NewVotes(s.storage), s.storage.Snapshots, s.transport)
+	votes := election.Votes{Votes: workaround.NewVotes(s.storage), Coordinator: s.election}
+	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, s.storage.Snapshots, transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
@@ -232,14 +244,13 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 func (s *Store) start() {
 	events := make(chan raft.Observation, 16)
 	s.node.Raft.RegisterObserver(raft.NewObserver(events, false, func(o *raft.Observation) bool {
-		switch d := o.Data.(type) {
+		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
-		case raft.RequestVoteRequest:
-			s.liveness.SawVoteRequest(d.Term)
 		}
 		return false
 	}))
+	s.election.Start()
 	s.node.Background.Go(s.inbox.Run)
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.compact)

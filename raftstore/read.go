@@ -98,7 +98,7 @@ func (r *readRounds) run(s *Store) {
 
 // readIndex does one round, on this node if it leads or else on the leader.
 func (s *Store) readIndex(local bool) (format.Position, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*s.cfg.Profile.Election)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*s.election.Timeout())
 	defer cancel()
 	if local || s.IsLeader() {
 		return s.localReadIndex(ctx)

@@ -80,11 +80,12 @@ func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 	return nil
 }
 
-// Position returns this node's log position (see liveness/crash_detector.go), its current problem if it has one, how many
-// voters it could serve (see handover.go), and its wall-clock time.
+// Position returns this node's log position and its part in elections (see package election), its current problem if it
+// has one, how many voters it could serve (see handover.go), and its wall-clock time.
 func (v *service) Position(_ *wire.Request, r *wire.Reply) error {
 	p := v.s.node.Position()
 	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
+	v.s.election.Describe(r)
 	return nil
 }
 

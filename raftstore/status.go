@@ -108,6 +108,7 @@ func (s *Store) member(srv raft.Server) Member {
 			m.Problem = err.Error()
 		}
 		m.Healthy = m.Problem == ""
+		m.Problem = cmp.Or(m.Problem, s.election.Problem()) // the cause may be on another node
 		return m
 	}
 	st, ok := s.liveness.Member(m.ID)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
@@ -21,15 +22,18 @@ type Store struct {
 	metrics     *metrics
 	incarnation string // new with every Open; distinguishes a restarted process from the one that died
 
-	node       *raftnode.Node       // raft, its leader, and the goroutines around it
-	storage    *storage.Storage     // the log, the votes and the snapshots
-	mux        *network.Mux         // the port and its connections
-	transport  workaround.Transport // raft's outgoing messages
-	inbox      *workaround.Inbox    // raft's incoming messages
-	peers      *peerrpc.Client      // calls to other nodes
-	liveness   *liveness.Monitor    // which nodes are up
-	membership *membership.Manager  // which nodes belong to the cluster
-	applier    *applier             // applies the log to the machine
+	adaptiveDeadline bool // Config.DiskDeadline was left at its default
+
+	node       *raftnode.Node        // raft, its leader, and the goroutines around it
+	storage    *storage.Storage      // the log, the votes and the snapshots
+	mux        *network.Mux          // the port and its connections
+	transport  workaround.Transport  // raft's outgoing messages
+	inbox      *workaround.Inbox     // raft's incoming messages
+	peers      *peerrpc.Client       // calls to other nodes
+	liveness   *liveness.Monitor     // which nodes are up
+	election   *election.Coordinator // when this node stands for election
+	membership *membership.Manager   // which nodes belong to the cluster
+	applier    *applier              // applies the log to the machine
 
 	commands commands    // waiting for a log entry
 	reads    readRounds  // waiting for a majority

@@ -33,7 +33,6 @@ type Monitor struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	detector detector
 	Logs     LogPositions
 	validity helloValidity
 	changed  chan struct{}
@@ -52,15 +51,16 @@ type Config struct {
 	CouldServeMore func(id string, r wire.Reply) bool
 	Yield          func(to raftnode.Peer)
 
-	// Campaign starts an election once the leader's process is dead. nil disables the crash detector.
-	Campaign func() error
+	// OnPoll receives each member's answer to the Position call, and how long it took.
+	OnPoll func(id string, r wire.Reply, took time.Duration)
+
+	// TakeOver is called once the process that led in this term is dead. nil disables the crash detector.
+	TakeOver func(term uint64)
 }
 
 // NewMonitor returns a monitor that does nothing until Run.
 func NewMonitor(node *raftnode.Node, mux *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
-	m := &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
-	m.detector.monitor = m
-	return m
+	return &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
 }
 
 // Refresh triggers a check of the membership. It never blocks.
@@ -120,7 +120,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 	backoff := time.Millisecond
 	for ctx.Err() == nil {
-		term := m.detector.term(st.peer) // read before dialing, so that the result refers to this leader
+		term := m.termLedBy(st.peer) // read before dialing, so that the result refers to this leader
 		dctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
 		conn, h, err := m.connect(dctx, st.peer)
 		cancel()
@@ -174,7 +174,7 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	}
 	replaced := err == nil && h.Incarnation != process && !h.Leads
 	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(st.peer.ID)
-	if process != "" && (replaced || refused) && m.detector.died(st.peer, term) && refused {
+	if process != "" && (replaced || refused) && m.died(st.peer, term) && refused {
 		m.mu.Lock()
 		st.process = "" // a process dies only once, no matter what refuses our dials later
 		m.mu.Unlock()

@@ -5,10 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -37,32 +34,6 @@ func (l *LogPositions) Of(id string) format.Position {
 	return l.logs[id]
 }
 
-// Positions returns the log positions of all voters other than this node and except.
-func (m *Monitor) Positions(except string) map[string]format.Position {
-	ctx, cancel := context.WithTimeout(context.Background(), positionTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	out := map[string]format.Position{}
-	for _, srv := range m.node.Servers() {
-		p := raftnode.PeerOf(srv)
-		if p.ID == m.node.ID || p.ID == except || srv.Suffrage != raft.Voter {
-			continue
-		}
-		wg.Go(func() {
-			r, err := m.peers.Call(ctx, p, "Position", wire.Request{})
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			out[p.ID] = format.Position{Term: r.Term, Index: r.Index}
-			mu.Unlock()
-		})
-	}
-	wg.Wait()
-	return out
-}
-
 // betterPolls is for how many consecutive polls another node must be the better leader, because nodes don't all
 // notice a failure at the same time.
 const betterPolls = 3
@@ -78,6 +49,7 @@ func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64
 		return
 	}
 	answered := time.Now()
+	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
 	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
 	better := m.node.IsLeader() && m.cfg.CouldServeMore(st.peer.ID, r)
 	m.mu.Lock()

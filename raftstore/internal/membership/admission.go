@@ -98,13 +98,16 @@ func (m *Manager) participate() {
 	m.node.Leadership.Wake()
 }
 
-// probeTimeout bounds how long to wait for the other nodes to report what they remember.
-const probeTimeout = time.Second
+// probeTimeout bounds how long to wait for the other nodes to report what they remember. That takes up to five round
+// trips, so distant nodes get longer. But a node that is down delays every start by as much.
+func (m *Manager) probeTimeout() time.Duration {
+	return min(max(2*m.cfg.Profile.Heartbeat, time.Second), 2*time.Second)
+}
 
 // detectRollback asks the other members whether this node once had a longer log. That
 // happens when an old copy of its disk is restored.
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
 	for id, h := range m.monitor.ProbeAll(ctx, members) {
 		if mine.Before(h.CallerLog) {

@@ -51,7 +51,7 @@ func (m *Manager) othersKnow(id string) bool {
 		return false
 	}
 	defer m.node.Gate.Leave()
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), m.probeTimeout())
 	defer cancel()
 	for _, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
 		if slices.Contains(h.Members, id) {

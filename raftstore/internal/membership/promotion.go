@@ -180,13 +180,13 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 // a non-voter in the recipient's configuration, so if the leader died now, a voter with an old one could
 // block the next election.
 func (m *maintainer) votersAreUpToDate() bool {
-	last, upToDate := m.node.Raft.LastIndex(), 1
-	for _, at := range m.monitor.Positions("") {
-		if at.Index >= last {
-			upToDate++
+	end := m.node.Position()
+	for _, srv := range m.node.Voters() {
+		if id := string(srv.ID); id != m.node.ID && m.monitor.Logs.Of(id).Before(end) {
+			return false
 		}
 	}
-	return upToDate >= len(m.node.Voters())
+	return true
 }
 
 // ShouldVote reports whether a member gets a vote once it has caught up.

@@ -46,7 +46,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 		q.Timeout = max(time.Until(d), time.Millisecond)
 	}
 	q.Call = c.last.Add(1)
-	toLeader := !slices.Contains([]string{"Position", "Able", "Checksum", "Verified", "Results"}, method)
+	toLeader := !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results"}, method)
 	for range 2 {
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {

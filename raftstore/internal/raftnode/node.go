@@ -28,6 +28,8 @@ type Node struct {
 	futures       chan pending  // read by AwaitFutures
 	answered      chan struct{} // closed when AwaitFutures has ended
 	reconfiguring sync.Mutex
+	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
+	election, minElection time.Duration
 }
 
 // New returns a node whose address and raft are still to be set.
@@ -73,7 +75,19 @@ func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
 
 // SetTimeouts changes raft's heartbeat and election timeouts.
 func (n *Node) SetTimeouts(heartbeat, election time.Duration) {
-	err := n.Reconfigure(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election })
+	n.changeTimeouts(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, n.election = heartbeat, election })
+}
+
+// SetMinElectionTimeout keeps raft's election timeout at least this long, whatever SetTimeouts asks for.
+func (n *Node) SetMinElectionTimeout(least time.Duration) {
+	n.changeTimeouts(func(*raft.ReloadableConfig) { n.minElection = least })
+}
+
+func (n *Node) changeTimeouts(change func(*raft.ReloadableConfig)) {
+	err := n.Reconfigure(func(c *raft.ReloadableConfig) {
+		change(c)
+		c.ElectionTimeout = max(n.election, n.minElection, c.HeartbeatTimeout)
+	})
 	if err != nil {
 		n.Log.Error("raftstore: could not set the timers; restart this node", "error", err)
 	}

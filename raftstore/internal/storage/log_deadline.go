@@ -23,8 +23,11 @@ import (
 // written.
 type DeadlineLog struct {
 	raft.LogStore
+	Syncs    SyncTimes // of the log and the votes
+	kind     LogKind
 	hook     Hook
 	deadline time.Duration
+	adaptive bool // the deadline grows with Syncs
 	appended func(time.Duration)
 	missed   func()
 	failed   func(err error) // called before the error goes to raft
@@ -70,7 +73,7 @@ type logWrite struct {
 
 func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 	d := &DeadlineLog{
-		LogStore: inner, hook: cfg.Hook, deadline: cfg.DiskDeadline,
+		LogStore: inner, kind: cfg.LogStore, hook: cfg.Hook, deadline: cfg.DiskDeadline, adaptive: cfg.AdaptiveDeadline,
 		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
 		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closed: make(chan struct{}),
 	}
@@ -87,19 +90,46 @@ func (d *DeadlineLog) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		size += len(l.Data)
 	}
-	err := d.do(d.deadline+TimeFor(size), &logWrite{
+	err := d.do(d.currentDeadline()+TimeFor(size), &logWrite{
 		op:    WriteOp{Kind: "append", Entries: len(logs)},
 		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
 		write: func() error { return d.LogStore.StoreLogs(logs) },
 	})
-	d.appended(time.Since(start))
+	took := time.Since(start)
+	d.appended(took)
 	if err != nil {
 		d.lastError.Store(&err)
 		d.failed(err)
 		return err
 	}
 	d.lastError.Store(nil)
+	if size <= smallAppend {
+		d.Syncs.record(took, d.syncsPerAppend())
+	}
 	return nil
+}
+
+const (
+	// smallAppend is the size up to which the time of an append is that of its syncs.
+	smallAppend = 64 << 10
+	// syncsPerDeadline allows for an append that starts a new file and waits for a compaction.
+	syncsPerDeadline = 12
+	// slowestSync limits how far the deadline grows, so that a leader whose disk keeps getting slower still steps down.
+	slowestSync = 250 * time.Millisecond
+)
+
+func (d *DeadlineLog) currentDeadline() time.Duration {
+	if !d.adaptive {
+		return d.deadline
+	}
+	return max(d.deadline, syncsPerDeadline*min(d.Syncs.Expected(), slowestSync))
+}
+
+func (d *DeadlineLog) syncsPerAppend() int {
+	if d.kind == Bolt {
+		return boltSyncs
+	}
+	return 1
 }
 
 // minThroughput is the minimum disk throughput that timeouts allow for, in bytes per second.

@@ -27,6 +27,8 @@ type Config struct {
 	Format3Since uint32
 	VersionOf    func(*raft.Log) uint32
 
+	AdaptiveDeadline bool // DiskDeadline is only a lower bound
+
 	OnAppend  func(took time.Duration)
 	OnStall   func()      // an append has missed its deadline
 	OnFailure func(error) // an append has failed, and raft is about to learn of it

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -71,6 +72,36 @@ func (v *Votes) Set(key, val []byte) error {
 	r := v.rec
 	r.voteTerm, r.candidate = v.pending, append([]byte(nil), val...)
 	return v.write(r)
+}
+
+// IsNewTerm reports whether SetUint64 would raise the current term.
+func (v *Votes) IsNewTerm(key []byte, val uint64) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return string(key) == keyTerm && val > v.rec.term
+}
+
+// Stand saves a new term together with the node's vote for itself, which raft is about to cast. If the node has
+// voted in that term or a later one, it saves only the term.
+func (v *Votes) Stand(term uint64, self []byte) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r := v.rec
+	r.term = term
+	if term > r.voteTerm {
+		r.voteTerm, r.candidate = term, self
+	}
+	return v.write(r)
+}
+
+// NeedsWrite reports whether SetUint64 would write to the disk.
+func NeedsWrite(key []byte) bool { return string(key) != keyVoteTerm }
+
+// HasVote reports whether the vote that Set would save is on the disk already.
+func (v *Votes) HasVote(key, candidate []byte) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return string(key) == keyCandidate && v.rec.voteTerm != 0 && v.rec.voteTerm == v.pending && bytes.Equal(v.rec.candidate, candidate)
 }
 
 // ResetTerm undoes what a failed attempt to bootstrap has left.

@@ -36,4 +36,9 @@ type Reply struct {
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
 	ClockMs    int64  // Position: Unix time by the callee's clock; 0 in earlier releases
 	Duties     int    // Able: how many duties the answer covers; 0 in earlier releases
+
+	// Position, since release 0.6.0: see package election.
+	Stage    int           // the callee's part in an election
+	LedTerm  uint64        // the latest term whose leader it has known
+	SyncTime time.Duration // how long its disk needs for a sync
 }

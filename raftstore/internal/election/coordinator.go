@@ -1,0 +1,166 @@
+package election
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// stage is a node's part in an election, as it tells the others. The numbers are sent in wire.Reply.Stage.
+type stage int
+
+const (
+	unreported stage = iota // the node runs a release before 0.6.0
+	following               // it has no reason to stand
+	waiting                 // it has lost the leader, but it is not its turn
+	claiming                // it will stand unless another node has a better claim
+	saving                  // it stands, and is writing its term and its vote
+	canvassing              // it is waiting for votes
+	leading
+)
+
+// Config connects a Coordinator to the rest of the node.
+type Config struct {
+	Heartbeat, Election time.Duration // of the profile
+	// SyncTime returns how long this node's next sync is likely to take.
+	SyncTime func() time.Duration
+}
+
+// Coordinator follows a node through elections. It is safe for concurrent use.
+type Coordinator struct {
+	node  *raftnode.Node
+	peers *peerrpc.Client
+	cfg   Config
+
+	mu         sync.Mutex
+	started    bool
+	role       raft.RaftState
+	stage      stage
+	bid        *bid          // the current one, or nil
+	round      *preVoteRound // the latest one
+	lastLeader string
+	ledTerm    uint64 // the term in which lastLeader led
+	askedTerm  uint64 // the highest in which another node has asked for a vote
+	failures   failures
+	speeds     map[string]speed // of the other members
+}
+
+// bid is one attempt to stand for election.
+type bid struct {
+	term   uint64 // in which the node would stand
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+// New returns a coordinator that changes nothing until Start.
+func New(node *raftnode.Node, peers *peerrpc.Client, cfg Config) *Coordinator {
+	return &Coordinator{node: node, peers: peers, cfg: cfg, stage: following, speeds: make(map[string]speed)}
+}
+
+// Start must be called once raft exists, and before its timers run.
+func (c *Coordinator) Start() {
+	c.node.Raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		c.observe(o.Data) // on raft's own goroutine, so the coordinator is never behind
+		return false
+	}))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.started = true
+	c.adaptTimeout()
+}
+
+func (c *Coordinator) observe(event any) {
+	switch e := event.(type) {
+	case raft.RaftState:
+		c.roleChanged(e)
+	case raft.LeaderObservation:
+		if e.LeaderID != "" {
+			c.leaderKnown(string(e.LeaderID))
+		}
+	case raft.RequestVoteRequest:
+		c.voteRequested(e.Term)
+	}
+}
+
+func (c *Coordinator) roleChanged(role raft.RaftState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.role = role
+	if role != raft.Candidate {
+		c.endBid()
+	}
+}
+
+func (c *Coordinator) leaderKnown(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastLeader, c.ledTerm = id, c.node.Raft.CurrentTerm()
+	c.failures = failures{}
+	c.endBid()
+	c.adaptTimeout()
+}
+
+// voteRequested makes way for a node that already stands.
+func (c *Coordinator) voteRequested(term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.askedTerm = max(c.askedTerm, term)
+	if c.bid != nil && c.bid.term <= term && c.stage < saving {
+		c.endBid()
+	}
+}
+
+// beginBid replaces the current bid. The caller holds mu.
+func (c *Coordinator) beginBid(term uint64) *bid {
+	c.endBid()
+	c.bid = &bid{term: term}
+	c.bid.ctx, c.bid.cancel = context.WithCancel(c.node.Gate.Open)
+	c.stage = waiting
+	return c.bid
+}
+
+// endBid ends the current bid, if any. The caller holds mu.
+func (c *Coordinator) endBid() {
+	if c.bid != nil {
+		c.bid.cancel()
+		c.bid = nil
+	}
+	c.stage = following
+	if c.role == raft.Leader {
+		c.stage = leading
+	}
+}
+
+// abandon ends a bid, unless it has ended already.
+func (c *Coordinator) abandon(b *bid) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bid == b {
+		c.endBid()
+	}
+}
+
+// advance moves a bid to a stage. It returns false if the bid has ended.
+func (c *Coordinator) advance(b *bid, to stage) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bid != b {
+		return false
+	}
+	c.stage = to
+	return true
+}
+
+// Describe adds this node's part in elections to its answer to the Position call.
+func (c *Coordinator) Describe(r *wire.Reply) {
+	r.SyncTime = c.cfg.SyncTime()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r.Stage, r.LedTerm = int(c.stage), c.ledTerm
+}

@@ -1,0 +1,80 @@
+package election
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// report is what another voter says about itself.
+type report struct {
+	id      string
+	err     error
+	log     format.Position
+	stage   stage
+	ledTerm uint64 // the latest term whose leader it has known
+}
+
+// survey asks the other voters for their reports. It waits for a majority, and then briefly for the rest, except for
+// the last leader, which may hang. A node that is dead costs no time, because calls to it fail at once.
+func (c *Coordinator) survey(ctx context.Context) (reports []report) {
+	c.mu.Lock()
+	lastLeader, roundTrip := c.lastLeader, c.slowest().roundTrip
+	c.mu.Unlock()
+
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Heartbeat+4*roundTrip)
+	defer cancel()
+	began, voters := time.Now(), c.node.Voters()
+	answers := make(chan report, len(voters))
+	pending := make(map[string]bool)
+	for _, srv := range voters {
+		if p := raftnode.PeerOf(srv); p.ID != c.node.ID {
+			pending[p.ID] = true
+			calls.Go(func() { answers <- c.ask(ctx, p) })
+		}
+	}
+
+	var grace <-chan time.Time
+	for len(pending) > 0 {
+		select {
+		case r := <-answers:
+			delete(pending, r.id)
+			if r.err == nil {
+				reports = append(reports, r)
+			}
+		case <-grace:
+			return reports
+		}
+		if grace == nil && len(reports) >= len(voters)/2 {
+			delete(pending, lastLeader)
+			grace = time.After(c.cfg.Heartbeat/10 + max(2*time.Since(began), roundTrip))
+		}
+	}
+	return reports
+}
+
+func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
+	asked := time.Now()
+	r, err := c.peers.Call(ctx, p, "Position", wire.Request{})
+	if err == nil {
+		c.NoteSpeed(p.ID, r, time.Since(asked))
+	}
+	return report{id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index}, stage: stage(r.Stage), ledTerm: r.LedTerm}
+}
+
+// LongestLog returns the other voter with the longest log among those that answer, or "".
+func (c *Coordinator) LongestLog(ctx context.Context) string {
+	var best report
+	for _, r := range c.survey(ctx) {
+		if best.id == "" || best.log.Before(r.log) {
+			best = r
+		}
+	}
+	return best.id
+}

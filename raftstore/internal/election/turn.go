@@ -1,0 +1,147 @@
+package election
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// TakeOver is for a follower that knows that the leader of a term is dead. It calls stand if this node gets its turn.
+// It returns without that if another node stands, or once raft's own timer is due.
+func (c *Coordinator) TakeOver(term uint64, stand func() error) {
+	b := c.beginTakeOver(term)
+	if b == nil {
+		return
+	}
+	limit := time.AfterFunc(2*c.cfg.Heartbeat+c.patience(), func() { c.abandon(b) })
+	mine := c.awaitTurn(b, false)
+	limit.Stop()
+	if !mine {
+		return
+	}
+	if err := stand(); err != nil {
+		c.abandon(b)
+		c.node.Log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
+	}
+}
+
+func (c *Coordinator) beginTakeOver(term uint64) *bid {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.role != raft.Follower || c.askedTerm > term || c.node.Raft.CurrentTerm() != term {
+		return nil
+	}
+	return c.beginBid(term + 1)
+}
+
+// awaitTurn waits until this node may stand, and returns false if the bid ends first. backed means that a majority
+// has granted its pre-vote.
+//
+// A node announces its claim before it asks the others for theirs. So of two nodes that claim at the same time, at
+// least one sees the other.
+func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
+	t := turn{id: c.node.ID, backed: backed, began: time.Now(), savingSince: make(map[string]time.Time)}
+	now := claiming
+	for pause := time.Millisecond; c.advance(b, now); {
+		others := c.survey(b.ctx)
+		next := t.next(c.situation(), others)
+		if next == saving && now == claiming {
+			return c.advance(b, saving)
+		}
+		if next == saving {
+			now = claiming
+			continue
+		}
+		now = min(now, next) // a node that has given way claims again only when the way is clear
+		if !c.advance(b, now) || !retry.Sleep(b.ctx, pause) {
+			break
+		}
+		pause = min(2*pause, c.cfg.Heartbeat/20)
+	}
+	c.abandon(b)
+	return false
+}
+
+// situation is what a node knows without asking the others.
+type situation struct {
+	log      format.Position
+	majority int
+	ledTerm  uint64
+	patience time.Duration
+}
+
+func (c *Coordinator) situation() situation {
+	s := situation{log: c.node.Position(), majority: c.majority(), patience: c.patience()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.ledTerm = c.ledTerm
+	return s
+}
+
+func (c *Coordinator) majority() int { return len(c.node.Voters())/2 + 1 }
+
+// turn is what a node remembers while it waits.
+type turn struct {
+	id          string
+	backed      bool
+	began       time.Time
+	savingSince map[string]time.Time // when each node was first seen at that stage
+}
+
+// next returns saving if nothing keeps this node from standing, claiming if a node with a worse claim has yet to
+// withdraw it, and waiting if this node must give way.
+func (t *turn) next(s situation, others []report) stage {
+	patient := time.Since(t.began) < s.patience
+	votes, contested, overtakes := 1, false, false
+	for _, o := range others {
+		ahead := s.log.Before(o.log) || s.log == o.log && o.id < t.id
+		switch o.stage {
+		case unreported: // after a crash, such nodes stand in the order of their claims
+			if ahead && patient && !t.backed {
+				return waiting
+			}
+		case following: // it may still be storing the last entries of the leader
+			if patient {
+				continue
+			}
+		case claiming:
+			if ahead {
+				return waiting
+			}
+			contested = true
+		case saving:
+			if t.savesFor(o.id) < s.patience {
+				return waiting
+			}
+			overtakes = true
+			continue
+		case canvassing:
+			return waiting
+		case leading:
+			if o.ledTerm > s.ledTerm {
+				return waiting
+			}
+		}
+		if !s.log.Before(o.log) {
+			votes++
+		}
+	}
+	switch {
+	case votes < s.majority && (overtakes || !t.backed):
+		return waiting
+	case contested:
+		return claiming
+	}
+	return saving
+}
+
+// savesFor returns how long a node has been seen to save its vote.
+func (t *turn) savesFor(id string) time.Duration {
+	if t.savingSince[id].IsZero() {
+		t.savingSince[id] = time.Now()
+	}
+	return time.Since(t.savingSince[id])
+}

@@ -1,0 +1,45 @@
+package election
+
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
+)
+
+// Votes is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
+// term and its vote for itself in one write.
+type Votes struct {
+	*workaround.Votes
+	Coordinator *Coordinator
+}
+
+// SetUint64 saves a term, or prepares to save a vote.
+func (v Votes) SetUint64(key []byte, value uint64) error {
+	if !v.IsNewTerm(key, value) {
+		return v.Votes.SetUint64(key, value)
+	}
+	c := v.Coordinator
+	if !c.advanceCandidate(saving) {
+		defer c.termSaved()
+		return v.Votes.SetUint64(key, value)
+	}
+	err := v.Stand(value, []byte(c.node.Addr))
+	c.advanceCandidate(canvassing)
+	c.termSaved()
+	return err
+}
+
+// advanceCandidate sets the stage, and returns false instead if the node is not a candidate. It needs no bid, because
+// a leader that hands over makes its successor stand without one.
+func (c *Coordinator) advanceCandidate(to stage) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.role != raft.Candidate {
+		return false
+	}
+	if c.stage < saving { // it stands out of turn, so a bid must not withdraw it
+		c.endBid()
+	}
+	c.stage = to
+	return true
+}
