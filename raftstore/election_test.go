@@ -108,6 +108,19 @@ func TestTheCrashDetectorPassesOverACandidateThatCannotStand(t *testing.T) {
 	}
 }
 
+func TestACrashAfterAFollowersRestartCostsOneTerm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN, sync: 10 * ms}, 1)
+		w.settle() // n1 has founded the cluster, and keeps its connections to the others
+		restarted, leader := w.Nodes[1], w.Nodes[2]
+		leader.Lead()
+		restarted.Stop()
+		restarted.Start()
+		w.settle()
+		w.costs(1, "a crash", w.Others(leader), leader.Crash)
+	})
+}
+
 func TestTheElectionTimeoutFollowsTheDisks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN}, 1)
@@ -152,7 +165,7 @@ func TestFailingElectionsAreReportedWithTheSyncTime(t *testing.T) {
 		leader.Crash()
 		w.Until("a report", func() bool {
 			time.Sleep(100 * ms)
-			return strings.Contains(problem(), "a sync takes 1") && log.Contains("elections keep failing")
+			return strings.Contains(problem(), "a sync takes 1") && log.Contains("sync_times=")
 		})
 		w.sync.Store(0)
 		w.Until("the report to end", func() bool { return problem() == "" })

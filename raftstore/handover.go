@@ -174,7 +174,7 @@ func (s *Store) diskFailed(err error) {
 	}
 	s.node.Background.Go(func() {
 		defer s.node.Gate.Leave()
-		best := s.election.LongestLog(context.Background())
+		best := s.election.Successor(context.Background())
 		if addr := s.node.AddrOf(best); addr != "" {
 			if err := s.timeoutNow(raftnode.Peer{ID: best, Addr: addr}); err != nil {
 				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)

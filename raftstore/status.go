@@ -108,7 +108,9 @@ func (s *Store) member(srv raft.Server) Member {
 			m.Problem = err.Error()
 		}
 		m.Healthy = m.Problem == ""
-		m.Problem = cmp.Or(m.Problem, s.election.Problem()) // the cause may be on another node
+		if why := s.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
+			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
+		}
 		return m
 	}
 	st, ok := s.liveness.Member(m.ID)

@@ -11,48 +11,90 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // TestRealFailover measures the time from a failure of the leader to the next submission that
 // another node accepts.
 func TestRealFailover(t *testing.T) {
+	fixture.RequireStrace(t)
 	table := newTable(t, "failover")
-	rows := [][]any{{"the leader", "median, ms", "min", "max"}}
-	measure := func(what string, c cluster, fail func(leader int) error, repair func(leader int) error) {
-		var took []time.Duration
-		for range 3 * *turns {
-			leader := c.leader()
-			time.Sleep(700 * time.Millisecond) // the cluster rests
-			one := loadgen.Config{Servers: []string{c.rest(leader + 1)}, AnyHost: true, Load: loadgen.Load{Count: 1}}
-			began := time.Now()
-			ok(t, fail(leader))
-			for accepted := false; !accepted; {
-				r, err := loadgen.Run(t.Context(), one)
-				ok(t, err)
-				accepted = r.Submit.OK == 1
-			}
-			took = append(took, time.Since(began))
-			ok(t, repair(leader))
-		}
-		ms := func(d time.Duration) string { return fmt.Sprintf("%.0f", d.Seconds()*1000) }
-		rows = append(rows, []any{what, ms(median(took)), ms(slices.Min(took)), ms(slices.Max(took))})
+	rows := [][]any{{"the leader", "added to each sync, ms", "system", "median, ms", "min", "max"}}
+	measure := func(what string, sync time.Duration, system string, start func(*testing.T) failover) {
+		t.Run(fmt.Sprint(what, " ", sync, " ", system), func(t *testing.T) {
+			took := start(t).measure(t)
+			ms := func(d time.Duration) string { return fmt.Sprintf("%.0f", d.Seconds()*1000) }
+			rows = append(rows, []any{what, ms(sync), system, ms(median(took)), ms(slices.Min(took)), ms(slices.Max(took))})
+		})
 	}
-	c := start(t, devcluster.Options{})
-	signal := func(s syscall.Signal) func(int) error { return func(i int) error { return c.Signal(i, s, false) } }
-	measure("is killed (SIGKILL)", c, signal(syscall.SIGKILL), func(i int) error {
+	const killed, us = "is killed (SIGKILL)", "ha-dispatcher"
+	measure(killed, 0, us, func(t *testing.T) failover { return crash(t, 0) })
+	measure("hangs (SIGSTOP)", 0, us, hang)
+	measure("loses its network", 0, us, cutOff)
+	for _, sync := range []time.Duration{10 * time.Millisecond, 50 * time.Millisecond} {
+		measure(killed, sync, us, func(t *testing.T) failover { return crash(t, sync) })
+		measure(killed, sync, "etcd", func(t *testing.T) failover { return etcdFailover(t, sync) })
+	}
+	table.publish(rows)
+}
+
+// failover is a way to take the leader from a cluster of three nodes.
+type failover struct {
+	leader       func() int     // waits until all nodes are healthy
+	accept       func(node int) // waits until the node has accepted a request
+	fail, repair func(node int) error
+}
+
+func (f failover) measure(t *testing.T) (took []time.Duration) {
+	for range min(3**turns, 9) {
+		leader := f.leader()
+		time.Sleep(700 * time.Millisecond) // the cluster rests
+		began := time.Now()
+		ok(t, f.fail(leader))
+		f.accept((leader + 1) % 3)
+		took = append(took, time.Since(began))
+		ok(t, f.repair(leader))
+	}
+	return took
+}
+
+func (c cluster) failover(fail, repair func(int) error) failover {
+	accept := func(i int) {
+		one := loadgen.Config{Servers: []string{c.rest(i)}, AnyHost: true, Load: loadgen.Load{Count: 1}}
+		for accepted := false; !accepted; {
+			r, err := loadgen.Run(c.t.Context(), one)
+			ok(c.t, err)
+			accepted = r.Submit.OK == 1
+		}
+	}
+	return failover{leader: c.leader, accept: accept, fail: fail, repair: repair}
+}
+
+func kill(pid int) error { return syscall.Kill(pid, syscall.SIGKILL) }
+
+func crash(t *testing.T, sync time.Duration) failover {
+	c := start(t, devcluster.Options{Place: func(int) (string, []string) { return "127.0.0.1", fixture.SlowSyncs(sync) }})
+	return c.failover(func(i int) error { return c.Signal(i, syscall.SIGKILL, false) }, func(i int) error {
 		until(t, "the end of a killed process", func() bool { return !c.Running(i) })
 		return c.StartNode(i)
 	})
-	measure("hangs (SIGSTOP)", c, signal(syscall.SIGSTOP), signal(syscall.SIGCONT))
+}
 
+func hang(t *testing.T) failover {
+	c := start(t, devcluster.Options{})
+	signal := func(s syscall.Signal) func(int) error { return func(i int) error { return c.Signal(i, s, false) } }
+	return c.failover(signal(syscall.SIGSTOP), signal(syscall.SIGCONT))
+}
+
+func cutOff(t *testing.T) failover {
 	network := netns.Require(t, 3)
 	mesos := localmesos.ForTest(t, localmesos.Options{Resources: tooSmall})
 	forward, err := netns.Forward(network.Gateway(), mesos.Addr())
 	ok(t, err)
 	t.Cleanup(forward.Close)
-	measure("loses its network", start(t, devcluster.Options{
+	c := start(t, devcluster.Options{
 		MesosURL: "http://" + forward.Addr(), NodeArgs: []string{"--allow-unauthenticated"},
 		Place: func(i int) (string, []string) { return network.Addr(i), network.Command(i) },
-	}), network.Cut, network.Mend)
-	table.publish(rows)
+	})
+	return c.failover(network.Cut, network.Mend)
 }

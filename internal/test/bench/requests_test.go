@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +17,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
@@ -98,32 +95,9 @@ func bare(t *testing.T) system {
 
 // etcd is Debian's etcd-server.
 func etcd(t *testing.T) system {
-	program := fixture.Require(t, func() (string, error) {
-		path, err := exec.LookPath("etcd")
-		if err != nil {
-			return "", &fixture.UnavailableError{Name: "etcd", Missing: "no etcd", Remedy: "apt-get install etcd-server"}
-		}
-		return path, nil
-	})
 	leader, pids := three(t, func(i int, peers, clients []string) int {
-		peer, client := "http://"+peers[i], "http://"+clients[i]
-		return run(t, nil, program, "--name", fmt.Sprint(i), "--data-dir", t.TempDir(), "--logger", "zap", "--log-level", "error",
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--listen-client-urls", client, "--advertise-client-urls", client,
-			"--initial-cluster", fmt.Sprintf("0=http://%s,1=http://%s,2=http://%s", peers[0], peers[1], peers[2]))
-	}, func(url string) bool {
-		var status struct {
-			Header struct {
-				Member string `json:"member_id"`
-			}
-			Leader string
-		}
-		r, err := http.Post(url+"/v3/maintenance/status", "application/json", strings.NewReader("{}"))
-		if err != nil {
-			return false
-		}
-		defer r.Body.Close()
-		return json.NewDecoder(r.Body).Decode(&status) == nil && status.Leader != "" && status.Leader == status.Header.Member
-	})
+		return run(t, nil, etcdCommand(t, i, peers, clients)...)
+	}, etcdLeads)
 	c := &etcdClient{url: leader + "/etcdserverpb.KV/"}
 	c.http.Transport = &http.Transport{Protocols: new(http.Protocols)}
 	c.http.Transport.(*http.Transport).Protocols.SetUnencryptedHTTP2(true)

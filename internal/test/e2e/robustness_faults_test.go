@@ -22,6 +22,7 @@ type fault struct {
 	// forgetful faults make a node lose data. Only one may happen at a time, so
 	// that a majority with all data can recover.
 	forgetful bool
+	traces    bool // it attaches strace to the node
 	do        func(c *campaign, ctx context.Context, victim int, dice *rand.Rand) (undo func() error, err error)
 }
 
@@ -35,8 +36,8 @@ var faults = []fault{
 	{name: "cannot talk to one other", do: (*campaign).fallOut},
 	{name: "nobody can connect to it", do: (*campaign).closeIn},
 	{name: "cannot connect to anybody", do: (*campaign).closeOut},
-	{name: "slow disk", do: (*campaign).slowDisk},
-	{name: "full disk", do: (*campaign).fullDisk},
+	{name: "slow disk", traces: true, do: (*campaign).slowDisk},
+	{name: "full disk", traces: true, do: (*campaign).fullDisk},
 	{name: "lost disk", forgetful: true, do: (*campaign).loseDisk},
 	{name: "damaged disk", forgetful: true, do: (*campaign).damageDisk},
 	{name: "wrong clock", do: (*campaign).jumpClock},

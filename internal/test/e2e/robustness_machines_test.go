@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -45,21 +45,10 @@ type machine struct {
 	logged  int64 // offset of the last start in the log
 }
 
-func requireStrace(t *testing.T) {
+// newCampaign starts a cluster, on whose disks each sync takes longer by syncDelay.
+func newCampaign(t *testing.T, seed uint64, readme bool, syncDelay time.Duration) *campaign {
 	t.Helper()
-	fixture.Require(t, func() (struct{}, error) {
-		if out, err := exec.Command("strace", "-qq", "-o", "/dev/null", "true").CombinedOutput(); err != nil {
-			return struct{}{}, &fixture.UnavailableError{
-				Name: "strace", Missing: fmt.Sprintf("strace does not work (%v %s)", err, out), Remedy: "install strace and allow ptrace",
-			}
-		}
-		return struct{}{}, nil
-	})
-}
-
-func newCampaign(t *testing.T, seed uint64, readme bool) *campaign {
-	t.Helper()
-	requireStrace(t)
+	fixture.RequireStrace(t)
 	const nodes, reserve = 3, 2
 	net := netns.Require(t, nodes+reserve)
 	program, err := buildWithClock()
@@ -81,7 +70,7 @@ func newCampaign(t *testing.T, seed uint64, readme bool) *campaign {
 	opts := devcluster.Options{
 		Binary: program, DataDir: dir, MesosURL: "http://" + forward.Addr(), Nodes: nodes, Reserve: reserve,
 		Place: func(k int) (string, []string) {
-			return net.Addr(k), append(net.Command(k), "env", clockEnv+"="+c.clock(dir, k))
+			return net.Addr(k), slices.Concat(net.Command(k), []string{"env", clockEnv + "=" + c.clock(dir, k)}, fixture.SlowSyncs(syncDelay))
 		},
 	}
 	if readme {

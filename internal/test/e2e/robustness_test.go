@@ -21,11 +21,12 @@ const (
 	rounds      = 6
 	roundTakes  = 8 * time.Second // time until the last fault of a round begins to end
 	roundFaults = 5
+	slowRounds  = 2 // how many of the rounds are repeated on slow disks
 )
 
 // TestRealRobustness runs fault campaigns from random seeds, one after another, each
-// half on a new cluster of either installation. SEED replays the plan of one of them; TIME is how long to start
-// new ones.
+// half on a new cluster of either installation, and a part again on slow disks. SEED replays the plan of one of them;
+// TIME is how long to start new ones.
 func TestRealRobustness(t *testing.T) {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
 	if err != nil {
@@ -127,9 +128,17 @@ func runCampaign(t *testing.T, seed uint64) {
 	for _, s := range plan {
 		t.Log(s)
 	}
-	t.Run("dev", func(t *testing.T) { newCampaign(t, seed, false).run(t, plan, 0, rounds/2) })
-	t.Run("readme", func(t *testing.T) { newCampaign(t, seed, true).run(t, plan, rounds/2, rounds) })
+	t.Run("dev", func(t *testing.T) { newCampaign(t, seed, false, 0).run(t, plan, 0, rounds/2) })
+	t.Run("readme", func(t *testing.T) { newCampaign(t, seed, true, 0).run(t, plan, rounds/2, rounds) })
+
+	// A process can have only one tracer, so the faults that need another are left out.
+	untraced := slices.DeleteFunc(slices.Clone(plan), func(s step) bool { return s.traces })
+	delay := syncDelays[seed%uint64(len(syncDelays))]
+	t.Run(fmt.Sprint("syncs of ", delay), func(t *testing.T) { newCampaign(t, seed, false, delay).run(t, untraced, 0, slowRounds) })
 }
+
+// syncDelays are those of the clusters whose disks are all slow throughout.
+var syncDelays = []time.Duration{200 * time.Millisecond, 100 * time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond}
 
 // run takes the steps of the rounds from first to end.
 func (c *campaign) run(t *testing.T, plan []step, first, end int) {

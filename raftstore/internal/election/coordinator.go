@@ -44,6 +44,7 @@ type Coordinator struct {
 	stage      stage
 	bid        *bid          // the current one, or nil
 	round      *preVoteRound // the latest one
+	denials    int           // of votes, while it is canvassing
 	lastLeader string
 	ledTerm    uint64 // the term in which lastLeader led
 	askedTerm  uint64 // the highest in which another node has asked for a vote

@@ -16,11 +16,12 @@ type report struct {
 	err     error
 	log     format.Position
 	stage   stage
+	healthy bool
 	ledTerm uint64 // the latest term whose leader it has known
 }
 
-// survey asks the other voters for their reports. It waits for a majority, and then briefly for the rest, except for
-// the last leader, which may hang. A node that is dead costs no time, because calls to it fail at once.
+// survey asks the other voters for their reports. It waits for a majority that could vote, and then briefly for the rest,
+// except for the last leader, which may hang. A node that is dead costs no time, because calls to it fail at once.
 func (c *Coordinator) survey(ctx context.Context) (reports []report) {
 	c.mu.Lock()
 	lastLeader, roundTrip := c.lastLeader, c.slowest().roundTrip
@@ -41,17 +42,22 @@ func (c *Coordinator) survey(ctx context.Context) (reports []report) {
 	}
 
 	var grace <-chan time.Time
+	couldVote := 1 // this node
 	for len(pending) > 0 {
 		select {
 		case r := <-answers:
 			delete(pending, r.id)
-			if r.err == nil {
-				reports = append(reports, r)
+			if r.err != nil {
+				continue
+			}
+			reports = append(reports, r)
+			if r.stage != saving { // its disk may hang
+				couldVote++
 			}
 		case <-grace:
 			return reports
 		}
-		if grace == nil && len(reports) >= len(voters)/2 {
+		if grace == nil && couldVote > len(voters)/2 {
 			delete(pending, lastLeader)
 			grace = time.After(c.cfg.Heartbeat/10 + max(2*time.Since(began), roundTrip))
 		}
@@ -65,14 +71,18 @@ func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
 	if err == nil {
 		c.NoteSpeed(p.ID, r, time.Since(asked))
 	}
-	return report{id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index}, stage: stage(r.Stage), ledTerm: r.LedTerm}
+	return report{
+		id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index},
+		stage: stage(r.Stage), healthy: r.Detail == "", ledTerm: r.LedTerm,
+	}
 }
 
-// LongestLog returns the other voter with the longest log among those that answer, or "".
-func (c *Coordinator) LongestLog(ctx context.Context) string {
+// Successor returns the other voter with the longest log among those that answer, or "". Of several, it prefers a
+// healthy one, so that nodes whose disks are full don't hand leadership back and forth.
+func (c *Coordinator) Successor(ctx context.Context) string {
 	var best report
 	for _, r := range c.survey(ctx) {
-		if best.id == "" || best.log.Before(r.log) {
+		if best.id == "" || best.log.Before(r.log) || best.log == r.log && r.healthy && !best.healthy {
 			best = r
 		}
 	}

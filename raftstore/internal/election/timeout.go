@@ -17,6 +17,8 @@ const (
 	syncsPerElection      = 10
 	roundTripsPerElection = 6
 
+	// slowSync is the longest sync with which elections are meant to work.
+	slowSync = 200 * time.Millisecond
 	// maxSync keeps a disk that has hung once from delaying later elections for as long.
 	maxSync = 2 * time.Second
 	// maxDoublings limits how far failed elections raise the timeout.
@@ -53,11 +55,12 @@ func (c *Coordinator) NoteSpeed(id string, r wire.Reply, took time.Duration) {
 	c.adaptTimeout()
 }
 
-// slowest returns the longest sync and the longest round trip among the members that answer. The caller holds mu.
+// slowest returns the longest sync and the longest round trip among the voters that answer. The caller holds mu.
 func (c *Coordinator) slowest() speed {
 	maps.DeleteFunc(c.speeds, func(_ string, s speed) bool { return time.Since(s.heard) > speedLasts })
 	worst := speed{sync: c.cfg.SyncTime()}
-	for _, s := range c.speeds {
+	for _, voter := range c.node.Voters() {
+		s := c.speeds[string(voter.ID)]
 		worst.sync = max(worst.sync, s.sync)
 		worst.roundTrip = max(worst.roundTrip, s.roundTrip)
 	}
@@ -102,9 +105,11 @@ func (c *Coordinator) termSaved() {
 	}
 	c.failures.terms++
 	c.adaptTimeout()
-	if c.failures.terms > 2 {
-		c.node.Log.Warn("raftstore: elections keep failing; allowing more time for the next one",
-			"failed", c.failures.terms-1, "sync_times", c.syncTimes(), "timeout", c.timeout().Round(time.Millisecond))
+	switch {
+	case c.failures.terms > 2:
+		c.node.Log.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
+	case c.cfg.SyncTime() > 2*slowSync:
+		c.node.Log.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
 	}
 }
 
@@ -116,8 +121,8 @@ func (c *Coordinator) Problem() string {
 	if f.terms == 0 || f.terms <= 2 && time.Since(f.since) < overdue {
 		return ""
 	}
-	return fmt.Sprintf("elections have found no leader since %s; a sync takes %s; if that is over 200ms, the disk is too slow, "+
-		"and otherwise check the network and the load", f.since.UTC().Format("15:04:05 UTC"), c.syncTimes())
+	return fmt.Sprintf("elections have found no leader since %s; a sync takes %s; if that is over %v, the disk is too slow, "+
+		"and otherwise check the network and the load", f.since.UTC().Format("15:04:05 UTC"), c.syncTimes(), slowSync)
 }
 
 // syncTimes lists how long a sync takes on each node that has said so. The caller holds mu.

@@ -95,7 +95,8 @@ type turn struct {
 // withdraw it, and waiting if this node must give way.
 func (t *turn) next(s situation, others []report) stage {
 	patient := time.Since(t.began) < s.patience
-	votes, contested, overtakes := 1, false, false
+	votes := 1 // its own
+	var contested, overtakes bool
 	for _, o := range others {
 		ahead := s.log.Before(o.log) || s.log == o.log && o.id < t.id
 		switch o.stage {

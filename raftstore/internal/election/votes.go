@@ -40,6 +40,29 @@ func (c *Coordinator) advanceCandidate(to stage) bool {
 	if c.stage < saving { // it stands out of turn, so a bid must not withdraw it
 		c.endBid()
 	}
-	c.stage = to
+	c.stage, c.denials = to, 0
 	return true
+}
+
+// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it.
+func (t Transport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
+) error {
+	err := t.Transport.RequestVote(id, target, q, r)
+	if err != nil || !r.Granted {
+		t.Coordinator.voteDenied(q.Term)
+	}
+	return err
+}
+
+func (c *Coordinator) voteDenied(term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stage != canvassing || term != c.node.Raft.CurrentTerm() {
+		return
+	}
+	c.denials++
+	if len(c.node.Voters())-c.denials < c.majority() {
+		c.stage = waiting
+	}
 }

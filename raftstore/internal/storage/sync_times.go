@@ -11,7 +11,11 @@ type SyncTimes struct {
 	mu     sync.Mutex
 	recent [5]time.Duration
 	count  int
+	last   time.Time
 }
+
+// outlierLasts is how long a single slow sync counts.
+const outlierLasts = 30 * time.Second
 
 // record notes a small write that needed this many syncs.
 func (s *SyncTimes) record(took time.Duration, syncs int) {
@@ -19,10 +23,11 @@ func (s *SyncTimes) record(took time.Duration, syncs int) {
 	defer s.mu.Unlock()
 	s.recent[s.count%len(s.recent)] = took / time.Duration(syncs)
 	s.count++
+	s.last = time.Now()
 }
 
-// Expected returns how long the next sync is likely to take. A single slow one raises it, but it takes several
-// fast ones to lower it.
+// Expected returns how long the next sync is likely to take. That is the median, or the latest one
+// if that was slower and is recent.
 func (s *SyncTimes) Expected() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +38,11 @@ func (s *SyncTimes) Expected() time.Duration {
 	all := s.recent // a copy
 	known := all[:min(s.count, len(all))]
 	slices.Sort(known)
-	return max(latest, known[len(known)/2])
+	median := known[len(known)/2]
+	if time.Since(s.last) > outlierLasts {
+		return median
+	}
+	return max(latest, median)
 }
 
 // boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.

@@ -23,7 +23,7 @@ type Transport struct {
 // NewTransport returns a node's transport. It calls stored whenever a follower acknowledges entries.
 func NewTransport(node *raftnode.Node, stream raft.StreamLayer, timeout, lease time.Duration, maxCommandBytes int, stored func(id string, end format.Position)) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: chunkedStream{stream, storage.TimeFor(max(appendBytes, maxCommandBytes))}, MaxPool: 3, Timeout: timeout,
+		Stream: chunkedStream{stream, storage.TimeFor(max(appendBytes, maxCommandBytes))}, MaxPool: maxPool, Timeout: timeout,
 		Logger: telemetry.RaftLogger(node.Log), MsgpackUseNewTimeFormat: true,
 	})
 	idle := &idleness{maxSilence: lease / 2, followers: map[raft.ServerID]rest{}}
