@@ -261,30 +261,38 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 	h.Ready()
 	stays, goes := application("stays"), application("goes")
 	stays.FailoverTimeoutMs, goes.FailoverTimeoutMs = 4000, 4000
-	h.register(stays)
-	h.register(goes)
+	drive := func(a api.Application) (stop func()) {
+		h.register(a)
+		done := make(chan struct{})
+		var driver sync.WaitGroup
+		driver.Go(func() {
+			for {
+				select {
+				case <-done:
+					return
+				case <-time.After(300 * time.Millisecond):
+					h.call("POST", "/v1/apps/"+a.ID+"/heartbeat", nil, nil)
+				}
+			}
+		})
+		stop = sync.OnceFunc(func() {
+			close(done)
+			driver.Wait()
+		})
+		t.Cleanup(stop)
+		return stop
+	}
+	stopDriver := drive(stays)
+	silence := drive(goes)
 	h.scale("stays", 2)
 	h.scale("goes", 2)
 	kept, lost := h.running("stays", 2), h.running("goes", 2)
-	stop := make(chan struct{})
-	var driver sync.WaitGroup
-	driver.Go(func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(300 * time.Millisecond):
-				h.call("POST", "/v1/apps/stays/heartbeat", nil, nil)
-			}
-		}
-	})
+	silence()
 	st := h.await("goes", "end of an application without a driver", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 	if !strings.Contains(st.Reason, "not heard of for 4s") || st.StoppedAt == nil {
 		t.Errorf("stopped application = %+v, want the reason 'not heard of for 4s' and a stop time", st)
 	}
 	h.gone(lost)
-	close(stop)
-	driver.Wait()
 	if again := h.register(stays); again.ID != "stays" {
 		t.Errorf("second registration = %+v, want the ID 'stays'", again)
 	}
@@ -294,6 +302,7 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 	if status := h.call("POST", "/v1/apps", goes, nil); status != http.StatusConflict && status != http.StatusGone {
 		t.Errorf("the id of a stopped application: %d", status)
 	}
+	stopDriver()
 }
 
 // All nodes are down for longer than the failover timeout. Their clocks jump, so that the timeout can be longer

@@ -353,7 +353,14 @@ func TestUnreadableCopyIsReplaced(t *testing.T) {
 	awaitStored(c, jobFile.hash(), 1)
 	broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
 	c.Do(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
-	c.Do(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
+	c.Until("a backup", func() bool {
+		err := n.Inside().WriteBackup(c.Ctx(), io.Discard, true)
+		if errors.Is(err, raftstore.ErrNoLeader) || errors.Is(err, raftstore.ErrNotLeader) {
+			return false // a busy machine has caused an election
+		}
+		c.Do(err)
+		return true
+	})
 	c.Until("the copy is whole", func() bool {
 		b, err := os.ReadFile(jobFile.path(n))
 		return err == nil && bytes.HasSuffix(b, []byte(jobFile))

@@ -285,6 +285,7 @@ func TestTheRunbookRenewsCertificates(t *testing.T) {
 		DataDir:  dir,
 		Place:    func(k int) (string, []string) { return "127.0.0.1", []string{"env", "-C", hosts(fmt.Sprint("n", k+1))} },
 		NodeArgs: []string{"--raft-cert", "node.pem", "--raft-key", "node.key", "--raft-ca", "ca.pem"},
+		Conf:     []string{"spark.mesos.maxDrivers=100000"}, // on a busy machine, clients submit faster than drivers run
 	})
 	s := &story{cluster: c, journal: newJournal(c.dir), think: 60 * time.Millisecond}
 	operator := func(id string) string { return filepath.Join(dir, "operator", id, "new") }
