@@ -161,11 +161,11 @@ func TestFailingElectionsAreReportedWithTheSyncTime(t *testing.T) {
 			}
 			return all
 		}
-		w.sync.Store(int64(time.Second))
+		w.sync.Store(int64(2 * time.Second))
 		leader.Crash()
 		w.Until("a report", func() bool {
 			time.Sleep(100 * ms)
-			return strings.Contains(problem(), "a sync takes 1") && log.Contains("sync_times=")
+			return strings.Contains(problem(), "a sync takes 2") && log.Contains("sync_times=")
 		})
 		w.sync.Store(0)
 		w.Until("the report to end", func() bool { return problem() == "" })
