@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -152,12 +153,10 @@ func TestFailingElectionsAreReportedWithTheSyncTime(t *testing.T) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		})
 		leader := w.settle()
-		survivor := w.Others(leader)[0]
+		survivors := w.Others(leader)
 		problem := func() (all string) {
-			for _, m := range survivor.Store().Status().Members {
-				if m.ID == survivor.ID {
-					all = m.Problem
-				}
+			for _, n := range survivors {
+				all += n.Store().Status().Members[slices.Index(w.Nodes, n)].Problem
 			}
 			return all
 		}
