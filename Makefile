@@ -90,13 +90,17 @@ endef
 packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # These packages start first, so that the others compile while their tests wait.
-FIRST := ./raftstore ./internal/testcluster ./internal/test/e2e
-# Slow tests run with SLOW=1, or if RUN selects them.
-SELECTION = $(if $(RUN),-run '$(RUN)',$(if $(SLOW),,-short))
+FIRST := ./raftstore ./shuffle
+# Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those of whole clusters of
+# dispatchers, those of the tools for tests, and the examples.
+ALL_TESTS  = $(SLOW)$(RUN)
+SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
+QUICK      = $$(go list ./... | grep -vE '/internal/(testcluster|test/)') ./internal/test/lint/...
+PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/testcluster ./internal/test/e2e ./...,$(QUICK))
 test: PARALLEL = 4
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
-	$(call run_tests,$(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(FIRST)) $(PKG))
-	$(if $(filter ./...,$(PKG)),$(IN_EXAMPLES) && $(GOTEST) $(SELECTION) ./...)
+	$(call run_tests,$(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
+	$(if $(and $(ALL_TESTS),$(filter ./...,$(PKG))),$(IN_EXAMPLES) && $(GOTEST) $(SELECTION) ./...)
 
 test-release: SLOW = 1
 test-release: test ## make test SLOW=1, with the toolchain of releases

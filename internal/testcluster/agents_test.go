@@ -9,14 +9,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // Every node lists the agents with what runs there, also when two
 // nodes of three are gone, and when the Mesos master is.
 func TestAgentsAreListedWithoutALeaderAndWithoutMesos(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	leader := h.Ready()
 	id := h.Submit(leader, testcluster.Submission{Key: "d", Command: h.Journal.Until("d")})

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -37,7 +36,6 @@ func (h *hosting) scheduledRun(t *testing.T) (framework string) {
 
 // Two applications of each mode belong to one scheduled run, and so share the limit of its queue.
 func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{TuneHost: echoExecutors(t)})
 	h.Ready()
 	framework := h.scheduledRun(t)

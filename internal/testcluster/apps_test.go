@@ -24,7 +24,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -206,7 +205,6 @@ func each(ids []string, do func(id string)) {
 // kills one of its executors while the leader dies. Every acknowledged request
 // takes effect, and all other executors keep running.
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	leader := h.Ready()
 	var ids []string
@@ -256,7 +254,6 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 // TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats checks that a silent driver loses its executors, and
 // that one that returns in time keeps them.
 func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	stays, goes := application("stays"), application("goes")
@@ -308,7 +305,6 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 // All nodes are down for longer than the failover timeout. Their clocks jump, so that the timeout can be longer
 // than any delay on a busy machine.
 func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
-	slow.Require(t)
 	var outage atomic.Int64
 	h := newHosting(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 		d.Clock = func() time.Time { return time.Now().Add(time.Duration(outage.Load())) }
@@ -382,7 +378,6 @@ func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 // TestANodeRecoversApplicationsFromASnapshot stops a node before the applications
 // are registered; it leads soon after its return.
 func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
 		r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5
 	}})

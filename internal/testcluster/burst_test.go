@@ -15,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -115,7 +114,6 @@ func (b *burst) finish(ids []string) {
 }
 
 func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
-	slow.Require(t)
 	b := newBurst(t, map[string]string{})
 	b.submit(10)
 	b.settled(4, "waiting for room for an executor: the driver fits, but not together with its first executor")
@@ -132,7 +130,6 @@ func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
 }
 
 func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
-	slow.Require(t)
 	b := newBurst(t, map[string]string{})
 	b.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: new(5.0)}, nil)
 	b.submit(5)
@@ -145,7 +142,6 @@ func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
 }
 
 func TestDriversFillTheClusterWithoutTheReserve(t *testing.T) {
-	slow.Require(t)
 	b := newBurst(t, map[string]string{"spark.mesos.dispatcher.reserveForExecutors": "false"})
 	b.submit(9)
 	b.settled(8, "0 of 2 agents have 1 cpu free")

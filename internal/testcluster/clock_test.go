@@ -10,7 +10,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -25,7 +24,6 @@ func hoursApart(d *dispatcher.Config, r *raftstore.Config) {
 // the next one retries it after its back-off of a second or two, whichever
 // nodes they are.
 func TestClockSkewDoesNotDelayARetry(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: hoursApart})
 	c.Ready()
 	for i, pair := range [][2]int{{0, 2}, {2, 0}, {0, 1}} {
@@ -48,7 +46,6 @@ func TestClockSkewDoesNotDelayARetry(t *testing.T) {
 // A host is excluded through one node while another one leads, whose clock is
 // an hour slow or fast. The exclusion still has the requested duration.
 func TestExclusionsLastWhateverTheClocksSay(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{Tune: hoursApart})
 	ahead, behind := h.Node(0), h.Node(1)
 	exclude := func(asked, leads *testcluster.Node, d time.Duration) {

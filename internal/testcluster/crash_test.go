@@ -5,7 +5,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -111,7 +110,6 @@ func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 // TestTheNextLeaderSendsACommittedKillOfADriver crashes the leader when the kill is
 // committed but not sent.
 func TestTheNextLeaderSendsACommittedKillOfADriver(t *testing.T) {
-	slow.Require(t)
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		c := testcluster.New(t, opts)
 		leader := c.Ready()

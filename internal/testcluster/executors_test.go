@@ -7,7 +7,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -53,7 +52,6 @@ func (h *hosting) runs(executor string) {
 // An acknowledged request to scale takes effect wherever the leader dies, and no
 // executor is started twice.
 func TestScalingTakesEffectWhereverTheLeaderCrashes(t *testing.T) {
-	slow.Require(t)
 	h, before := scaled(t, 1)
 	n := int64(1)
 	for _, place := range []string{
@@ -70,7 +68,6 @@ func TestScalingTakesEffectWhereverTheLeaderCrashes(t *testing.T) {
 }
 
 func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
-	slow.Require(t)
 	h, before := scaled(t, 3)
 	h.scale("a", 2)
 	h.crashes(backend.FailKillCommitted, func() {
@@ -82,7 +79,6 @@ func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
 
 // Its last status is not lost, and it is replaced once.
 func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
-	slow.Require(t)
 	for _, place := range []string{backend.FailStatusReceived, backend.FailStatusCommitted} {
 		t.Run(place, func(t *testing.T) {
 			h, before := scaled(t, 2)
@@ -100,7 +96,6 @@ func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 }
 
 func TestTheNextLeaderFinishesStoppingAnApplication(t *testing.T) {
-	slow.Require(t)
 	h, pids := scaled(t, 2)
 	h.crashes(backend.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
 	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Live == 0 })

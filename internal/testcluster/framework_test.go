@@ -6,7 +6,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -38,7 +37,6 @@ func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
 
 // The same for the framework of an application.
 func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{})
 	h.Ready()
 	trap := h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -39,7 +38,6 @@ func (b *burst) says(path, text string) {
 }
 
 func TestAGuaranteeIsMetWhileLeadersDie(t *testing.T) {
-	slow.Require(t)
 	b := borrowed(t)
 	crashAfter := func(what string, ok func(*fsm.View) bool) {
 		leader := b.Ready()
@@ -98,7 +96,6 @@ func TestAnApplicationSaysWhoTakesItsExecutorWhileThatStillRuns(t *testing.T) {
 }
 
 func TestAFineGrainedBorrowerMakesRoomWithoutLosingAnExecutor(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{
 		TuneHost: echoExecutors(t), Mesos: localmesos.Options{Resources: "cpus:6;mem:16384"},
 		Conf: map[string]string{"spark.mesos.dispatcher.preemptAfter": "0s", "spark.mesos.dispatcher.preemptGrace": "0s"},

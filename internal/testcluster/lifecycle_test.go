@@ -6,7 +6,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -66,7 +65,6 @@ func TestADriverCanBeKilledInEveryState(t *testing.T) {
 // TestRetryOutlivesTheLeader checks that the back-off continues under the next
 // leader, which launches at the time set by the last one.
 func TestRetryOutlivesTheLeader(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{})
 	leader := c.Ready()
 	id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})

@@ -6,13 +6,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // Time limits and quotas go on under the next leader.
 func TestLimitsOutliveTheirLeader(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	leader := c.Ready()
 	cl := clientOf(t, c)

@@ -13,7 +13,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -31,7 +30,6 @@ func first(n int32, typ scheduler.Call_Type, action localmesos.Action) localmeso
 
 // Whatever happens to an ACCEPT, the driver runs once.
 func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		action   localmesos.Action
@@ -148,7 +146,6 @@ func attempts(d *fsm.Driver) (text string) {
 
 // TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy checks both policies for unreachable agents.
 func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	const wait = "spark.mesos.dispatcher.unreachable"
 	for _, tc := range []struct {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -20,7 +19,6 @@ func shortSubmitWait(d *dispatcher.Config, _ *raftstore.Config) { d.SubmitWait =
 // not from Mesos and its clients, accepts nothing, stops acting, and does not
 // regain its subscription.
 func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
-	slow.Require(t)
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		opts.Tune = shortSubmitWait
 		c := testcluster.New(t, opts)
@@ -98,7 +96,6 @@ func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 // The SUBSCRIBE of a deposed leader
 // reaches Mesos after that of its successor, who retakes the subscription.
 func TestTheLeaderResubscribesAfterALateSubscribeOfItsPredecessor(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	old := c.Ready()
 	old.CutMesos()
@@ -145,7 +142,6 @@ func TestALeaderThatCannotReachMesosHandsOver(t *testing.T) {
 
 // If no node can reach Mesos, the leader remains the leader.
 func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
 	leader := c.Ready()
 	_, term, _ := leader.Store().Leader()
@@ -202,7 +198,6 @@ func TestSubmissionsSucceedWhileTheLeaderKeepsChanging(t *testing.T) {
 // If the leader's disk hangs or fails, it loses leadership,
 // but no submission is lost.
 func TestNoSubmissionIsLostWhenTheLeadersDiskFails(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for name, harm := range map[string]func(*testcluster.Node){
 		"hangs": func(n *testcluster.Node) { n.Disk.Hang() },

@@ -13,7 +13,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -22,7 +21,6 @@ import (
 // offers: reserved resources first, GPUs, ports, attributes of each type, and
 // all offers of one agent together.
 func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{
 		Memory: true,
 		Conf:   map[string]string{"spark.mesos.role": "spark", "spark.mesos.gpus.max": "1"},
@@ -110,7 +108,6 @@ func (r *tasksOf) used(task string) (map[string]float64, []mesos.Value_Range) {
 // The master fails between the committed intent
 // and its ACCEPT, and between the ACCEPT and the first status.
 func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for name, fail := range map[string]func(*testcluster.Cluster, *testcluster.Node) string{
 		"before the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
@@ -153,7 +150,6 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 
 // When an agent is removed, its drivers end.
 func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for _, policy := range []string{"relaunch", "wait"} {
 		t.Run(policy, func(t *testing.T) {
@@ -188,7 +184,6 @@ func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 // A driver gets its requested time between SIGTERM and
 // SIGKILL. In this Mesos, the default is 1 s.
 func TestAKillHonorsTheGracePeriod(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		grace  string

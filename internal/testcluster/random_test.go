@@ -10,7 +10,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -129,7 +128,6 @@ func (s *storm) any3(r *rand.Rand) *testcluster.Node { return s.Node(r.IntN(3)) 
 // TestRandomFaultsLoseAndDuplicateNoDriver injects random faults while clients continue; in the end,
 // everything must agree. Use -seed to repeat a run.
 func TestRandomFaultsLoseAndDuplicateNoDriver(t *testing.T) {
-	slow.Require(t)
 	n := *seed
 	if n == 0 {
 		n = rand.Uint64()

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -23,7 +22,6 @@ func slowToStop(c *testcluster.Cluster, name string) api.CreateRequest {
 }
 
 func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for place, early := range map[string]bool{ // early: while the old driver runs
 		dispatcher.FailSubmitted: true, dispatcher.FailKillCommitted: true,

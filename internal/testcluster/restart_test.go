@@ -8,7 +8,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -64,7 +63,6 @@ func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 // A node that is behind the start of the log gets a
 // snapshot, then has the same bytes and can lead.
 func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
-	slow.Require(t)
 	overBoth(t, func(t *testing.T, opts testcluster.Options) {
 		opts.Tune = func(_ *dispatcher.Config, r *raftstore.Config) {
 			r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -59,7 +58,6 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 // is complete after a crash, after a snapshot was sent to a node, and in the
 // lists.
 func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
-	slow.Require(t)
 	d, agents := scale.Drivers{Finished: 20_000, Queued: 4_000}, 400
 	if raceDetector {
 		d, agents = scale.Drivers{Finished: 2_000, Queued: 600}, 60

@@ -11,7 +11,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -67,7 +66,6 @@ func endedRuns(n *testcluster.Node) (runs int) {
 
 // The leader dies at each step of a run. Each second still has one run, and none is left out.
 func TestEachScheduledTimeRunsOnceWhicheverNodeDies(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{Memory: true})
 	c.Ready()
 	cl := clientOf(t, c)
@@ -142,7 +140,6 @@ func TestAScheduleCatchesUpWithOneRunAfterAnOutage(t *testing.T) {
 
 // Whoever leads, runs start when most clocks say so, and none of them early or twice.
 func TestScheduledRunsStayInOrderUnderLeadersWithWrongClocks(t *testing.T) {
-	slow.Require(t)
 	by := map[string]time.Duration{"n1": 0, "n2": 5 * time.Minute, "n3": -4 * time.Second}
 	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(d *dispatcher.Config, r *raftstore.Config) {
 		d.Clock = func() time.Time { return time.Now().Add(by[r.NodeID]) }
@@ -175,7 +172,6 @@ func TestScheduledRunsStayInOrderUnderLeadersWithWrongClocks(t *testing.T) {
 
 // Everybody's nightly job is due at once, and there is room for a few.
 func TestManySchedulesThatAreDueTogetherEachRunOnce(t *testing.T) {
-	slow.Require(t)
 	const schedules = 60
 	var away atomic.Int64
 	c := testcluster.New(t, testcluster.Options{Alone: true, Memory: true, Conf: map[string]string{"spark.mesos.maxDrivers": "10"}, Tune: func(d *dispatcher.Config, _ *raftstore.Config) {

@@ -9,14 +9,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/mesossize"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // Drivers that fit on one agent, but not into one ACCEPT, wait for its next offer without an
 // attempt, also if the leader dies between the two.
 func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	const size, perAccept = 110_000, mesossize.Batch / 110_000
 	for rule, crash := range map[string]bool{"one leader": false, "leader dies": true} {

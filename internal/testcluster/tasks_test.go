@@ -21,7 +21,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
@@ -246,7 +245,6 @@ func (d *taskDriver) logUnfinished() {
 // TestTheDriversTasksOutliveTheLeaderWhereverItDies checks that each job is done, and that the executors run on until one
 // is killed.
 func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
-	slow.Require(t)
 	h := newHosting(t, testcluster.Options{Alone: true, TuneHost: echoExecutors(t)})
 	h.Ready()
 	h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))

@@ -26,7 +26,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -97,7 +96,6 @@ func leaderClient(t *testing.T, c *testcluster.Cluster) *client.Client {
 }
 
 func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{})
 	leader := c.Ready()
 	finish := jobFile.begin(c, c.Others(leader)[0])
@@ -172,7 +170,6 @@ func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {
 }
 
 func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{})
 	keeper := c.Others(c.Ready())[0]
 	jobFile.upload(c)
@@ -210,7 +207,6 @@ func scheduleWith(c *testcluster.Cluster, f userFile) {
 }
 
 func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
-	slow.Require(t)
 	keys, oldKey, newKey := filepath.Join(t.TempDir(), "keys"), strings.Repeat("A", 43)+"=\n", strings.Repeat("Q", 43)+"=\n"
 	c := testcluster.New(t, testcluster.Options{
 		Before: func(c *testcluster.Cluster) { c.Do(os.WriteFile(keys, []byte(oldKey), 0o600)) },
@@ -346,7 +342,6 @@ func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
 }
 
 func TestUnreadableCopyIsReplaced(t *testing.T) {
-	slow.Require(t)
 	c := testcluster.New(t, testcluster.Options{})
 	n := c.Others(c.Ready())[0]
 	jobFile.upload(c)
@@ -368,7 +363,6 @@ func TestUnreadableCopyIsReplaced(t *testing.T) {
 }
 
 func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
-	slow.Require(t)
 	conf := map[string]string{}
 	c := testcluster.New(t, testcluster.Options{Conf: conf})
 	n := c.Ready()

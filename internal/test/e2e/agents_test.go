@@ -8,13 +8,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // An operator drains an agent. Mesos reports its tasks as killed, though nobody wanted the
 // drivers to end.
 func TestSupervisedDriversLeaveADrainedAgentOnEachMesos(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // awaitOutput repeats commands until their output matches a pattern, and returns the submatches.
@@ -67,7 +66,6 @@ func (c *cluster) killDuringBackup(t *testing.T, i int) (partial string) {
 
 // The leader dies during a backup, and later all disks are lost.
 func TestTheRunbookRestoresAnAutomaticBackupWithItsSchedules(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	dir := shortDir(t)
 	backups := filepath.Join(dir, "backups")
@@ -113,7 +111,6 @@ func TestTheRunbookRestoresAnAutomaticBackupWithItsSchedules(t *testing.T) {
 }
 
 func TestNoAutomaticBackupIsInPlainTextWhileAMemberEncrypts(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	dir := shortDir(t)
 	keys := filepath.Join(dir, "keys")

@@ -7,11 +7,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/loadgen"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func TestTheBenchCommandCountsAndVerifiesItsRequests(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{Resources: "cpus:0.1;mem:16"}) // too small for any driver
 	servers := strings.Join([]string{c.rest(0), c.rest(1), c.rest(2)}, ",")

@@ -14,14 +14,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 )
 
 // Every node warns of the certificates of all nodes, even of one that is down. The command in a warning
 // renews them without a restart.
 func TestNodesWarnOfCertificatesThatExpireSoon(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: shortDir(t)}, "127.0.0.0/8"))
 	c.ready(t)

@@ -12,13 +12,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // A driver is submitted with a password. Then the nodes are told to encrypt their data, and later get
 // another key. Each time, no file of a node and no backup shows the password any more.
 func TestTheRunbookEncryptsTheData(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	dir := shortDir(t)
 	etc := func(k int) string { return filepath.Join(dir, "etc", fmt.Sprint("n", k+1)) }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -52,7 +51,6 @@ func TestTheReadmesJobRunsFromALaptopOnRealMesos(t *testing.T) {
 
 // The leader is killed while agents wait for other files. Some of them were about to fetch uploads from it.
 func TestUploadsReachDriversThatLoseTheirNodeOnEachMesos(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		const drivers = 10

@@ -8,14 +8,12 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // A leader that is told to stop hands over first: clients of the other nodes
 // notice a delay, but no failure. An unplanned election could cost them a
 // response, so this test uses timers that are suitable for a busy machine.
 func TestPlannedHandoverFailsNoRequest(t *testing.T) {
-	slow.Require(t)
 	c := start(t, devcluster.Options{})
 	s := &story{cluster: c, journal: newJournal(c.dir), think: 60 * time.Millisecond}
 	leader := c.ready(t)

@@ -10,13 +10,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // A driver writes text that is not UTF-8, fails, and starts again. Whoever reads its output gets
 // every byte, from any node. Whoever follows it misses nothing, although the leader dies.
 func TestLogsAreExactOnEachMesos(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)
@@ -72,7 +70,6 @@ func TestLogsAreExactOnEachMesos(t *testing.T) {
 
 // The driver rotates its own output as logrotate would, twice between two polls, just after the leader has died.
 func TestLogsFollowRotationsOnEachMesos(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	onEachMesos(t, func(t *testing.T, opts devcluster.Options) {
 		c := start(t, opts)

@@ -13,11 +13,9 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func TestCommandsWorkBehindAProxyWithAPathPrefix(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{NodeArgs: withTokens(t)})
 	c.ready(t)

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // run runs the program until it exits.
@@ -31,7 +29,6 @@ func run(t *testing.T, args ...string) (code int, output string) {
 // If something cannot work, the program exits at once, explains how to fix it,
 // and returns an exit code for scripts: 2 for usage errors, 1 for all others.
 func TestServeRefusesAnUnusableConfigurationAndSaysWhy(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	used, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -22,7 +22,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -208,7 +207,6 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 }
 
 func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for name, anonymous := range map[string]audience{"default": readers, "auth-reads": everyone} {
 		t.Run(name, func(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/port"
 )
 
@@ -22,7 +21,6 @@ import (
 // backup contains keep running, including one that was still waiting at the time,
 // and the others are killed.
 func TestTheRunbookRestoresABackupOnEachMesos(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	onEachMesos(t, followRestoreRunbook)
 }
@@ -102,7 +100,6 @@ func followRestoreRunbook(t *testing.T, opts devcluster.Options) {
 // A byte of a node's log changes on disk. The node reports that and exits, and one
 // command repairs it.
 func TestTheRunbookRepairsADamagedNode(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -152,7 +149,6 @@ func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 // Two of three nodes and their disks are lost. The third one has everything that was
 // acknowledged, because it belonged to the majority.
 func TestTheRunbookReplacesALostMajority(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -203,7 +199,6 @@ func TestTheRunbookReplacesALostMajority(t *testing.T) {
 // founded its own cluster, it is refused, and the error explains how to proceed.
 // When it is removed again, it reports that.
 func TestTheRunbookAddsAndRemovesANode(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -242,7 +237,6 @@ func TestTheRunbookAddsAndRemovesANode(t *testing.T) {
 // The node with the new disk gets its vote back, so the cluster can tolerate another
 // failure.
 func TestTheRunbookReplacesADisk(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)
@@ -264,7 +258,6 @@ func TestTheRunbookReplacesADisk(t *testing.T) {
 // The nodes get new certificates and then a new CA, while clients submit without
 // interruption.
 func TestTheRunbookRenewsCertificates(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	dir := shortDir(t)
 	hosts := func(id string) string { return filepath.Join(dir, "etc", id) }
@@ -322,7 +315,6 @@ func TestTheRunbookRenewsCertificates(t *testing.T) {
 }
 
 func TestTheRunbookMovesANode(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	c.ready(t)

@@ -11,11 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func TestReleasedScriptsWork(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	if released.Updating() {
 		return // the next test is rewriting the scripts

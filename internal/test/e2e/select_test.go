@@ -6,13 +6,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // Drivers can be selected by flags. Nothing is killed without a confirmation, or by a
 // command that selects nothing.
 func TestDriversAreSelectedByFlags(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)
@@ -114,7 +112,6 @@ cat followed`, true)
 // Somebody submits, sees the output, and learns from the exit code how it ended. Later, the
 // name stands for the driver.
 func TestSubmitFollowsTheDriver(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{Nodes: 1})
 	c.ready(t)

@@ -9,13 +9,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // Whoever may read sees all about a driver but its passwords: on pages, over HTTP, on the command line,
 // in the logs of the nodes, and in Mesos.
 func TestPasswordsAreShownNowhere(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	const hush = "xyzzy-17"
 	c := start(t, devcluster.Options{Nodes: 1})

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // killAfterBytes returns an address that leads one connection to node i, and kills that node after n bytes.
@@ -41,7 +40,6 @@ func (c *cluster) killAfterBytes(t *testing.T, i int, n int64) (addr string, kil
 }
 
 func TestSubmitSurvivesTheDeathOfTheNodeThatItUploadsTo(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	data := make([]byte, 8<<20)

@@ -11,13 +11,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // The leader dies, and the next one subscribes a thousand frameworks again.
 // Cluster mode continues meanwhile.
 func TestAThousandApplicationsOutliveTheirLeader(t *testing.T) {
-	slow.Require(t)
 	many := 1000
 	if raceEnabled {
 		many = 100

@@ -16,11 +16,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func TestTheInstallationGuideSetsUpThreeNodes(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	subnet := loopbackSubnet()
 	installThreeHosts(t, func(k int) (string, []string) { return fmt.Sprint(subnet, k+1), nil })

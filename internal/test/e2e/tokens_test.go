@@ -8,13 +8,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // An operator creates a token with the one in the file. It works on all nodes, outlives
 // them, and ends everywhere when it is revoked.
 func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	dir := shortDir(t)
 	const first = "first-token-0123456789"

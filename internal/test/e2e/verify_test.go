@@ -13,7 +13,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -52,7 +51,6 @@ func replayWithABug(t *testing.T, dir, word string) {
 }
 
 func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{NodeArgs: []string{"--backup-dir", t.TempDir(), "--backup-interval", "1s"}})
 	c.ready(t)

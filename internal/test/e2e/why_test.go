@@ -5,13 +5,11 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // The first two questions of an operator, asked on the command line: why does my driver wait, and
 // why did it fail?
 func TestCommandsSayWhyADriverWaitsAndWhyItFailed(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	c := start(t, devcluster.Options{Attributes: "rack:a"})
 	c.ready(t)
