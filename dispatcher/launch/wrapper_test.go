@@ -173,6 +173,16 @@ func TestAWrappersEditsOfThePropertiesStay(t *testing.T) {
 	}
 }
 
+func TestASecondRunInASandboxGetsTheSettingsToo(t *testing.T) {
+	s := newSandbox(t, "cat "+secretsFile)
+	s.wrap(t, "/bin/sh", startSpark+` "$@"`)
+	for range 2 {
+		if got := output(t, s.driver(t, forms["wrapper"], pluginAndSecret)); !strings.Contains(got, "spark.from spark-3/conf") {
+			t.Errorf("properties = %q, want those of spark-3/conf", got)
+		}
+	}
+}
+
 func TestBashInPosixModeGetsTheSettingsAroundSparkSubmit(t *testing.T) {
 	s := newSandbox(t, "cat "+secretsFile)
 	s.wrap(t, "/bin/sh", startSpark+` "$@"`)

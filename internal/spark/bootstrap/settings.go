@@ -43,20 +43,22 @@ func (s Settings) Command() string {
 		script = listJars + hook
 		options = ` --jars "$ha_dispatcher_jar"`
 	}
+	var steps []string
 	if s.Secrets != "" {
 		options += " --properties-file " + s.Secrets
+		steps = append(steps, "rm -f "+s.Secrets+".sum") // with a checksum from an earlier run, the new file would look edited
 	}
-	steps := []string{
+	steps = append(steps,
 		// The user of an image may be unable to write to the sandbox.
-		`ha_dispatcher_hook=$(cd "` + s.Sandbox + `" && [ -w . ] && pwd || mktemp -d)/` + hookName,
-		"printf %s " + script + " >" + file,
-		"ha_dispatcher_jar=" + s.Plugin,
+		`ha_dispatcher_hook=$(cd "`+s.Sandbox+`" && [ -w . ] && pwd || mktemp -d)/`+hookName,
+		"printf %s "+script+" >"+file,
+		"ha_dispatcher_jar="+s.Plugin,
 		"export ha_dispatcher_jar ha_dispatcher_jars ha_dispatcher_env",
 		// In POSIX mode, bash would ignore BASH_ENV.
-		`ha_dispatcher_jars=$(BASH_ENV= bash -c '. "$1"; shift; ha_dispatcher_read "$@"' ` +
-			`"$(command -v ` + s.SparkSubmit + `)" ` + file + options + ")",
+		`ha_dispatcher_jars=$(BASH_ENV= bash -c '. "$1"; shift; ha_dispatcher_read "$@"' `+
+			`"$(command -v `+s.SparkSubmit+`)" `+file+options+")",
 		"ha_dispatcher_env=$BASH_ENV",
-		"export BASH_ENV=" + file,
-	}
+		"export BASH_ENV="+file,
+	)
 	return "{ " + strings.Join(steps, "; ") + "; }"
 }
