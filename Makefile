@@ -17,6 +17,7 @@ TESTTIMEOUT ?= 10m
 N           ?= 20
 GOTESTFLAGS ?=
 RUN         ?=
+SKIP        ?=
 SLOW        ?=
 PKG         ?= ./...
 FUZZTIME    ?= 10s
@@ -107,7 +108,7 @@ test-release: test ## make test SLOW=1, with the toolchain of releases
 
 test-real: ## tests with a real Mesos, Spark, ZooKeeper, Chromium, network; .ci/run installs them
 	$(call run_tests,HA_DISPATCHER_REAL=1 JAVA_HOME="$$(internal/test/sparkfixture/quick-jdk.sh)" \
-	  $(GOTEST) -run '$(or $(RUN),$(REAL))' ./internal/test/e2e $(call packages_with,\w*($(REAL))))
+	  $(GOTEST) -run '$(or $(RUN),$(REAL))' $(if $(SKIP),-skip '$(SKIP)') ./internal/test/e2e $(call packages_with,\w*($(REAL))))
 
 # The tag selects the files that are otherwise built for macOS. In GOFLAGS, it also reaches the programs that tests build.
 test-portable: ## on Linux, test the code that macOS uses instead of Linux's
