@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90 # .ci/run stops after 88
+    timeout-minutes: 180
     container:
       image: golang:1.26-bookworm # Debian 12, as root
       # Tests create network namespaces and boot systemd-nspawn. --init reaps orphaned tasks.
@@ -34,7 +34,7 @@ jobs:
           persist-credentials: false
       - name: Let root use the runner's checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run --all
 
   govulncheck:
     runs-on: ubuntu-24.04
