@@ -20,18 +20,18 @@ type embeddedState[C any] struct {
 	logger *slog.Logger
 }
 
-var _ embedded.Machine[int] = (*embeddedState[int])(nil)
+var _ embedded.Machine = (*embeddedState[int])(nil)
 
 func newEmbeddedState[C any](onTask func(TaskEvent) C, logger *slog.Logger) *embeddedState[C] {
 	return &embeddedState[C]{state: fsm.New(), onTask: onTask, logger: logger}
 }
 
-func (m *embeddedState[C]) Version() uint32            { return fsm.CommandVersion }
-func (m *embeddedState[C]) Attach(h embedded.Host)     { m.host = h }
-func (m *embeddedState[C]) Empty() embedded.Machine[C] { return newEmbeddedState(m.onTask, m.logger) }
-func (m *embeddedState[C]) Snapshot() []byte           { return snapshotOf(m.state.View()) }
+func (m *embeddedState[C]) Version() uint32         { return fsm.CommandVersion }
+func (m *embeddedState[C]) Attach(h embedded.Host)  { m.host = h }
+func (m *embeddedState[C]) Empty() embedded.Machine { return newEmbeddedState(m.onTask, m.logger) }
+func (m *embeddedState[C]) Snapshot() []byte        { return snapshotOf(m.state.View()) }
 
-func (m *embeddedState[C]) Apply(e embedded.Entry, execute func(C) error) ([]byte, error) {
+func (m *embeddedState[C]) Apply(e embedded.Entry, execute func(command any) error) ([]byte, error) {
 	if err := fsm.CheckCommand(e.Command); err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (m *embeddedState[C]) Apply(e embedded.Entry, execute func(C) error) ([]byt
 			ID: int64(task.Number), Key: task.Key, State: taskState(task.State), AgentID: task.AgentID, Host: task.Host,
 			Result: result, Message: task.Reason,
 		}
-		err := execute(m.onTask(event))
+		err := execute(new(m.onTask(event)))
 		if err != nil && m.host.Leads != nil && m.host.Leads() {
 			m.logger.Warn("Program.Apply returned an error for a task", "task", event.ID, "key", event.Key, "state", event.State, "error", err)
 		}

@@ -21,8 +21,8 @@ import (
 // position and handles the entries that are not for the machine.
 type applier struct {
 	machine   Machine
-	typed     typedExtras // nil unless the machine belongs to a Replicated
-	rebuilder *rebuilder  // nil without Config.BackgroundSnapshots
+	typed     *replicatedMachine // nil unless the machine belongs to a Replicated
+	rebuilder *rebuilder         // nil without Config.BackgroundSnapshots
 	hooks     Hooks
 	applied   position
 	// appliedTerm is the term of the applied entry. It is set after the index.
@@ -64,8 +64,8 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
 	a.known = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
-	if a.typed, _ = m.(typedExtras); a.typed != nil {
-		a.typed.haltWith(a.halt)
+	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
+		a.typed.halt = a.halt
 	}
 	if c, ok := m.(CommandChecker); ok {
 		a.known = c.CheckCommand

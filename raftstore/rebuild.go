@@ -47,7 +47,7 @@ func (b *rebuilder) snapshot() Snapshot {
 	ctx := b.s.node.Gate.Open
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var why error
-		if buildErr := b.withCopy(ctx, index, func(second typedExtras) {
+		if buildErr := b.withCopy(ctx, index, func(second *replicatedMachine) {
 			if why = b.compare(second, index, agrees); why == nil {
 				n, err = second.WriteSnapshot(w)
 			}
@@ -88,7 +88,7 @@ func (b *rebuilder) detach(ctx context.Context, write laterSnapshot) laterSnapsh
 }
 
 // compare returns an error if a copy is not what clients have seen. agrees is a sample of the live state.
-func (b *rebuilder) compare(second typedExtras, index uint64, agrees func(any) bool) error {
+func (b *rebuilder) compare(second *replicatedMachine, index uint64, agrees func(any) bool) error {
 	mismatches := b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID)
 	if differ := b.s.applier.typed.ResultLog().Compare(second.ResultLog().Encode(0)); len(differ) > 0 {
 		mismatches.Add(float64(len(differ)))
@@ -109,7 +109,7 @@ func (b *rebuilder) checksum(ctx context.Context) Snapshot {
 	index := b.s.AppliedIndex()
 	return laterSnapshot(func(w io.Writer) (int64, error) {
 		var sum uint64
-		if err := b.withCopy(ctx, index, func(second typedExtras) { sum, _ = second.Checksum(math.MaxInt) }); err != nil {
+		if err := b.withCopy(ctx, index, func(second *replicatedMachine) { sum, _ = second.Checksum(math.MaxInt) }); err != nil {
 			return 0, err
 		}
 		return checksumSnapshot(sum).WriteTo(w)
@@ -117,7 +117,7 @@ func (b *rebuilder) checksum(ctx context.Context) Snapshot {
 }
 
 // withCopy calls use with a copy of the state at an index.
-func (b *rebuilder) withCopy(ctx context.Context, index uint64, use func(typedExtras)) error {
+func (b *rebuilder) withCopy(ctx context.Context, index uint64, use func(*replicatedMachine)) error {
 	if err := b.turn.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (b *rebuilder) withCopy(ctx context.Context, index uint64, use func(typedEx
 	return err
 }
 
-func (b *rebuilder) build(ctx context.Context, index uint64) (_ typedExtras, err error) {
+func (b *rebuilder) build(ctx context.Context, index uint64) (_ *replicatedMachine, err error) {
 	defer func() {
 		if why := recover(); why != nil { // the live state has survived the same commands
 			b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID).Inc()

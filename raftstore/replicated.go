@@ -24,7 +24,13 @@ import (
 // leader may do. Don't call Propose: the guarantees of Do don't apply to it.
 type Replicated[S, C, R any] struct {
 	*Store
-	machine *replicatedMachine[S, C, R]
+	inner *replicated
+}
+
+// replicated is all of a Replicated that can do without type parameters, and so is compiled only once.
+type replicated struct {
+	*Store
+	machine *replicatedMachine
 	writer  string // identifies this Replicated in the log
 	opened  time.Time
 	numbers typed.Numbers
@@ -59,10 +65,18 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	if apply == nil {
 		return nil, errors.New("raftstore: Replicate needs an apply function")
 	}
-	if err := checkTypes(reflect.TypeFor[S](), reflect.TypeFor[C](), reflect.TypeFor[R](), cfg.Conversions); err != nil {
+	r, err := replicate(ctx, cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
+	if err != nil {
 		return nil, err
 	}
-	program, err := programOf(cfg, apply)
+	return &Replicated[S, C, R]{Store: r.Store, inner: r}, nil
+}
+
+func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (*replicated, error) {
+	if err := checkTypes(program.State, program.Command, program.Result, cfg.Conversions); err != nil {
+		return nil, err
+	}
+	program, err := completeProgram(cfg, program, timers)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +85,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	}
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
-	r := &Replicated[S, C, R]{writer: rand.Text(), opened: time.Now(), latest: position{changed: make(chan struct{})}}
+	r := &replicated{writer: rand.Text(), opened: time.Now(), latest: position{changed: make(chan struct{})}}
 	r.machine = newReplicatedMachine(own, program, &r.feed)
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
 		return nil, err
@@ -92,7 +106,7 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 		}
 	}
 	for i, c := range conversions {
-		if c.init == nil && c.embedded == nil && c.typed.To != state && c.typed.To != command {
+		if c.initOf == nil && c.embedded == nil && c.typed.To != state && c.typed.To != command {
 			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.To, state, command)
 		}
 	}
@@ -132,28 +146,28 @@ func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnk
 // ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
-	return r.do(ctx, command, nil)
+	return decodeResult[R](r.inner.do(ctx, &command, nil))
 }
 
-func (r *Replicated[S, C, R]) do(ctx context.Context, command C, key *typed.Key) (R, error) {
-	var result R
+// do returns the encoded result of a command.
+func (r *replicated) do(ctx context.Context, command any, key *typed.Key) ([]byte, error) {
 	data, err := r.machine.Commands.EncodeMessage(command)
 	if err != nil {
-		return result, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
+		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
-	notes := r.machine.Commands.Notes(&command)
+	notes := r.machine.Commands.Notes(command)
 	a, repeated, err := r.send(ctx, data, notes, key)
 	if err == nil && a.Forgotten && !repeated {
 		// This node was too far behind to prove that the command is new. Now it knows a later index.
 		a, _, err = r.send(ctx, data, notes, key)
 	}
 	if err != nil {
-		return result, r.explain(ctx, err)
+		return nil, r.explain(ctx, err)
 	}
-	return decodeResult[R](a.Result, errorOf(a))
+	return a.Result, errorOf(a)
 }
 
 func errorOf(a typed.Answer) error {
@@ -185,7 +199,7 @@ func decodeResult[R any](data []byte, failure error) (result R, err error) {
 
 // send proposes a command under a new number, and retries until it gets a result. repeated reports whether an
 // earlier attempt may be in the log too.
-func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes roundtrip.Notes, key *typed.Key) (a typed.Answer, repeated bool, err error) {
+func (r *replicated) send(ctx context.Context, command []byte, notes roundtrip.Notes, key *typed.Key) (a typed.Answer, repeated bool, err error) {
 	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
 	head.Number, head.Answered = r.numbers.Next()
 	defer r.numbers.End(head.Number)
@@ -218,7 +232,7 @@ func (r *Replicated[S, C, R]) send(ctx context.Context, command []byte, notes ro
 }
 
 // explain adds the reason why retrying stopped to err.
-func (r *Replicated[S, C, R]) explain(ctx context.Context, err error) error {
+func (r *replicated) explain(ctx context.Context, err error) error {
 	if failure := r.Err(); failure != nil {
 		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
 			return errs.Unknown(failure)

@@ -12,7 +12,7 @@ import (
 
 // versionEcho is an embedded machine that returns the command set of each entry.
 type versionEcho struct {
-	embedded.Machine[int]
+	embedded.Machine
 	version uint32
 	host    embedded.Host
 }
@@ -21,7 +21,7 @@ func (m *versionEcho) Version() uint32        { return m.version }
 func (m *versionEcho) Attach(h embedded.Host) { m.host = h }
 func (m *versionEcho) Snapshot() []byte       { return []byte{1} }
 func (m *versionEcho) Restore([]byte) error   { return nil }
-func (m *versionEcho) Apply(e embedded.Entry, _ func(int) error) ([]byte, error) {
+func (m *versionEcho) Apply(e embedded.Entry, _ func(any) error) ([]byte, error) {
 	return []byte{byte(e.Version)}, nil
 }
 

@@ -25,16 +25,20 @@ const maxKeyBytes = 256
 //
 // Errors: ErrInvalidKey; ErrTooOld until all members support keys; and those of Do.
 func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command C) (result R, err error) {
+	return decodeResult[R](r.inner.doWithKey(ctx, key, &command))
+}
+
+func (r *replicated) doWithKey(ctx context.Context, key string, command any) ([]byte, error) {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
-		return result, fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
+		return nil, fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
 	}
 	if !r.machine.InUse(typed.FeatureKeys) {
 		if err := r.linearize(ctx); err != nil { // this node may lag
-			return result, err
+			return nil, err
 		}
 		r.awaitFeature(ctx, typed.FeatureKeys)
 		if err := r.checkFeature(typed.FeatureKeys); err != nil {
-			return result, err
+			return nil, err
 		}
 	}
 	return r.do(ctx, command, &typed.Key{

@@ -18,18 +18,20 @@ import (
 // This node applies no command while read runs, so copy what you need and do any I/O afterward. If read holds up a
 // command for 4 seconds, the node reports it in Member.Problem, and a leader hands over.
 func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
-	if err := r.linearize(ctx); err != nil {
+	if err := r.inner.linearize(ctx); err != nil {
 		return err
 	}
-	return r.machine.View(ctx, read)
+	return r.inner.machine.View(ctx, untyped(read))
 }
+
+func untyped[S any](read func(*S)) func(state any) { return func(state any) { read(state.(*S)) } }
 
 // ReadWithIndex is like Read, and also returns the log index of the state, from which Watch can continue.
 func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) (index uint64, err error) {
-	if err := r.linearize(ctx); err != nil {
+	if err := r.inner.linearize(ctx); err != nil {
 		return 0, err
 	}
-	return r.viewWithIndex(ctx, read)
+	return r.inner.viewWithIndex(ctx, untyped(read))
 }
 
 // ReadStale calls read with whatever state this node has, and returns the log index of that state. It asks no other
@@ -46,6 +48,10 @@ func (r *Replicated[S, C, R]) ReadWithIndex(ctx context.Context, read func(*S)) 
 //
 // Errors: ErrClosed, ErrRemoved, the ctx error.
 func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (index uint64, err error) {
+	return r.inner.readStale(ctx, untyped(read))
+}
+
+func (r *replicated) readStale(ctx context.Context, read func(state any)) (index uint64, err error) {
 	if err := r.removal(); err != nil {
 		return 0, err
 	}
@@ -59,7 +65,7 @@ func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (ind
 }
 
 // viewWithIndex calls read with the state between two log entries, and returns the index of the earlier one.
-func (r *Replicated[S, C, R]) viewWithIndex(ctx context.Context, read func(*S)) (index uint64, err error) {
+func (r *replicated) viewWithIndex(ctx context.Context, read func(state any)) (index uint64, err error) {
 	if err := r.applier.acquire(ctx); err != nil {
 		return 0, err
 	}
@@ -68,7 +74,7 @@ func (r *Replicated[S, C, R]) viewWithIndex(ctx context.Context, read func(*S)) 
 	if r.applier.whyHalted() != nil { // perhaps in the middle of an entry
 		return 0, r.explain(ctx, ErrClosed)
 	}
-	err = r.machine.View(ctx, func(state *S) {
+	err = r.machine.View(ctx, func(state any) {
 		index = r.AppliedIndex()
 		release()
 		read(state)
@@ -83,6 +89,10 @@ func (r *Replicated[S, C, R]) viewWithIndex(ctx context.Context, read func(*S)) 
 //
 // Errors: ErrClosed, ErrRemoved, the ctx error.
 func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
+	return r.inner.wait(ctx, func(state any) bool { return fulfilled(state.(*S)) })
+}
+
+func (r *replicated) wait(ctx context.Context, fulfilled func(state any) bool) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	err := r.removal()
@@ -99,7 +109,7 @@ func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool)
 }
 
 // linearize is Linearize with retries.
-func (r *Replicated[S, C, R]) linearize(ctx context.Context) error {
+func (r *replicated) linearize(ctx context.Context) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	err := Retry(serving, r.Store, func() error {
@@ -119,7 +129,7 @@ func (r *Replicated[S, C, R]) linearize(ctx context.Context) error {
 }
 
 // catchUp finds out how much of the log Wait must see.
-func (r *Replicated[S, C, R]) catchUp() {
+func (r *replicated) catchUp() {
 	for ctx := r.node.Gate.Open; r.latest.get() == 0 && ctx.Err() == nil; {
 		if r.linearize(ctx) != nil {
 			retry.Sleep(ctx, r.cfg.Profile.Heartbeat)
@@ -136,7 +146,7 @@ func (s *Store) removal() error {
 }
 
 // serve keeps r.serving up to date until the node closes.
-func (r *Replicated[S, C, R]) serve() {
+func (r *replicated) serve() {
 	renew := func() context.CancelCauseFunc {
 		ctx, cancel := context.WithCancelCause(context.Background())
 		r.serving.Store(&ctx)
@@ -156,7 +166,7 @@ func (r *Replicated[S, C, R]) serve() {
 }
 
 // whileServing returns a context that also ends when the node closes or is removed.
-func (r *Replicated[S, C, R]) whileServing(ctx context.Context) (context.Context, context.CancelFunc) {
+func (r *replicated) whileServing(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	serving := *r.serving.Load()
 	stop := context.AfterFunc(serving, func() { cancel(context.Cause(serving)) })
@@ -164,7 +174,7 @@ func (r *Replicated[S, C, R]) whileServing(ctx context.Context) (context.Context
 }
 
 // whyStopped replaces the error of a context from whileServing with its reason.
-func (r *Replicated[S, C, R]) whyStopped(ctx, serving context.Context, err error) error {
+func (r *replicated) whyStopped(ctx, serving context.Context, err error) error {
 	if err == nil || !errors.Is(err, serving.Err()) {
 		return err
 	}

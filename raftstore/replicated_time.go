@@ -30,13 +30,16 @@ var _ timed = (*Timed)(nil)
 // Now returns this node's estimate of the log time. Use it to decide when to send a command, for
 // example one that ends expired leases, and let apply decide by the command's own time. Until the
 // node has heard of a command that embeds Timed, this is just the node's clock.
-func (r *Replicated[S, C, R]) Now() time.Time { return r.machine.clock.Now().UTC() }
+func (r *Replicated[S, C, R]) Now() time.Time { return r.inner.machine.clock.Now().UTC() }
 
 // setLogTime sets the Timed of a command, which may be a struct or a pointer to one.
-func setLogTime[C any](command *C, now time.Time) {
-	if t, ok := any(command).(timed); ok {
+func setLogTime(command any, now time.Time) {
+	if t, ok := command.(timed); ok {
 		t.setLogTime(now)
-	} else if t, ok := any(*command).(timed); ok && !reflect.ValueOf(t).IsNil() {
+		return
+	}
+	inner := reflect.ValueOf(command).Elem()
+	if t, ok := reflect.TypeAssert[timed](inner); ok && !inner.IsNil() {
 		t.setLogTime(now)
 	}
 }

@@ -48,20 +48,13 @@ func (t *Timers[C]) Each(visit func(name string, at time.Time, command C)) {
 	}
 }
 
-// anyTimers is implemented by Timers of every command type.
-type anyTimers interface{ isTimers() }
-
-var _ anyTimers = (*Timers[int])(nil)
-
-func (*Timers[C]) isTimers() {}
+var _ typed.AnyTimers = (*Timers[int])(nil)
 
 // findTimers returns a function that finds the Timers in a state, or nil if it has none. It returns an error for
 // Timers that would never fire.
-func findTimers[S, C any]() (find func(*S) *typed.Timers[C], err error) {
-	state, want := reflect.TypeFor[S](), reflect.TypeFor[Timers[C]]()
-	hasTimers := func(t reflect.Type) bool {
-		return containsType(t, func(t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[anyTimers]()) }, map[reflect.Type]bool{})
-	}
+func findTimers(state, want reflect.Type) (find func(state any) typed.AnyTimers, err error) {
+	isTimers := func(t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[typed.AnyTimers]()) }
+	hasTimers := func(t reflect.Type) bool { return containsType(t, isTimers, map[reflect.Type]bool{}) }
 	if !hasTimers(state) {
 		return nil, nil
 	}
@@ -71,8 +64,8 @@ func findTimers[S, C any]() (find func(*S) *typed.Timers[C], err error) {
 		})
 		if len(fields) == 1 && fields[0].Type == want && fields[0].IsExported() {
 			index := fields[0].Index[0]
-			return func(s *S) *typed.Timers[C] {
-				return &reflect.ValueOf(s).Elem().Field(index).Addr().Interface().(*Timers[C]).timers
+			return func(s any) typed.AnyTimers {
+				return reflect.ValueOf(s).Elem().Field(index).Addr().Interface().(typed.AnyTimers)
 			}, nil
 		}
 	}
@@ -88,12 +81,12 @@ const (
 )
 
 // fireTimers appends an entry whenever timers are due. It runs on the leader.
-func (r *Replicated[S, C, R]) fireTimers(ctx context.Context, _ uint64) error {
+func (r *replicated) fireTimers(ctx context.Context, _ uint64) error {
 	for {
 		var due <-chan time.Time
 		at, ok, changed := r.machine.NextTimer()
 		if ok {
-			due = time.After(min(at.Sub(r.Now()), maxTimerSleep))
+			due = time.After(min(at.Sub(r.machine.clock.Now()), maxTimerSleep))
 		}
 		select {
 		case <-ctx.Done():
@@ -107,7 +100,7 @@ func (r *Replicated[S, C, R]) fireTimers(ctx context.Context, _ uint64) error {
 	}
 }
 
-func (r *Replicated[S, C, R]) fire(ctx context.Context) error {
+func (r *replicated) fire(ctx context.Context) error {
 	if err := r.checkFeature(typed.FeatureTimers); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -27,8 +28,9 @@ type dropped = roundtrip.Dropped
 // Conversion reads a format of an earlier release; see Convert.
 type Conversion struct {
 	typed    typed.Conversion
-	init     any // the argument of InitWith
-	embedded any // the argument of Embed
+	init     func(state any) // calls the argument of InitWith
+	initOf   reflect.Type    // the state that it takes
+	embedded any             // the argument of Embed
 }
 
 // Convert returns a conversion for Config.Conversions. New is the state or command type of the
@@ -72,7 +74,7 @@ func (s *Store) checkFeature(f typed.Feature) error {
 const settleTime = 5 * time.Second
 
 // awaitFeature waits briefly if all members may have just been upgraded, but MinVersion doesn't show it yet.
-func (r *Replicated[S, C, R]) awaitFeature(ctx context.Context, f typed.Feature) {
+func (r *replicated) awaitFeature(ctx context.Context, f typed.Feature) {
 	holdsBack := func(srv raft.Server) bool {
 		m, _ := r.liveness.Member(string(srv.ID))
 		return string(srv.ID) != r.cfg.NodeID && (m.Up && m.Hello.Version < r.cfg.Version || !m.Up && time.Since(r.opened) > settleTime)

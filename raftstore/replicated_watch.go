@@ -42,16 +42,16 @@ var _ typed.Watchable = Watchable(nil)
 // that comes with it has the index from which to continue. Indexes are not valid in another cluster, or after RecoverPeers.
 func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ...string) iter.Seq2[Change[C, R], error] {
 	return func(yield func(Change[C, R], error) bool) {
-		if err := r.checkWatch(ctx, after, topics); err != nil {
+		if err := r.inner.checkWatch(ctx, after, topics); err != nil {
 			yield(Change[C, R]{Index: after}, err)
 			return
 		}
-		serving, cancel := r.whileServing(ctx)
+		serving, cancel := r.inner.whileServing(ctx)
 		defer cancel()
 		for index := after; ; {
 			change, err := r.nextChange(serving, index, topics)
 			if err != nil {
-				yield(Change[C, R]{Index: change.Index}, r.whyStopped(ctx, serving, err))
+				yield(Change[C, R]{Index: change.Index}, r.inner.whyStopped(ctx, serving, err))
 				return
 			}
 			if index = change.Index; !yield(change, nil) {
@@ -61,8 +61,8 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 	}
 }
 
-func (r *Replicated[S, C, R]) checkWatch(ctx context.Context, after uint64, topics []string) error {
-	if len(topics) > 0 && !isWatchable[C]() && !isWatchable[R]() {
+func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []string) error {
+	if len(topics) > 0 && !isWatchable(r.machine.program.Command) && !isWatchable(r.machine.program.Result) {
 		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
 	}
 	if after <= r.AppliedIndex() {
@@ -75,22 +75,23 @@ func (r *Replicated[S, C, R]) checkWatch(ctx context.Context, after uint64, topi
 	return err
 }
 
-func isWatchable[T any]() bool {
-	t, watchable := reflect.TypeFor[T](), reflect.TypeFor[Watchable]()
+func isWatchable(t reflect.Type) bool {
+	watchable := reflect.TypeFor[Watchable]()
 	return t.Implements(watchable) || reflect.PointerTo(t).Implements(watchable)
 }
 
 func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topics []string) (Change[C, R], error) {
-	entry, err := r.feed.Next(ctx, after, topics)
+	entry, err := r.inner.feed.Next(ctx, after, topics)
 	change := Change[C, R]{Index: entry.Index}
 	for _, c := range entry.Commands {
 		if !c.Concerns(topics) {
 			continue
 		}
-		var e Executed[C, R]
-		if e.Command, err = r.machine.CommandOf(c); err != nil {
+		command, err := r.inner.machine.CommandOf(c)
+		if err != nil {
 			return change, fmt.Errorf("%w: a command at log index %d cannot be decoded: %w", ErrDataLoss, entry.Index, err)
 		}
+		e := Executed[C, R]{Command: *command.(*C)}
 		e.Result, e.Err = decodeResult[R](c.Result, c.Err)
 		change.Commands = append(change.Commands, e)
 	}

@@ -132,7 +132,7 @@ func (s *Store) hello(to string) liveness.Hello {
 		h.Members = append(h.Members, string(srv.ID))
 	}
 	if s.applier.typed != nil {
-		h.LogTimeMs, h.Features = s.applier.typed.logClock().knownMs(), s.applier.typed.Features()
+		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
 	}
 	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
 	return h
@@ -141,6 +141,6 @@ func (s *Store) hello(to string) liveness.Hello {
 // observeHello takes over another member's log time.
 func (s *Store) observeHello(h liveness.Hello) {
 	if s.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.Dir.Info().Cluster {
-		s.applier.typed.logClock().Observe(time.UnixMilli(h.LogTimeMs))
+		s.applier.typed.clock.Observe(time.UnixMilli(h.LogTimeMs))
 	}
 }

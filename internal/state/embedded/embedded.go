@@ -2,16 +2,15 @@
 // Package backend implements it, and raftstore runs it.
 package embedded
 
-// Machine is embedded in a program whose commands have the type C. Version, PrepareRestore and Empty
-// may be called during Apply and Restore.
-type Machine[C any] interface {
+// Machine is embedded in a program. Version, PrepareRestore and Empty may be called during Apply and Restore.
+type Machine interface {
 	// Version is the newest command set that the machine knows. It is independent of the program's version.
 	Version() uint32
 	// Attach connects the machine to its node. It is not called offline, or for copies.
 	Attach(Host)
-	// Apply executes a command and returns its result. It may call execute, which passes a command to the
-	// program's apply function as part of the same entry. An error means that the command is from a later release.
-	Apply(e Entry, execute func(C) error) ([]byte, error)
+	// Apply executes a command and returns its result. It may call execute with a pointer to a command of the program,
+	// which is then applied as part of the same entry. An error means that the command is from a later release.
+	Apply(e Entry, execute func(command any) error) ([]byte, error)
 	// Snapshot returns equal bytes for equal states.
 	Snapshot() []byte
 	// Restore replaces the state, or leaves it intact if it fails. A nil snapshot is the empty state.
@@ -19,7 +18,7 @@ type Machine[C any] interface {
 	// PrepareRestore turns the snapshot in an archive into the one to restore, or refuses it.
 	PrepareRestore(snapshot []byte) ([]byte, error)
 	// Empty returns another machine of the same kind.
-	Empty() Machine[C]
+	Empty() Machine
 }
 
 // Entry is a committed command of a Machine, which may modify it.

@@ -21,7 +21,7 @@ func BenchmarkEncodeState(b *testing.B) {
 			}
 		}
 		b.Run("shared="+strconv.FormatBool(shared)+"/checked", func(b *testing.B) {
-			for c := NewCodec[state](1); b.Loop(); {
+			for c := codecFor[state](1); b.Loop(); {
 				if _, _, err := c.EncodeState(s); err != nil {
 					b.Fatal(err)
 				}

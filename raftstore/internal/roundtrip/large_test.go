@@ -61,16 +61,16 @@ func TestAWriterThatFailsIsNotALoss(t *testing.T) {
 		_, _ = r.Read(make([]byte, 100)) // the whole document
 		r.Close()
 	}()
-	if _, err := NewCodec[job](1).WriteState(w, &job{}); !errors.Is(err, io.ErrClosedPipe) || IsLoss(err) {
+	if _, err := codecFor[job](1).WriteState(w, &job{}); !errors.Is(err, io.ErrClosedPipe) || IsLoss(err) {
 		t.Errorf("got %v, want the writer's error", err)
 	}
 }
 
 func wantReading[New, Old any](t *testing.T, old *Old, wantExact bool, want string) {
 	t.Helper()
-	data, notes, err := NewCodec[Old](1).EncodeState(old)
+	data, notes, err := codecFor[Old](1).EncodeState(old)
 	wantError(t, "encoding", err, "")
-	c := NewCodec[with[map[string]New]](2)
+	c := codecFor[with[map[string]New]](2)
 	_, exact, err := c.DecodeExact(data, notes)
 	wantError(t, "decoding", err, want)
 	if quick := c.MayBeExact(data, notes); exact != wantExact || quick != wantExact {
@@ -100,14 +100,14 @@ func TestEmptyAndNilStayApartAtABitEach(t *testing.T) {
 	if r, err := restored(s); err != nil || !reflect.DeepEqual(r, s) {
 		t.Errorf("the restored state differs (%v)", err)
 	}
-	data, notes, _ := NewCodec[with[map[string]record]](1).EncodeState(s)
+	data, notes, _ := codecFor[with[map[string]record]](1).EncodeState(s)
 	if text, _ := json.Marshal(notes); len(text) > len(s.V)/2 {
 		t.Errorf("the notes take %d bytes for %d records, want less than half a byte each", len(text), len(s.V))
 	}
-	later, err := NewCodec[struct {
+	later, err := decodeAs[struct {
 		Added record
 		V     map[string]record
-	}](2).Decode(data, notes)
+	}](2, data, notes)
 	for key, r := range s.V {
 		if err != nil || r.Map != nil && later.V[key].Map == nil {
 			t.Fatalf("after a field was added, the map of %s is nil (%v)", key, err)

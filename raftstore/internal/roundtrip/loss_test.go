@@ -10,9 +10,9 @@ import (
 
 // readAs returns the error of a release with the type New that reads what another one has stored.
 func readAs[New, Old any](old Old) error {
-	data, notes, err := NewCodec[Old](1).EncodeState(&old)
+	data, notes, err := codecFor[Old](1).EncodeState(&old)
 	if err == nil {
-		_, err = NewCodec[New](1).Decode(data, notes)
+		_, err = codecFor[New](1).Decode(data, notes)
 	}
 	return err
 }
@@ -87,11 +87,11 @@ func TestSharingSurvivesChangesThatKeepTheJSON(t *testing.T) {
 		Next *job
 	}
 	shared := &job{Next: &job{}}
-	data, notes, err := NewCodec[old](1).EncodeState(&old{shared, shared, shared, shared.Next})
+	data, notes, err := codecFor[old](1).EncodeState(&old{shared, shared, shared, shared.Next})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := NewCodec[now](1).Decode(data, notes); err != nil || r.A != r.B || r.A.Next != r.Next {
+	if r, err := decodeAs[now](1, data, notes); err != nil || r.A != r.B || r.A.Next != r.Next {
 		t.Errorf("decoded %+v (%v), want A and B to be one pointer, and likewise both Next", r, err)
 	}
 }

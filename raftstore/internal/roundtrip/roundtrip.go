@@ -34,22 +34,25 @@ type Notes struct {
 	Empty map[string]Empty `json:"empty,omitempty"`
 }
 
-// Codec encodes and decodes values of type T.
-type Codec[T any] struct {
+// Codec encodes and decodes values of one type. Its methods take and return pointers to them.
+type Codec struct {
+	typ   reflect.Type
 	shape string
 	plain bool // see isPlain
 	warn  func(difference error)
 }
 
-// NewCodec returns the codec for one version of a program.
-func NewCodec[T any](version uint32) Codec[T] {
-	t := reflect.TypeFor[T]()
-	return Codec[T]{shape: shapeOf(t, version), plain: isPlain(t, map[reflect.Type]bool{}), warn: func(error) {}}
+// NewCodec returns the codec for a type in one version of a program.
+func NewCodec(t reflect.Type, version uint32) Codec {
+	return Codec{typ: t, shape: shapeOf(t, version), plain: isPlain(t, map[reflect.Type]bool{}), warn: func(error) {}}
 }
+
+// New returns a pointer to a zero value.
+func (c Codec) New() any { return reflect.New(c.typ).Interface() }
 
 // WithWarning returns a codec that calls warn for the first value that a type's own JSON or text
 // methods bring back different. Such a value is not an error.
-func (c Codec[T]) WithWarning(warn func(field string)) Codec[T] {
+func (c Codec) WithWarning(warn func(field string)) Codec {
 	var once sync.Once
 	c.warn = func(difference error) {
 		if l, ok := errors.AsType[*loss](difference); ok {
@@ -60,10 +63,10 @@ func (c Codec[T]) WithWarning(warn func(field string)) Codec[T] {
 }
 
 // Shape returns what the codec writes to Notes.Shape.
-func (c Codec[T]) Shape() string { return c.shape }
+func (c Codec) Shape() string { return c.shape }
 
 // Notes returns the notes for a message.
-func (c Codec[T]) Notes(v *T) Notes {
+func (c Codec) Notes(v any) Notes {
 	notes := usageOf(reflect.ValueOf(v).Elem()).notes()
 	notes.Shape = c.shape
 	return notes
@@ -73,12 +76,13 @@ func (c Codec[T]) Notes(v *T) Notes {
 // no information is lost: an int in an any may become a float64 of the same value, and shared
 // pointers may become copies. If information is lost, it returns an error, and also the document
 // if there is one.
-func (c Codec[T]) EncodeMessage(v T) ([]byte, error) {
-	data, err := json.Marshal(v)
+func (c Codec) EncodeMessage(v any) ([]byte, error) {
+	value := reflect.ValueOf(v).Elem()
+	data, err := json.Marshal(value.Interface())
 	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) { // U+FFFD may stand for invalid UTF-8
 		return data, nil
 	}
-	return encodeMessage(reflect.ValueOf(new(v)).Elem(), data, err, c.warn)
+	return encodeMessage(value, data, err, c.warn)
 }
 
 func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([]byte, error) {
@@ -111,7 +115,7 @@ func (c *comparison) check(v reflect.Value, data []byte) error {
 }
 
 // EncodeState is like WriteState, but returns the document.
-func (c Codec[T]) EncodeState(v *T) ([]byte, Notes, error) {
+func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
 	var b Buffer
 	notes, err := c.WriteState(&b, v)
 	return b.Take(), notes, err
@@ -139,8 +143,8 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 // WriteState writes a value whose decoded form must behave exactly like the original. If it fails,
 // the caller must discard the output. Between the steps of the check, an empty write gives the writer
 // a chance to stop it.
-func (c Codec[T]) WriteState(to io.Writer, v *T) (Notes, error) {
-	original, decoded, w := reflect.ValueOf(v), reflect.ValueOf(new(T)), &stateWriter{to: to}
+func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
+	original, decoded, w := reflect.ValueOf(v), reflect.New(c.typ), &stateWriter{to: to}
 	err := encode(w, original)
 	if w.err != nil {
 		return Notes{}, w.err
@@ -198,15 +202,15 @@ func tryEmpty(original, decoded reflect.Value, found *comparison, empty map[stri
 }
 
 // Decode decodes a document. It fails if a value that is not zero would be lost.
-func (c Codec[T]) Decode(data []byte, notes Notes) (*T, error) {
+func (c Codec) Decode(data []byte, notes Notes) (any, error) {
 	v, _, err := c.DecodeExact(data, notes)
 	return v, err
 }
 
 // DecodeExact is like Decode. It also reports whether the document appears to have been written from
 // exactly this type: it has no extra or missing members.
-func (c Codec[T]) DecodeExact(data []byte, notes Notes) (v *T, exact bool, err error) {
-	v, data = new(T), bytes.TrimSpace(data)
+func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err error) {
+	v, data = c.New(), bytes.TrimSpace(data)
 	err = json.Unmarshal(data, v)
 	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
 	case mismatch && notes.Shape == "": // readers that predate notes also reject this document
@@ -226,9 +230,9 @@ func (c Codec[T]) DecodeExact(data []byte, notes Notes) (v *T, exact bool, err e
 }
 
 // MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
-func (c Codec[T]) MayBeExact(data []byte, notes Notes) bool {
+func (c Codec) MayBeExact(data []byte, notes Notes) bool {
 	data = bytes.TrimSpace(data)
-	return notes.Shape == c.shape || len(data) > 0 && mayWrite(reflect.TypeFor[T](), data)
+	return notes.Shape == c.shape || len(data) > 0 && mayWrite(c.typ, data)
 }
 
 // Dropped is a field that accepts any value and discards it. Types that embed it behave the same way.

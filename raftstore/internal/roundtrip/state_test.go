@@ -42,9 +42,17 @@ func (h *heap) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &h.jobs)
 
 type with[T any] struct{ V T }
 
+func codecFor[T any](version uint32) Codec { return NewCodec(reflect.TypeFor[T](), version) }
+
+// decodeAs reads a document as a version of a program would, in which it has the type T.
+func decodeAs[T any](version uint32, data []byte, notes Notes) (*T, error) {
+	v, err := codecFor[T](version).Decode(data, notes)
+	return v.(*T), err
+}
+
 // restored returns what a node has after it has restarted from a snapshot of v.
 func restored[T any](v *T) (*T, error) {
-	c := NewCodec[T](1)
+	c := codecFor[T](1)
 	data, notes, err := c.EncodeState(v)
 	if err != nil {
 		return nil, err
@@ -54,14 +62,14 @@ func restored[T any](v *T) (*T, error) {
 	if err := json.Unmarshal(stored, &read); err != nil {
 		return nil, err
 	}
-	return NewCodec[T](2).Decode(data, read) // another version, so that it looks for losses
+	return decodeAs[T](2, data, read) // another version, so that it looks for losses
 }
 
 type outcome struct{ state, message error }
 
 func try[T any](v T) outcome {
 	_, state := restored(&with[T]{v})
-	_, message := NewCodec[with[T]](1).EncodeMessage(with[T]{v})
+	_, message := codecFor[with[T]](1).EncodeMessage(&with[T]{v})
 	return outcome{state, message}
 }
 

@@ -36,11 +36,11 @@ func wantWarning[T any](t *testing.T, v T, field string) {
 	t.Helper()
 	var got []string
 	warn := func(field string) { got = append(got, field) }
-	states, messages := NewCodec[with[T]](1).WithWarning(warn), NewCodec[with[T]](1).WithWarning(warn)
+	states, messages := codecFor[with[T]](1).WithWarning(warn), codecFor[with[T]](1).WithWarning(warn)
 	for range 2 {
 		_, _, err := states.EncodeState(&with[T]{v})
 		wantError(t, "a state", err, "")
-		_, err = messages.EncodeMessage(with[T]{v})
+		_, err = messages.EncodeMessage(&with[T]{v})
 		wantError(t, "a message", err, "")
 	}
 	if want := strings.Fields(field + " " + field); !slices.Equal(got, want) {

@@ -144,4 +144,4 @@ func (u *usage) note(f field, set bool) {
 }
 
 // IsEmpty reports whether v holds no value.
-func (Codec[T]) IsEmpty(v *T) bool { return !new(usage).holdsValue(reflect.ValueOf(v).Elem()) }
+func (Codec) IsEmpty(v any) bool { return !new(usage).holdsValue(reflect.ValueOf(v).Elem()) }

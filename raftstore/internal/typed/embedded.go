@@ -20,7 +20,7 @@ func WrapEmbedded(command []byte) []byte {
 
 // EmbeddedVersions returns the command set that this node's embedded machine knows, and the highest one in the log.
 // Both are 0 without such a machine. It never waits for the state.
-func (m *Machine[S, C, R]) EmbeddedVersions() (known, used uint32) {
+func (m *Machine) EmbeddedVersions() (known, used uint32) {
 	if m.program.Embedded == nil {
 		return 0, 0
 	}
@@ -28,7 +28,7 @@ func (m *Machine[S, C, R]) EmbeddedVersions() (known, used uint32) {
 }
 
 // checkEmbedded returns an error unless this node can read what an embedded machine with that command set has written.
-func (m *Machine[S, C, R]) checkEmbedded(version uint32) error {
+func (m *Machine) checkEmbedded(version uint32) error {
 	switch known, _ := m.EmbeddedVersions(); {
 	case known == 0:
 		return fmt.Errorf("%w: it has the state of a backend; use backend.Replicate, or offline the Machine method of your backend.Program", errs.ErrDataLoss)
@@ -39,7 +39,7 @@ func (m *Machine[S, C, R]) checkEmbedded(version uint32) error {
 }
 
 // applyEmbedded applies an entry of the embedded machine, and reports whether that has executed a command of the program.
-func (m *Machine[S, C, R]) applyEmbedded(index uint64, c logEntry[C]) (out []byte, executed bool, err error) {
+func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.setAlarm()
@@ -48,7 +48,7 @@ func (m *Machine[S, C, R]) applyEmbedded(index uint64, c logEntry[C]) (out []byt
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
 	m.embeddedInUse.Store(m.EmbeddedVersion)
 	e := embedded.Entry{Index: index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
-	out, err = m.program.Embedded.Apply(e, func(command C) error {
+	out, err = m.program.Embedded.Apply(e, func(command any) error {
 		executed = true
 		return m.executeEmbedded(index, command, now)
 	})
@@ -59,7 +59,7 @@ func (m *Machine[S, C, R]) applyEmbedded(index uint64, c logEntry[C]) (out []byt
 }
 
 // executeEmbedded returns the error of the program's apply function. A result that cannot be encoded is none.
-func (m *Machine[S, C, R]) executeEmbedded(index uint64, command C, now time.Time) error {
+func (m *Machine) executeEmbedded(index uint64, command any, now time.Time) error {
 	if a := m.execute(index, m.entryOf(command), command, now, nil); a.refused {
 		return errors.New(*a.Error)
 	}
@@ -67,12 +67,12 @@ func (m *Machine[S, C, R]) executeEmbedded(index uint64, command C, now time.Tim
 }
 
 // entryOf encodes a command that has no log entry of its own, for watchers and tests.
-func (m *Machine[S, C, R]) entryOf(command C) []byte {
+func (m *Machine) entryOf(command any) []byte {
 	data, _ := m.Commands.EncodeMessage(command) // snapshots and watchers report a loss
 	return EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
 }
 
-func (m *Machine[S, C, R]) embeddedSnapshot() []byte {
+func (m *Machine) embeddedSnapshot() []byte {
 	if !m.InUse(featureEmbedded) {
 		return nil
 	}

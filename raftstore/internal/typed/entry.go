@@ -32,9 +32,10 @@ type stamp struct {
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
 }
 
-type logEntry[C any] struct {
+// logEntry is a decoded entry.
+type logEntry struct {
 	EntryHead
-	Command C `json:"command"`
+	Command any `json:"command"`
 
 	// These are from its envelope.
 	key      *Key
@@ -44,10 +45,11 @@ type logEntry[C any] struct {
 
 // rawEntry is an entry whose command may have been encoded from another release's type.
 type rawEntry struct {
-	logEntry[json.RawMessage]
-	Zero   []string `json:"zero"`
-	Set    []string `json:"set"`
-	Binary []string `json:"binary"`
+	EntryHead
+	Command json.RawMessage `json:"command"`
+	Zero    []string        `json:"zero"`
+	Set     []string        `json:"set"`
+	Binary  []string        `json:"binary"`
 }
 
 // EncodeEntry appends the parts by hand, because encoding/json would parse the command again.

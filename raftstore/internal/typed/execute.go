@@ -19,7 +19,7 @@ type current struct {
 }
 
 // execute calls the program's apply function. entry is the encoded command, and timer is the one that it is from, if any.
-func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) Answer {
+func (m *Machine) execute(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) Answer {
 	if m.cfg.Inspect != nil {
 		return m.inspect(index, entry, command, now, timer)
 	}
@@ -28,15 +28,15 @@ func (m *Machine[S, C, R]) execute(index uint64, entry []byte, command C, now ti
 }
 
 // run executes a command, and also returns what apply has returned.
-func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) (Answer, R, error) {
+func (m *Machine) run(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) (Answer, any, error) {
 	if timer != nil {
-		CancelTimer(m.program.Timers(m.value), timer.name)
+		m.program.Timers(m.value).remove(timer.name)
 	}
 	if m.program.SetTime != nil {
-		m.program.SetTime(&command, now)
+		m.program.SetTime(command, now)
 	}
-	topics := topicsOf(&command)
-	var result R
+	topics := topicsOf(command)
+	var result any
 	var err error
 	dropped := false
 	if apply := func() { result, err = m.callApply(index, command) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
@@ -52,7 +52,7 @@ func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.T
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
 		if err == nil {
-			topics = append(topics, topicsOf(&result)...)
+			topics = append(topics, topicsOf(result)...)
 		}
 		m.current.commands = append(m.current.commands, feed.Command{Data: entry, Result: answer.Result, Err: m.cfg.ErrorOf(answer), Time: now, Topics: topics})
 	}
@@ -60,7 +60,7 @@ func (m *Machine[S, C, R]) run(index uint64, entry []byte, command C, now time.T
 	return answer, result, err
 }
 
-func (m *Machine[S, C, R]) callApply(index uint64, command C) (R, error) {
+func (m *Machine) callApply(index uint64, command any) (any, error) {
 	returned := false
 	defer func() {
 		if !returned {
@@ -68,13 +68,13 @@ func (m *Machine[S, C, R]) callApply(index uint64, command C) (R, error) {
 				"until a release of the program handles this command, for example by returning an error", "index", index)
 		}
 	}()
-	result, err := m.program.Apply(m.value, command)
+	result, err := m.program.apply(m.value, command)
 	returned = true
 	return result, err
 }
 
 // answer encodes what apply has returned. All errors have the same checksum, because their texts may differ.
-func (m *Machine[S, C, R]) answer(result R, err error) (answer Answer, sum uint64) {
+func (m *Machine) answer(result any, err error) (answer Answer, sum uint64) {
 	if err != nil {
 		return refusal(err), 0
 	}
@@ -84,11 +84,11 @@ func (m *Machine[S, C, R]) answer(result R, err error) (answer Answer, sum uint6
 	if answer.Result == nil {
 		answer.Error = new(answer.Lost) // for nodes that don't know Lost
 	}
-	return answer, fingerprint.Sum(&result)
+	return answer, fingerprint.Sum(result)
 }
 
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
-func (m *Machine[S, C, R]) Reached(index uint64) {
+func (m *Machine) Reached(index uint64) {
 	done := m.current
 	m.current = current{}
 	if done.executed {
@@ -104,13 +104,13 @@ func (m *Machine[S, C, R]) Reached(index uint64) {
 }
 
 // ResultLog returns the checksums of the latest results.
-func (m *Machine[S, C, R]) ResultLog() *resultlog.Log { return &m.resultLog }
+func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
 
 // CommandOf decodes a command of the feed.
-func (m *Machine[S, C, R]) CommandOf(c feed.Command) (C, error) {
+func (m *Machine) CommandOf(c feed.Command) (any, error) {
 	entry, err := m.decode(c.Data)
 	if err == nil && m.program.SetTime != nil {
-		m.program.SetTime(&entry.Command, c.Time)
+		m.program.SetTime(entry.Command, c.Time)
 	}
 	return entry.Command, err
 }
@@ -119,8 +119,8 @@ func (m *Machine[S, C, R]) CommandOf(c feed.Command) (C, error) {
 type Watchable interface{ WatchTopics() []string }
 
 // topicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
-func topicsOf[T any](v *T) []string {
-	if w, ok := any(v).(Watchable); ok {
+func topicsOf(v any) []string {
+	if w, ok := v.(Watchable); ok {
 		return slices.Clone(w.WatchTopics())
 	}
 	if p := reflect.ValueOf(v).Elem(); p.Kind() == reflect.Pointer && !p.IsNil() {

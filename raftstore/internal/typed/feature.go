@@ -32,7 +32,7 @@ type envelope struct {
 func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }
 
 // Features returns the features that this node has.
-func (m *Machine[S, C, R]) Features() []string {
+func (m *Machine) Features() []string {
 	if m.program.Timers == nil {
 		return []string{string(FeatureKeys)}
 	}
@@ -40,9 +40,9 @@ func (m *Machine[S, C, R]) Features() []string {
 }
 
 // InUse reports whether the log shows that all members have a feature. It never waits for the state.
-func (m *Machine[S, C, R]) InUse(f Feature) bool { return slices.Contains(*m.inUse.Load(), f) }
+func (m *Machine) InUse(f Feature) bool { return slices.Contains(*m.inUse.Load(), f) }
 
-func (m *Machine[S, C, R]) use(f Feature) {
+func (m *Machine) use(f Feature) {
 	if !m.InUse(f) {
 		m.Used, m.Fence = append(slices.Clip(m.Used), f), "needs raftstore 0.5.0"
 		m.inUse.Store(new(m.Used))

@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"maps"
 	"math"
 	"sync/atomic"
 	"time"
@@ -24,22 +23,22 @@ const noTimer = math.MaxInt64
 
 // NextTimer returns the time of the earliest timer, if there is one, and a channel that receives a value when it is
 // worth asking again. It never waits for the state.
-func (m *Machine[S, C, R]) NextTimer() (at time.Time, ok bool, changed <-chan struct{}) {
+func (m *Machine) NextTimer() (at time.Time, ok bool, changed <-chan struct{}) {
 	atMs := m.alarm.atMs.Load()
 	return time.UnixMilli(atMs), atMs != noTimer, m.alarm.changed
 }
 
 // earliestTimer returns a timer at noTimer if there is none.
-func (m *Machine[S, C, R]) earliestTimer() dueTimer {
+func (m *Machine) earliestTimer() dueTimer {
 	if m.program.Timers != nil {
-		if first, ok := m.program.Timers(m.value).ordered().Min(); ok {
+		if first, ok := m.program.Timers(m.value).earliest(); ok {
 			return first
 		}
 	}
 	return dueTimer{atMs: noTimer}
 }
 
-func (m *Machine[S, C, R]) setAlarm() {
+func (m *Machine) setAlarm() {
 	atMs := m.earliestTimer().atMs
 	if m.alarm.atMs.Swap(atMs) != atMs || atMs <= m.TimeMs {
 		select {
@@ -50,13 +49,13 @@ func (m *Machine[S, C, R]) setAlarm() {
 }
 
 // fire executes the timers that are due.
-func (m *Machine[S, C, R]) fire(index uint64, now time.Time) {
+func (m *Machine) fire(index uint64, now time.Time) {
 	for range maxFired {
 		due := m.earliestTimer()
 		if due.atMs > m.TimeMs {
 			break
 		}
-		command := m.program.Timers(m.value).Pending[due.name].Command
+		command := m.program.Timers(m.value).command(due.name)
 		entry := m.entryOf(command)
 		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
 			command = stored.Command
@@ -72,13 +71,13 @@ const timersTooEarly = "it set a timer before all members supported timers, so t
 	"raise Config.Version in the release that adds Timers, and send such commands only once MinVersion has reached it"
 
 // withoutTimers calls apply, and drops the timers that it sets, because some members would not have them.
-func (m *Machine[S, C, R]) withoutTimers(apply func()) (dropped bool) {
+func (m *Machine) withoutTimers(apply func()) (dropped bool) {
 	timers := m.program.Timers(m.value)
-	before := maps.Clone(timers.Pending) // from Init or a conversion
+	before := timers.names() // from Init or a conversion
 	apply()
-	for name := range timers.Pending {
-		if _, old := before[name]; !old {
-			dropped = CancelTimer(timers, name)
+	for name := range timers.names() {
+		if !before[name] {
+			dropped = timers.remove(name)
 		}
 	}
 	return dropped

@@ -26,7 +26,7 @@ type Call struct {
 // Release identifies a release of a program.
 type Release struct {
 	version     uint32
-	types       reflect.Type
+	types       [3]reflect.Type
 	apply       uintptr
 	conversions int
 }
@@ -47,20 +47,21 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine[S, C, R]) inspect(index uint64, entry []byte, command C, now time.Time, timer *dueTimer) Answer {
+func (m *Machine) inspect(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) Answer {
 	answer := refusal(errors.New("apply panicked"))
+	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(Call{
-		Release: Release{m.cfg.Version, reflect.TypeOf(m), reflect.ValueOf(m.program.Apply).Pointer(), len(m.cfg.Conversions)},
+		Release: Release{m.cfg.Version, types, m.program.applyID, len(m.cfg.Conversions)},
 		Index:   index, Entry: entry, Now: now, State: m.value, Reload: m.reload,
 		Apply: func() (result any, err error) {
 			answer, result, err = m.run(index, entry, command, now, timer)
-			return result, err
+			return reflect.ValueOf(result).Elem().Interface(), err
 		},
 	})
 	return answer
 }
 
-func (m *Machine[S, C, R]) reload() (any, error) {
+func (m *Machine) reload() (any, error) {
 	var b roundtrip.Buffer
 	notes, err := m.states.WriteState(&b, m.value)
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/state/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
@@ -22,16 +21,17 @@ import (
 // maxWriters is how many writers are remembered. A node becomes a new writer each time it starts.
 const maxWriters = 1000
 
-// Machine holds the state of a raftstore.Replicated.
-type Machine[S, C, R any] struct {
-	program  Program[S, C, R]
-	states   *format[S]
-	Commands *format[C]
-	results  roundtrip.Codec[R]
+// Machine holds the state of a raftstore.Replicated. It has no type parameters, because each instantiation would take
+// seconds to compile. Instead, states, commands and results are pointers to values of the Program's types.
+type Machine struct {
+	program  Program
+	states   *format
+	Commands *format
+	results  roundtrip.Codec
 	cfg      Config
 
 	mu    stateLock
-	value *S
+	value any
 	bookkeeping
 
 	current   current // only used by the goroutine that applies the log
@@ -41,15 +41,6 @@ type Machine[S, C, R any] struct {
 	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
 
 	embeddedInUse atomic.Uint32 // bookkeeping.EmbeddedVersion
-}
-
-// Program is what a machine runs. Only Apply is required.
-type Program[S, C, R any] struct {
-	Apply    func(*S, C) (R, error)
-	Init     func(*S)            // prepares an empty or restored state
-	SetTime  func(*C, time.Time) // passes the log time to a command
-	Timers   func(*S) *Timers[C] // finds the timers in a state
-	Embedded embedded.Machine[C]
 }
 
 // Config has the settings of a machine.
@@ -76,19 +67,20 @@ type Clock interface {
 }
 
 // NewMachine returns an empty machine.
-func NewMachine[S, C, R any](cfg Config, program Program[S, C, R]) *Machine[S, C, R] {
-	m := &Machine[S, C, R]{
+func NewMachine(cfg Config, program Program) *Machine {
+	m := &Machine{
 		program: program, cfg: cfg,
-		states: newFormat[S]("state", cfg), Commands: newFormat[C]("command", cfg), results: newCodec[R]("result", cfg),
-		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
+		states: newFormat(program.State, "state", cfg), Commands: newFormat(program.Command, "command", cfg),
+		results: newCodec(program.Result, "result", cfg),
+		mu:      newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
-	m.install(m.initialized(new(S)), bookkeeping{})
+	m.install(m.initialized(m.states.New()), bookkeeping{})
 	m.current = current{}
 	return m
 }
 
 // Empty returns another machine for the same program, to replay the log in. It doesn't repeat what this one has logged.
-func (m *Machine[S, C, R]) Empty(clock Clock) *Machine[S, C, R] {
+func (m *Machine) Empty(clock Clock) *Machine {
 	program := m.program
 	if program.Embedded != nil {
 		program.Embedded = program.Embedded.Empty()
@@ -99,7 +91,7 @@ func (m *Machine[S, C, R]) Empty(clock Clock) *Machine[S, C, R] {
 }
 
 // initialized calls the program's init function.
-func (m *Machine[S, C, R]) initialized(value *S) *S {
+func (m *Machine) initialized(value any) any {
 	if m.program.Init != nil {
 		m.program.Init(value)
 	}
@@ -107,7 +99,7 @@ func (m *Machine[S, C, R]) initialized(value *S) *S {
 }
 
 // install replaces the state, which the caller has locked.
-func (m *Machine[S, C, R]) install(value *S, b bookkeeping) {
+func (m *Machine) install(value any, b bookkeeping) {
 	if b.Writers == nil {
 		b.Writers = make(map[string]*writer)
 	}
@@ -120,7 +112,7 @@ func (m *Machine[S, C, R]) install(value *S, b bookkeeping) {
 }
 
 // Accept returns an error for a command that Apply would fail to read.
-func (m *Machine[S, C, R]) Accept(data []byte) error {
+func (m *Machine) Accept(data []byte) error {
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.Shape())) {
 		return nil
 	}
@@ -133,7 +125,7 @@ func (m *Machine[S, C, R]) Accept(data []byte) error {
 var errNotACommand = errors.New("this is not a command of the program")
 
 // decode returns an entry's command, errs.ErrDataLoss or errNotACommand.
-func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
+func (m *Machine) decode(data []byte) (c logEntry, err error) {
 	if isEnvelope(data) {
 		var e envelope
 		if json.Unmarshal(data, &e) != nil {
@@ -150,12 +142,15 @@ func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
 		c.stamp, c.key, c.fire = e.stamp, e.Key, e.Fire
 		return c, err
 	}
-	if json.Unmarshal(data, &c) == nil && c.Shape == m.Commands.Shape() && c.Writer != "" {
-		return c, nil
-	}
 	var raw rawEntry
 	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
 		return c, errNotACommand
+	}
+	if raw.Shape == m.Commands.Shape() {
+		c = logEntry{EntryHead: raw.EntryHead, Command: m.Commands.New()}
+		if raw.Command == nil || json.Unmarshal(raw.Command, c.Command) == nil {
+			return c, nil
+		}
 	}
 	command, err := m.Commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set, Binary: raw.Binary})
 	switch {
@@ -164,11 +159,11 @@ func (m *Machine[S, C, R]) decode(data []byte) (c logEntry[C], err error) {
 	case err != nil:
 		return c, errNotACommand
 	}
-	return logEntry[C]{EntryHead: raw.EntryHead, Command: *command}, nil
+	return logEntry{EntryHead: raw.EntryHead, Command: command}, nil
 }
 
 // Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
-func (m *Machine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isCommand bool, err error) {
+func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, err error) {
 	var answer Answer
 	switch c, err := m.decode(data); {
 	case errors.Is(err, errs.ErrDataLoss):
@@ -190,7 +185,7 @@ func (m *Machine[S, C, R]) Apply(index uint64, data []byte) (out []byte, isComma
 	return out, isCommand, nil
 }
 
-func (m *Machine[S, C, R]) applyEntry(index uint64, data []byte, c logEntry[C]) Answer {
+func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.setAlarm()
@@ -207,7 +202,7 @@ func (m *Machine[S, C, R]) applyEntry(index uint64, data []byte, c logEntry[C]) 
 }
 
 // begin fires the timers that are due before an entry, and returns the time for its commands.
-func (m *Machine[S, C, R]) begin(index uint64, s stamp) time.Time {
+func (m *Machine) begin(index uint64, s stamp) time.Time {
 	now := m.advance(s.TimeMs)
 	if s.Timers {
 		m.use(FeatureTimers)
@@ -217,7 +212,7 @@ func (m *Machine[S, C, R]) begin(index uint64, s stamp) time.Time {
 }
 
 // once executes a command, unless it has been executed already.
-func (m *Machine[S, C, R]) once(index uint64, c EntryHead, execute func() Answer) Answer {
+func (m *Machine) once(index uint64, c EntryHead, execute func() Answer) Answer {
 	w := m.Writers[c.Writer]
 	if w == nil {
 		m.forgetWriter()
@@ -245,7 +240,7 @@ func (m *Machine[S, C, R]) once(index uint64, c EntryHead, execute func() Answer
 }
 
 // forgetWriter makes room for one more writer.
-func (m *Machine[S, C, R]) forgetWriter() {
+func (m *Machine) forgetWriter() {
 	if len(m.Writers) < maxWriters {
 		return
 	}
@@ -260,12 +255,12 @@ func (m *Machine[S, C, R]) forgetWriter() {
 }
 
 // NeedsTime reports whether the leader adds the log time to an entry.
-func (m *Machine[S, C, R]) NeedsTime(data []byte) bool {
+func (m *Machine) NeedsTime(data []byte) bool {
 	return m.program.SetTime != nil || isEnvelope(data)
 }
 
 // Stamp adds a stamp to an entry. timers says whether all members have them.
-func (m *Machine[S, C, R]) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte {
+func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte {
 	if len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
 		return data
 	}
@@ -285,7 +280,7 @@ func (m *Machine[S, C, R]) Stamp(data []byte, timers bool, embeddedVersion uint3
 }
 
 // advance moves the log time forward to an entry's timestamp, and returns the time for its command.
-func (m *Machine[S, C, R]) advance(stampMs int64) time.Time {
+func (m *Machine) advance(stampMs int64) time.Time {
 	if stampMs == 0 {
 		return time.Time{}
 	}

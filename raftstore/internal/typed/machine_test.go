@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine[S, C, R] {
-	return NewMachine(cfg, Program[S, C, R]{Apply: apply})
+func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine {
+	return NewMachine(cfg, ProgramOf(apply))
 }
 
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
-	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value != 0 {
+	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value.(*int) != 0 {
 		t.Errorf("it was executed: %s", out)
 	}
 }
@@ -35,10 +35,10 @@ func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
 	m := newMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })
-	entry := func(writer string, number, answered, since uint64, n int) logEntry[int] {
-		return logEntry[int]{EntryHead: EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, Command: n}
+	entry := func(writer string, number, answered, since uint64, n int) logEntry {
+		return logEntry{EntryHead: EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, Command: n}
 	}
-	apply := func(c logEntry[int]) string {
+	apply := func(c logEntry) string {
 		t.Helper()
 		data, err := json.Marshal(c)
 		if err != nil {

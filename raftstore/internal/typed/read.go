@@ -68,15 +68,15 @@ func (r *readers) wakeNow() {
 }
 
 // Reading reports whether one of the program's functions is looking at the state, which holds up commands.
-func (m *Machine[S, C, R]) Reading() bool { return m.readers.running.Load() > 0 }
+func (m *Machine) Reading() bool { return m.readers.running.Load() > 0 }
 
 // View calls read with the state, unless ctx ends first.
-func (m *Machine[S, C, R]) View(ctx context.Context, read func(*S)) error {
+func (m *Machine) View(ctx context.Context, read func(state any)) error {
 	return m.lend(ctx, shared, read)
 }
 
 // Wait returns when the state fulfills a condition, or ctx ends.
-func (m *Machine[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) error {
+func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) error {
 	m.readers.waiters.Add(1)
 	defer m.readers.waiters.Add(-1)
 	changed, err := m.check(ctx, fulfilled)
@@ -100,13 +100,13 @@ func (m *Machine[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool) er
 
 // check returns nil if the state fulfills a condition, or else a channel that is closed after the next change.
 // Conditions never run concurrently.
-func (m *Machine[S, C, R]) check(ctx context.Context, fulfilled func(*S) bool) (changed <-chan struct{}, err error) {
+func (m *Machine) check(ctx context.Context, fulfilled func(state any) bool) (changed <-chan struct{}, err error) {
 	r := &m.readers
 	if err := r.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	defer r.turn.Release(1)
-	err = m.lend(ctx, exclusive, func(state *S) {
+	err = m.lend(ctx, exclusive, func(state any) {
 		if !fulfilled(state) {
 			changed = r.subscribe()
 		}
@@ -114,7 +114,7 @@ func (m *Machine[S, C, R]) check(ctx context.Context, fulfilled func(*S) bool) (
 	return changed, err
 }
 
-func (m *Machine[S, C, R]) lend(ctx context.Context, weight int64, use func(*S)) error {
+func (m *Machine) lend(ctx context.Context, weight int64, use func(state any)) error {
 	if err := m.mu.Acquire(ctx, weight); err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (m *Machine[S, C, R]) lend(ctx context.Context, weight int64, use func(*S))
 }
 
 // Checksum returns a checksum of the program's state, unless that consists of more than limit values.
-func (m *Machine[S, C, R]) Checksum(limit int) (sum uint64, ok bool) {
+func (m *Machine) Checksum(limit int) (sum uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	sum, ok = fingerprint.SumUpTo(m.value, limit)
@@ -137,11 +137,11 @@ func (m *Machine[S, C, R]) Checksum(limit int) (sum uint64, ok bool) {
 }
 
 // Sample returns a function that compares another machine's State with about limit values of this one's.
-func (m *Machine[S, C, R]) Sample(limit int) (agrees func(state any) bool) {
+func (m *Machine) Sample(limit int) (agrees func(state any) bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return fingerprint.Sample(m.value, limit)
 }
 
 // State returns a pointer to the program's state. The caller must be the machine's only user.
-func (m *Machine[S, C, R]) State() any { return m.value }
+func (m *Machine) State() any { return m.value }

@@ -12,7 +12,7 @@ import (
 )
 
 // Snapshot encodes the state. It fails unless Restore would bring back an equivalent state.
-func (m *Machine[S, C, R]) Snapshot() ([]byte, error) {
+func (m *Machine) Snapshot() ([]byte, error) {
 	var b roundtrip.Buffer
 	if _, err := m.WriteSnapshot(&b); err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func (m *Machine[S, C, R]) Snapshot() ([]byte, error) {
 }
 
 // WriteSnapshot writes what Snapshot returns. If it fails, the caller must discard the output.
-func (m *Machine[S, C, R]) WriteSnapshot(to io.Writer) (int64, error) {
+func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	w := &countingWriter{to: to}
@@ -94,7 +94,7 @@ func readSnapshot(from io.Reader) (snapshot, error) {
 }
 
 // Restore replaces the state with a snapshot.
-func (m *Machine[S, C, R]) Restore(from io.Reader) error {
+func (m *Machine) Restore(from io.Reader) error {
 	stored, err := readSnapshot(from)
 	if err == nil && stored.Embedded != nil {
 		err = m.checkEmbedded(stored.EmbeddedVersion)
@@ -119,7 +119,7 @@ func (m *Machine[S, C, R]) Restore(from io.Reader) error {
 }
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
-func (m *Machine[S, C, R]) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, error) {
+func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, error) {
 	stored, err := readSnapshot(state)
 	if err != nil || stored.Value == nil || stored.Writers == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")

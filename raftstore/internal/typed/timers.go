@@ -52,6 +52,26 @@ func (t *Timers[C]) ordered() timerQueue {
 	return t.queue
 }
 
+// AnyTimers is implemented by the Timers of every command type, and by the types that embed them.
+type AnyTimers interface {
+	earliest() (dueTimer, bool)
+	command(name string) any // a pointer to a copy
+	remove(name string) bool
+	names() map[string]bool
+}
+
+func (t *Timers[C]) earliest() (dueTimer, bool) { return t.ordered().Min() }
+func (t *Timers[C]) command(name string) any    { return new(t.Pending[name].Command) }
+func (t *Timers[C]) remove(name string) bool    { return CancelTimer(t, name) }
+
+func (t *Timers[C]) names() map[string]bool {
+	names := make(map[string]bool, len(t.Pending))
+	for name := range t.Pending {
+		names[name] = true
+	}
+	return names
+}
+
 // SetTimer adds or replaces a timer.
 func SetTimer[C any](t *Timers[C], name string, at time.Time, command C) {
 	CancelTimer(t, name)

@@ -28,11 +28,13 @@ type reading struct {
 
 // Convert implements raftstore.Convert.
 func Convert[Old, New any](convert func(Old) New) Conversion {
-	return conversion(roundtrip.NewCodec[Old](0), func(old *Old) *New { return new(convert(*old)) })
+	c := conversion(roundtrip.NewCodec(reflect.TypeFor[Old](), 0), func(old any) any { return new(convert(*old.(*Old))) })
+	c.To = reflect.TypeFor[New]()
+	return c
 }
 
-func conversion[Old, New any](codec roundtrip.Codec[Old], convert func(*Old) *New) Conversion {
-	return Conversion{reflect.TypeFor[New](), codec.MayBeExact, func(data []byte, notes roundtrip.Notes) reading {
+func conversion(codec roundtrip.Codec, convert func(old any) any) Conversion {
+	return Conversion{mayBeExact: codec.MayBeExact, read: func(data []byte, notes roundtrip.Notes) reading {
 		old, exact, err := codec.DecodeExact(data, notes)
 		if err != nil {
 			return reading{err: err}
@@ -42,37 +44,37 @@ func conversion[Old, New any](codec roundtrip.Codec[Old], convert func(*Old) *Ne
 }
 
 // newCodec returns the codec for the states, commands or results of a program.
-func newCodec[T any](what string, cfg Config) roundtrip.Codec[T] {
-	return roundtrip.NewCodec[T](cfg.Version).WithWarning(func(field string) {
+func newCodec(t reflect.Type, what string, cfg Config) roundtrip.Codec {
+	return roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) {
 		cfg.Logger.Warn("raftstore: a type's own JSON or text methods bring a value back different; "+
 			"check that this is intended, as for a default or a cache", "in", what, "field", field)
 	})
 }
 
 // format reads and writes the states or the commands of a program.
-type format[T any] struct {
-	roundtrip.Codec[T]
+type format struct {
+	roundtrip.Codec
 	what        string
 	conversions []Conversion
 	log         *slog.Logger
 	warned      sync.Once
 }
 
-func newFormat[T any](what string, cfg Config) *format[T] {
-	others := func(c Conversion) bool { return c.To != reflect.TypeFor[T]() }
-	return &format[T]{Codec: newCodec[T](what, cfg), what: what, log: cfg.Logger,
+func newFormat(t reflect.Type, what string, cfg Config) *format {
+	others := func(c Conversion) bool { return c.To != t }
+	return &format{Codec: newCodec(t, what, cfg), what: what, log: cfg.Logger,
 		conversions: slices.DeleteFunc(slices.Clone(cfg.Conversions), others)}
 }
 
 // readWhole decodes what any release of the program has stored, or fails with errs.ErrDataLoss.
 // It prefers the type that wrote the data, and otherwise takes the first that loses nothing.
-func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
-	types := append([]Conversion{conversion(f.Codec, func(v *T) *T { return v })}, f.conversions...)
+func (f *format) readWhole(data []byte, notes roundtrip.Notes) (any, error) {
+	types := append([]Conversion{conversion(f.Codec, func(v any) any { return v })}, f.conversions...)
 	readings := make([]*reading, len(types))
 	for i, c := range types {
 		if len(types) > 1 && c.mayBeExact(data, notes) {
 			if readings[i] = new(c.read(data, notes)); readings[i].exact {
-				return readings[i].convert().(*T), nil
+				return readings[i].convert(), nil
 			}
 		}
 	}
@@ -82,7 +84,7 @@ func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
 			readings[i] = new(c.read(data, notes))
 		}
 		if readings[i].err == nil {
-			return readings[i].convert().(*T), nil
+			return readings[i].convert(), nil
 		}
 		if i > 0 {
 			tried += fmt.Sprintf("; for its conversion %d, %v", i, readings[i].err)
@@ -94,7 +96,7 @@ func (f *format[T]) readWhole(data []byte, notes roundtrip.Notes) (*T, error) {
 
 // read is like readWhole, but tolerates losses in data without notes. Other nodes may already have read such
 // data and ignored the losses, so this one must do the same.
-func (f *format[T]) read(data []byte, notes roundtrip.Notes) (*T, error) {
+func (f *format) read(data []byte, notes roundtrip.Notes) (any, error) {
 	v, err := f.readWhole(data, notes)
 	if err == nil || notes.Shape != "" {
 		return v, err
@@ -102,7 +104,7 @@ func (f *format[T]) read(data []byte, notes roundtrip.Notes) (*T, error) {
 	f.warned.Do(func() {
 		f.log.Warn("raftstore: ignoring a loss in data from a release of raftstore that did not check for any; there may be more", "error", err)
 	})
-	v = new(T)
+	v = f.New()
 	if data == nil {
 		return v, nil
 	}
