@@ -8,8 +8,7 @@ import (
 
 const (
 	cachedEntries = 128
-	// maxCached is the size of the largest entry that is cached, which limits the cache to 32 MiB.
-	maxCached = 256 << 10
+	cachedBytes   = 32 << 20
 )
 
 // logCache keeps the latest entries in memory, because raft reads each of them once for every follower.
@@ -17,6 +16,7 @@ type logCache struct {
 	raft.LogStore
 	mu     sync.RWMutex
 	latest [cachedEntries]*raft.Log // by index
+	bytes  int
 }
 
 func (c *logCache) GetLog(index uint64, l *raft.Log) error {
@@ -39,17 +39,30 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range logs {
-		c.latest[l.Index%cachedEntries] = nil
-		if len(l.Data) <= maxCached {
-			c.latest[l.Index%cachedEntries] = l
+		c.put(l.Index, l)
+		for next := l.Index + 1; c.bytes > cachedBytes; next++ { // the oldest entry follows the latest
+			c.put(next, nil)
 		}
 	}
 	return nil
 }
 
+// put replaces the entry in the slot for an index. l may be nil.
+func (c *logCache) put(index uint64, l *raft.Log) {
+	slot := &c.latest[index%cachedEntries]
+	if *slot != nil {
+		c.bytes -= len((*slot).Data)
+	}
+	if l != nil {
+		c.bytes += len(l.Data)
+	}
+	*slot = l
+}
+
 func (c *logCache) DeleteRange(first, last uint64) error {
 	c.mu.Lock()
 	clear(c.latest[:])
+	c.bytes = 0
 	c.mu.Unlock()
 	return c.LogStore.DeleteRange(first, last)
 }

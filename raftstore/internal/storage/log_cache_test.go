@@ -8,14 +8,16 @@ import (
 
 func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 	c := &logCache{LogStore: raft.NewInmemStore()}
-	small, large := &raft.Log{Index: 1, Data: []byte("x")}, &raft.Log{Index: 2, Data: make([]byte, maxCached+1)}
-	if err := c.StoreLogs([]*raft.Log{small, large}); err != nil {
-		t.Fatal(err)
+	data := make([]byte, cachedBytes/2)
+	for i := uint64(1); i <= 3; i++ {
+		if err := c.StoreLog(&raft.Log{Index: i, Data: data}); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if c.latest[1] != small || c.latest[2] != nil {
-		t.Error("it keeps the large entry, or not the small one")
+	if c.latest[1] != nil || c.latest[2] == nil || c.latest[3] == nil {
+		t.Error("it keeps the oldest entry, or not the two that fit")
 	}
-	for i := uint64(1); i <= 2; i++ {
+	for i := uint64(1); i <= 3; i++ {
 		var l raft.Log
 		if err := c.GetLog(i, &l); err != nil || l.Index != i {
 			t.Errorf("entry %d: %+v, %v", i, l.Index, err)
