@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
@@ -150,8 +151,8 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 
 func (a *applier) shared(l *raft.Log) (results [][]byte) {
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
-		n := lengthSize + int(binary.BigEndian.Uint32(rest))
-		results = append(results, a.command(l, rest[lengthSize:n:n]))
+		n := proposal.LengthSize + int(binary.BigEndian.Uint32(rest))
+		results = append(results, a.command(l, rest[proposal.LengthSize:n:n]))
 		rest = rest[n:]
 	}
 	return results

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 )
 
 // This file has what applies only to the dispatcher, whose Config.Version is a command set.
@@ -29,10 +30,10 @@ func (s *Store) commandSetOf(l *raft.Log) uint32 {
 	case format.EntryCommand:
 		return m.CommandSetOf(l.Data)
 	case format.EntryShared: // all its commands have the same set
-		if len(l.Data) < lengthSize { // damaged, which its checksum will show
+		if len(l.Data) < proposal.LengthSize { // damaged, which its checksum will show
 			return 0
 		}
-		first := l.Data[lengthSize:]
+		first := l.Data[proposal.LengthSize:]
 		size := min(binary.BigEndian.Uint32(l.Data), uint32(len(first)))
 		return m.CommandSetOf(first[:size])
 	case format.EntryRestore:

@@ -6,7 +6,8 @@
 // [Replicate] is the simplest way to use it: it replicates a Go value, which commands of your own type
 // change. It stores both as JSON, waits for leaders, and executes each command exactly once. It
 // reports whatever JSON would lose. [Timed] gives commands the time, and [Convert] and [Dropped] let
-// your types change. Services can also use [Timers], [Replicated.DoWithKey], [Replicated.Watch] and [InitWith].
+// your types change. Services can also use [Timers], [Replicated.DoWithKey], [Replicated.DoAll],
+// [Replicated.Watch] and [InitWith].
 //
 // For everything else, you write a [Machine]: Apply changes your state by one log entry,
 // Snapshot captures the state, and Restore replaces it. [Open] starts one node of the

@@ -6,6 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// FirstChunk is how many commands DoAll sends before it knows the size of their results.
+const FirstChunk = firstChunk
+
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {
 	return s.node.Gate.Running()
@@ -18,17 +21,15 @@ func (s *Store) Conns() int {
 
 // Waiting returns the number of commands that are not in an entry yet.
 func (s *Store) Waiting() int {
-	s.commands.mu.Lock()
-	defer s.commands.mu.Unlock()
-	return len(s.commands.waiting)
+	waiting, _ := s.toLog.Load()
+	return waiting
 }
 
 // UnderWay returns the number of entries with commands that raft has accepted but
 // not answered.
 func (s *Store) UnderWay() int {
-	s.commands.mu.Lock()
-	defer s.commands.mu.Unlock()
-	return s.commands.underWay
+	_, inFlight := s.toLog.Load()
+	return inFlight
 }
 
 // AppendBarriers appends entries without waiting for them to be committed.

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
@@ -96,6 +97,8 @@ func newStore(cfg Config, m Machine) *Store {
 		exit:   exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
+	s.toLog = proposal.NewQueue(1, s.prepareEntry)
+	s.toLeader = proposal.NewQueue(maxForwarded, s.prepareCall)
 	s.applier = newApplier(m, cfg.Hooks, func() {
 		s.liveness.Refresh()
 		s.node.Leadership.Wake()

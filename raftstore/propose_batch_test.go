@@ -60,7 +60,8 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 	ctx, cancel := context.WithCancel(c.Ctx())
 	taken := behind(t, c, l, ctx, "taken back")
 	cancel()
-	if a := <-taken; !errors.Is(a.err, raftstore.ErrNoLeader) || errors.Is(a.err, raftstore.ErrOutcomeUnknown) {
+	if a := <-taken; !errors.Is(a.err, raftstore.ErrNoLeader) || errors.Is(a.err, raftstore.ErrOutcomeUnknown) ||
+		errors.Is(a.err, context.Canceled) { // the dispatcher would report an unknown outcome
 		t.Errorf("a command that was taken back in time: %v", a.err)
 	}
 	l.Disk.Heal()

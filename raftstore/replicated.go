@@ -3,18 +3,14 @@ package raftstore
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -34,6 +30,7 @@ type replicated struct {
 	writer  string // identifies this Replicated in the log
 	opened  time.Time
 	numbers typed.Numbers
+	window  *proposal.Window
 	feed    feed.Feed
 	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
 	// It is 0 until the node has heard from a leader.
@@ -85,7 +82,8 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	}
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
-	r := &replicated{writer: rand.Text(), opened: time.Now(), latest: position{changed: make(chan struct{})}}
+	r := &replicated{writer: rand.Text(), opened: time.Now(), window: proposal.NewWindow()}
+	r.latest.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(own, program, &r.feed)
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
 		return nil, err
@@ -113,31 +111,6 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 	return nil
 }
 
-// CommandError is returned by Do if the apply function returned an error. errors.Is matches that
-// error, and those that it wraps, by their texts. errors.As can't match them, and the command's result
-// is the zero value. If callers need details, return them as a result, without an error.
-type CommandError struct {
-	Text   string
-	causes *[]string // a pointer, so that the struct is comparable
-}
-
-func (e *CommandError) Error() string { return e.Text }
-
-// Is reports whether target has the text of the error, or of one that it wrapped. The command may
-// have run on another node, which has only sent the texts.
-func (e *CommandError) Is(target error) bool {
-	text := typed.ValidText(target.Error())
-	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
-}
-
-// lostResult is ErrResultLost with the reason.
-type lostResult string
-
-var _ interface{ Unwrap() []error } = lostResult("")
-
-func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
-func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
-
 // Do executes a command exactly once and returns its result. It works on any node, and waits for a
 // leader if there is none, or until ctx ends; then the error wraps ctx.Err().
 //
@@ -145,110 +118,41 @@ func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnk
 // been executed, or still may be, because ctx ended or this node was closed; together with
 // ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
+//
+// Commands that are sent at the same time share log entries, so the rate grows with the number of callers. A node works
+// on about 16,000 commands or 64 MiB at a time. Further callers wait for their turn, or until ctx ends.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 	return decodeResult[R](r.inner.do(ctx, &command, nil))
 }
 
-// do returns the encoded result of a command.
-func (r *replicated) do(ctx context.Context, command any, key *typed.Key) ([]byte, error) {
-	data, err := r.machine.Commands.EncodeMessage(command)
-	if err != nil {
-		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
-	}
-	if r.machine.program.Timers != nil {
-		r.awaitFeature(ctx, typed.FeatureTimers)
-	}
-	notes := r.machine.Commands.Notes(command)
-	a, repeated, err := r.send(ctx, data, notes, key)
-	if err == nil && a.Forgotten && !repeated {
-		// This node was too far behind to prove that the command is new. Now it knows a later index.
-		a, _, err = r.send(ctx, data, notes, key)
-	}
-	if err != nil {
-		return nil, r.explain(ctx, err)
-	}
-	return a.Result, errorOf(a)
+// Outcome is what Do would have returned for a command of DoAll.
+type Outcome[R any] struct {
+	Result R
+	Err    error
 }
 
-func errorOf(a typed.Answer) error {
-	switch {
-	case a.Forgotten:
-		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
-	case a.Reused:
-		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
-	case a.Lost != "":
-		return lostResult(a.Lost)
-	case a.Error != nil && a.Causes != nil:
-		return &CommandError{*a.Error, new(a.Causes)}
-	case a.Error != nil:
-		return &CommandError{Text: *a.Error}
-	}
-	return nil
-}
-
-// decodeResult decodes the result of a command, unless it has failed.
-func decodeResult[R any](data []byte, failure error) (result R, err error) {
-	if failure != nil {
-		return result, failure
-	}
-	if err := json.Unmarshal(data, &result); err != nil {
-		return result, lostResult(err.Error())
-	}
-	return result, nil
-}
-
-// send proposes a command under a new number, and retries until it gets a result. repeated reports whether an
-// earlier attempt may be in the log too.
-func (r *replicated) send(ctx context.Context, command []byte, notes roundtrip.Notes, key *typed.Key) (a typed.Answer, repeated bool, err error) {
-	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
-	head.Number, head.Answered = r.numbers.Next()
-	defer r.numbers.End(head.Number)
-	entry := typed.EncodeEntry(head, notes, command)
-	if key != nil {
-		key.Command = xxhash.Sum64(command)
-		entry = key.Wrap(entry)
-	}
-	var out []byte
-	err = Retry(ctx, r.Store, func() (err error) {
-		out, err = r.Propose(ctx, entry)
-		repeated = repeated || errors.Is(err, ErrOutcomeUnknown)
-		return err
+// DoAll executes many commands, much faster than a loop over Do. They are executed in the given order, each exactly
+// once, even if the leader changes. It returns an Outcome for each command, and the first of their errors.
+//
+// The commands are not atomic. Those of other callers may be executed between them, and readers may see the state in
+// between. A command that fails, because apply returns an error or because it cannot be stored, doesn't stop the others.
+//
+// DoAll stops early if ctx ends, if this node is closed, or if it cannot find out what has become of a command. Up to
+// 2,048 commands may then have ErrOutcomeUnknown, and those that follow them are never executed. Earlier commands stay
+// executed, so use the outcomes, not the error, to decide what to send again.
+func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcome[R], error) {
+	outcomes := make([]Outcome[R], len(commands))
+	var first error
+	r.inner.execute(ctx, &request{
+		count:   len(commands),
+		command: func(i int) any { return &commands[i] },
+		deliver: func(i int, result []byte, err error) {
+			o := &outcomes[i]
+			o.Result, o.Err = decodeResult[R](result, err)
+			if o.Err != nil && first == nil {
+				first = fmt.Errorf("commands[%d]: %w", i, o.Err)
+			}
+		},
 	})
-	if err != nil {
-		return a, repeated, err
-	}
-	if err := json.Unmarshal(out, &a); err != nil {
-		return a, repeated, errs.Unknown(err)
-	}
-	if a.Index == 0 { // the leader's release doesn't report the index; the result is valid even if this fails
-		_ = Retry(ctx, r.Store, func() error {
-			at, err := r.reads.join(ctx, r.Store, false)
-			a.Index = at.Index
-			return err
-		})
-	}
-	r.latest.raise(a.Index)
-	return a, repeated, nil
-}
-
-// explain adds the reason why retrying stopped to err.
-func (r *replicated) explain(ctx context.Context, err error) error {
-	if failure := r.Err(); failure != nil {
-		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
-			return errs.Unknown(failure)
-		}
-		return failure
-	}
-	causes := []error{ctx.Err()}
-	select {
-	case <-r.node.Closing:
-		causes = append(causes, ErrClosed)
-	default:
-	}
-	for _, cause := range causes {
-		if cause != nil && !errors.Is(err, cause) {
-			err = fmt.Errorf("%w: %w", err, cause)
-		}
-	}
-	return err
+	return outcomes, first
 }

@@ -25,24 +25,6 @@ type service struct {
 	*peerrpc.Session
 }
 
-func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) (err error) {
-		if len(q.Data) > v.s.cfg.MaxCommandBytes {
-			return ErrTooLarge
-		}
-		if !v.s.IsLeader() {
-			return v.s.node.NotLeader()
-		}
-		if m := v.s.applier.typed; m != nil {
-			if err := m.Accept(q.Data); err != nil {
-				return err
-			}
-		}
-		r.Data, err = v.s.proposeLocal(ctx, q.Data)
-		return err
-	})
-}
-
 func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
@@ -123,7 +105,7 @@ func (s *Store) hello(to string) liveness.Hello {
 	h := liveness.Hello{
 		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(), Applied: s.AppliedIndex(),
 		Protocol: network.ProtocolVersion, Cluster: m.Cluster, LostData: m.Status() != storage.Member, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
-		ClockMs: s.cfg.Clock().UnixMilli(), Embedded: s.ownEmbeddedVersion(),
+		ClockMs: s.cfg.Clock().UnixMilli(), Embedded: s.ownEmbeddedVersion(), Batches: true,
 	}
 	if len(s.cfg.Peers) > 0 {
 		h.Founder = s.cfg.Peers[0].ID

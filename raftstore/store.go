@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
@@ -35,7 +36,9 @@ type Store struct {
 	membership *membership.Manager   // which nodes belong to the cluster
 	applier    *applier              // applies the log to the machine
 
-	commands commands    // waiting for a log entry
+	toLog    *proposal.Queue // commands that wait for a log entry
+	toLeader *proposal.Queue // commands that wait to be forwarded
+
 	reads    readRounds  // waiting for a majority
 	leader   leaderState // only used while this node leads
 	duties   duties      // what this node does whenever it leads

@@ -32,6 +32,9 @@ var (
 // ErrChecksum means that data does not match its checksum.
 var ErrChecksum = errors.New("wrong checksum")
 
+// ErrOneByOne means that commands cannot be proposed together, and that none of them was executed. It never reaches users.
+var ErrOneByOne = errors.New("raftstore: these commands must be proposed separately")
+
 // Unknown wraps err in ErrOutcomeUnknown.
 func Unknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }
 

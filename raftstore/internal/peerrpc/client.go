@@ -50,7 +50,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 	for range 2 {
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {
-			return wire.Reply{}, fmt.Errorf("%w: cannot reach %s at %s: %w", errs.ErrNoLeader, p.ID, p.Addr, err)
+			return wire.Reply{}, unreachable(p, err)
 		}
 		done, err := c.await(ctx, p, toLeader, c.send(pc, method, q))
 		if err != nil {
@@ -116,6 +116,18 @@ func (c *Client) result(done *rpc.Call) (wire.Reply, error) {
 
 // Connect opens the connection to p ahead of an urgent call. If that fails, the call reports it.
 func (c *Client) Connect(ctx context.Context, p raftnode.Peer) { _, _ = c.get(ctx, p, false) }
+
+// ConnectToLeader opens the connection to the leader, unless it is open. It fails as Call does if nothing was sent.
+func (c *Client) ConnectToLeader(ctx context.Context, p raftnode.Peer) error {
+	if _, err := c.get(ctx, p, true); err != nil {
+		return unreachable(p, err)
+	}
+	return nil
+}
+
+func unreachable(p raftnode.Peer, err error) error {
+	return fmt.Errorf("%w: cannot reach %s at %s: %w", errs.ErrNoLeader, p.ID, p.Addr, err)
+}
 
 // get returns the connection to p, and opens one if necessary.
 func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*connection, error) {

@@ -28,6 +28,7 @@ const (
 	codeNotAdmitted
 	codeNotTransferred
 	codeDataLoss
+	codeOneByOne
 )
 
 var codeErrors = map[int]error{
@@ -35,7 +36,7 @@ var codeErrors = map[int]error{
 	codeTimersDiffer: errs.ErrTimersDiffer, codeWrongNode: errs.ErrWrongNode, codeDiskStalled: errs.ErrDiskStalled,
 	codeUnknownMember: errs.ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
 	codeWrongCluster: errs.ErrWrongCluster, codeTooOld: errs.ErrTooOld, codeNotAdmitted: errs.ErrNotAdmitted,
-	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss,
+	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeOneByOne: errs.ErrOneByOne,
 }
 
 // SetNotLeader puts a raftstore.NotLeaderError into a reply.

@@ -24,9 +24,18 @@ type pending struct {
 type NotApplied struct{}
 
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
-// must be inside the gate, or be such a callback itself.
+// must be inside the gate.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
-	n.futures <- pending{n.Raft.ApplyLog(l, enqueueLimit), then}
+	p := pending{n.Raft.ApplyLog(l, enqueueLimit), then}
+	select {
+	case n.futures <- p:
+	default: // the caller may be a callback, and so the channel's only reader
+		n.Gate.Reenter()
+		go func() {
+			defer n.Gate.Leave()
+			n.futures <- p
+		}()
+	}
 }
 
 // AwaitFutures waits for raft's futures, which can't be selected on together with

@@ -36,15 +36,21 @@ type Notes struct {
 
 // Codec encodes and decodes values of one type. Its methods take and return pointers to them.
 type Codec struct {
-	typ   reflect.Type
-	shape string
-	plain bool // see isPlain
-	warn  func(difference error)
+	typ      reflect.Type
+	shape    string
+	plain    bool // see isPlain
+	ordinary bool // see isOrdinary
+	noNotes  bool // no value has any, apart from the shape
+	warn     func(difference error)
 }
 
 // NewCodec returns the codec for a type in one version of a program.
 func NewCodec(t reflect.Type, version uint32) Codec {
-	return Codec{typ: t, shape: shapeOf(t, version), plain: isPlain(t, map[reflect.Type]bool{}), warn: func(error) {}}
+	c := Codec{typ: t, shape: shapeOf(t, version), warn: func(error) {}}
+	c.plain = isPlain(t, map[reflect.Type]bool{})
+	c.ordinary = isOrdinary(t, map[reflect.Type]bool{})
+	c.noNotes = c.ordinary && !mayContain(t, field.mayBeNoted, true, map[reflect.Type]bool{})
+	return c
 }
 
 // New returns a pointer to a zero value.
@@ -67,6 +73,9 @@ func (c Codec) Shape() string { return c.shape }
 
 // Notes returns the notes for a message.
 func (c Codec) Notes(v any) Notes {
+	if c.noNotes {
+		return Notes{Shape: c.shape}
+	}
 	notes := usageOf(reflect.ValueOf(v).Elem()).notes()
 	notes.Shape = c.shape
 	return notes
@@ -78,11 +87,16 @@ func (c Codec) Notes(v any) Notes {
 // if there is one.
 func (c Codec) EncodeMessage(v any) ([]byte, error) {
 	value := reflect.ValueOf(v).Elem()
-	data, err := json.Marshal(value.Interface())
+	if !c.plain { // a pointer would make encoding/json call other methods
+		v = value.Interface()
+	}
+	data, err := json.Marshal(v)
 	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) { // U+FFFD may stand for invalid UTF-8
 		return data, nil
 	}
-	return encodeMessage(value, data, err, c.warn)
+	own := reflect.New(c.typ).Elem() // the checks call methods, which may change their receiver
+	own.Set(value)
+	return encodeMessage(own, data, err, c.warn)
 }
 
 func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([]byte, error) {

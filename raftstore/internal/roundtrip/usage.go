@@ -133,14 +133,29 @@ func (u *usage) note(f field, set bool) {
 	}
 	known := &u.fields[i]
 	known.set, known.binary = known.set || set, known.binary || set && f.binary
-	switch kind := f.typ.Kind(); {
-	case kind == reflect.Pointer || kind == reflect.Interface:
-		known.looksZero = known.looksZero || set
-	case kind == reflect.Struct || kind == reflect.Array:
-		known.looksSet = known.looksSet || !f.omitZero
-	case f.quoted || f.typ.PkgPath() != "" && infoOf(f.typ).encodes:
-		known.looksSet = true
+	known.looksZero = known.looksZero || set && f.mayLookZero()
+	known.looksSet = known.looksSet || f.mayLookSet()
+}
+
+// mayLookZero reports whether the field's JSON may look zero when it is set.
+func (f field) mayLookZero() bool {
+	return f.typ.Kind() == reflect.Pointer || f.typ.Kind() == reflect.Interface
+}
+
+// mayLookSet reports whether the field's JSON may look set when it is zero.
+func (f field) mayLookSet() bool {
+	switch f.typ.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return false
+	case reflect.Struct, reflect.Array:
+		return !f.omitZero
 	}
+	return f.quoted || f.typ.PkgPath() != "" && infoOf(f.typ).encodes
+}
+
+// mayBeNoted reports whether Notes may name the field.
+func (f field) mayBeNoted() bool {
+	return !f.hidden && !f.inline && (f.binary || f.mayLookZero() || f.mayLookSet())
 }
 
 // IsEmpty reports whether v holds no value.

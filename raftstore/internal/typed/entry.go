@@ -2,8 +2,6 @@ package typed
 
 import (
 	"encoding/json"
-	"errors"
-	"reflect"
 	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -54,9 +52,16 @@ type rawEntry struct {
 
 // EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
 func EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	b := append(make([]byte, 0, 192+len(command)), `{"shape":"`...)
-	b = append(append(b, notes.Shape...), `","writer":"`...)
-	b = strconv.AppendUint(append(append(b, h.Writer...), `","number":`...), h.Number, 10)
+	return appendEntry(make([]byte, 0, entryOverhead+len(command)), h, notes, command)
+}
+
+// entryOverhead is the usual size of an entry without its command.
+const entryOverhead = 144
+
+func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) []byte {
+	b = append(append(b, `{"shape":"`...), notes.Shape...)
+	b = append(append(b, `","writer":"`...), h.Writer...)
+	b = strconv.AppendUint(append(b, `","number":`...), h.Number, 10)
 	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
 	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
 	b = appendNames(b, `,"zero":`, notes.Zero)
@@ -72,44 +77,6 @@ func appendNames(b []byte, member string, names []string) []byte {
 	list, _ := json.Marshal(names) // can't fail: strings
 	return append(append(b, member...), list...)
 }
-
-// Answer is the outcome of a command.
-type Answer struct {
-	Result    json.RawMessage `json:"result,omitempty"`
-	Error     *string         `json:"error,omitempty"`
-	Causes    []string        `json:"causes,omitempty"`    // the texts of the errors that Error wraps
-	Lost      string          `json:"lost,omitempty"`      // why the result of an executed command is missing or wrong
-	Forgotten bool            `json:"forgotten,omitempty"` // the outcome of an earlier attempt is no longer known
-	Reused    bool            `json:"reused,omitempty"`    // the key belongs to another command
-	Index     uint64          `json:"index,omitempty"`     // log index of the entry; not stored
-
-	refused bool // apply has returned the Error
-}
-
-func refusal(err error) Answer {
-	return Answer{Error: new(ValidText(err.Error())), Causes: causesOf(err, nil), refused: true}
-}
-
-// maxCauses is how many wrapped errors errors.Is can find.
-const maxCauses = 32
-
-func causesOf(err error, texts []string) []string {
-	causes := []error{errors.Unwrap(err)}
-	if several, ok := err.(interface{ Unwrap() []error }); ok {
-		causes = several.Unwrap()
-	}
-	for _, cause := range causes {
-		v := reflect.ValueOf(cause)
-		isNil := cause == nil || v.Kind() == reflect.Pointer && v.IsNil() // whose methods may panic
-		if !isNil && len(texts) < maxCauses {
-			texts = causesOf(cause, append(texts, ValidText(cause.Error())))
-		}
-	}
-	return texts
-}
-
-// ValidText replaces invalid UTF-8 as JSON does.
-func ValidText(s string) string { return string([]rune(s)) }
 
 // bookkeeping is the part of the state that is not the program's.
 type bookkeeping struct {

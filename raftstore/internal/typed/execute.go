@@ -90,7 +90,8 @@ func (m *Machine) answer(result any, err error) (answer Answer, sum uint64) {
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
 func (m *Machine) Reached(index uint64) {
 	done := m.current
-	m.current = current{}
+	m.current = current{commands: done.commands[:0]}
+	defer clear(done.commands)
 	if done.executed {
 		m.resultLog.Add(index, done.sum)
 	}
@@ -99,7 +100,7 @@ func (m *Machine) Reached(index uint64) {
 	case done.replaced:
 		m.cfg.Feed.SkipTo(index)
 	case done.executed:
-		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: done.commands})
+		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: slices.Clone(done.commands)})
 	}
 }
 

@@ -2,7 +2,10 @@ package typed
 
 import (
 	"encoding/json"
-	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // maxKeyedBytes limits the answers that are kept for keys. Beyond it, the oldest are dropped, but not their keys:
@@ -18,10 +21,14 @@ type Key struct {
 	MaxKeys     int    `json:"max"`
 }
 
-// Wrap adds the key to an entry.
-func (k Key) Wrap(entry []byte) []byte {
+// EncodeEntry returns the entry for a command with this key.
+func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
+	k.Command = xxhash.Sum64(command)
 	key, _ := json.Marshal(k) // can't fail: a string and numbers
-	return slices.Concat([]byte(envelopePrefix+`"key":`), key, []byte(`,"entry":`), entry, []byte("}"))
+	b := make([]byte, 0, len(envelopePrefix)+len(key)+entryOverhead+len(command)+16)
+	b = append(append(b, envelopePrefix+`"key":`...), key...)
+	b = appendEntry(append(b, `,"entry":`...), h, notes, command)
+	return append(b, '}')
 }
 
 // usedKey is a key whose command was executed.

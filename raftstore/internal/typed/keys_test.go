@@ -22,7 +22,8 @@ func TestAKeyOutlivesItsDisplacedResult(t *testing.T) {
 func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T) {
 	m := newMachine(Config{}, func(*int, int) (int, error) { return 0, nil })
 	entry := []byte(`{"writer":"w","number":1,"command":0}`)
-	for i, data := range [][]byte{entry, Key{Text: "k", MaxKeys: 1}.Wrap(entry)} {
+	keyed := Key{Text: "k", MaxKeys: 1}.EncodeEntry(EntryHead{Writer: "w", Number: 2}, m.Commands.Notes(new(0)), []byte("0"))
+	for i, data := range [][]byte{entry, keyed} {
 		m.Apply(uint64(i+1), data)
 		stored, _ := m.Snapshot()
 		var released struct {

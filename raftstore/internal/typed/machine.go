@@ -18,9 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// maxWriters is how many writers are remembered. A node becomes a new writer each time it starts.
-const maxWriters = 1000
-
 // Machine holds the state of a raftstore.Replicated. It has no type parameters, because each instantiation would take
 // seconds to compile. Instead, states, commands and results are pointers to values of the Program's types.
 type Machine struct {
@@ -125,7 +122,15 @@ func (m *Machine) Accept(data []byte) error {
 var errNotACommand = errors.New("this is not a command of the program")
 
 // decode returns an entry's command, errs.ErrDataLoss or errNotACommand.
-func (m *Machine) decode(data []byte) (c logEntry, err error) {
+func (m *Machine) decode(data []byte) (logEntry, error) {
+	if c, ok := m.scanEntry(data); ok {
+		return c, nil
+	}
+	return m.parse(data)
+}
+
+// parse is like decode, but slower. It reads every entry that any release has written.
+func (m *Machine) parse(data []byte) (c logEntry, err error) {
 	if isEnvelope(data) {
 		var e envelope
 		if json.Unmarshal(data, &e) != nil {
@@ -135,7 +140,7 @@ func (m *Machine) decode(data []byte) (c logEntry, err error) {
 		case e.Embedded != nil:
 			c.embedded, err = e.Embedded, m.checkEmbedded(e.EmbeddedVersion)
 		case !e.Fire:
-			c, err = m.decode(e.Entry)
+			c, err = m.parse(e.Entry)
 		case m.program.Timers == nil:
 			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
 		}
@@ -147,9 +152,8 @@ func (m *Machine) decode(data []byte) (c logEntry, err error) {
 		return c, errNotACommand
 	}
 	if raw.Shape == m.Commands.Shape() {
-		c = logEntry{EntryHead: raw.EntryHead, Command: m.Commands.New()}
-		if raw.Command == nil || json.Unmarshal(raw.Command, c.Command) == nil {
-			return c, nil
+		if command, ok := m.Commands.DecodeMember(raw.Command); ok || raw.Command == nil {
+			return logEntry{EntryHead: raw.EntryHead, Command: command}, nil
 		}
 	}
 	command, err := m.Commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set, Binary: raw.Binary})
@@ -178,11 +182,7 @@ func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, 
 		answer, isCommand = m.applyEntry(index, data, c), true
 		answer.Index = index
 	}
-	out, err = json.Marshal(answer)
-	if err != nil {
-		panic(err) // can't fail: its parts are valid
-	}
-	return out, isCommand, nil
+	return answer.encode(), isCommand, nil
 }
 
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
@@ -209,49 +209,6 @@ func (m *Machine) begin(index uint64, s stamp) time.Time {
 		m.fire(index, now)
 	}
 	return now
-}
-
-// once executes a command, unless it has been executed already.
-func (m *Machine) once(index uint64, c EntryHead, execute func() Answer) Answer {
-	w := m.Writers[c.Writer]
-	if w == nil {
-		m.forgetWriter()
-		w = &writer{Results: make(map[uint64]Answer), Lost: m.Lost}
-		m.Writers[c.Writer] = w
-	}
-	w.Index = index
-	if before, done := w.Results[c.Number]; done {
-		return before
-	}
-	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or its caller has given up
-		return Answer{Forgotten: true}
-	}
-	if c.Answered > w.Answered {
-		w.Answered = c.Answered
-		for n := range w.Results {
-			if n < w.Answered {
-				delete(w.Results, n)
-			}
-		}
-	}
-	answer := execute()
-	w.Results[c.Number] = answer
-	return answer
-}
-
-// forgetWriter makes room for one more writer.
-func (m *Machine) forgetWriter() {
-	if len(m.Writers) < maxWriters {
-		return
-	}
-	oldest := ""
-	for id, w := range m.Writers { // break ties by id, so that map order doesn't matter
-		if o := m.Writers[oldest]; o == nil || w.Index < o.Index || w.Index == o.Index && id < oldest {
-			oldest = id
-		}
-	}
-	m.Lost = max(m.Lost, m.Writers[oldest].Index)
-	delete(m.Writers, oldest)
 }
 
 // NeedsTime reports whether the leader adds the log time to an entry.

@@ -1,0 +1,136 @@
+package proposal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+// flight is a batch that has been sent.
+type flight struct {
+	ctx      context.Context
+	commands [][]byte
+	finish   func([][]byte, error)
+}
+
+// echo returns each command as its result.
+func (f flight) echo() { f.finish(f.commands, nil) }
+
+func recordingQueue() (*Queue, *[]flight) {
+	flights := new([]flight)
+	return NewQueue(1, func(commands [][]byte) Send {
+		return func(ctx context.Context, finish func([][]byte, error)) {
+			*flights = append(*flights, flight{ctx, commands, finish})
+		}
+	}), flights
+}
+
+func group(commands string) [][]byte { return bytes.Fields([]byte(commands)) }
+
+func TestWaitingCommandsTravelTogetherAndGetTheirOwnResults(t *testing.T) {
+	q, flights := recordingQueue()
+	q.Add(group("first"))
+	before := q.Add(group("a b"))
+	withdrawn := q.Add(group("c d"))
+	after := q.Add(group("e"))
+	if withdrawn.Leave() {
+		t.Error("a waiting group counts as sent")
+	}
+	(*flights)[0].echo()
+	if got := fmt.Sprintf("%s", (*flights)[1].commands); got != "[a b e]" {
+		t.Fatalf("sent %s, want [a b e]", got)
+	}
+	(*flights)[1].echo()
+	for want, ticket := range map[string]Ticket{"[a b]": before, "[e]": after} {
+		<-ticket.Done()
+		if results, err := ticket.Outcome(); fmt.Sprintf("%s", results) != want || err != nil {
+			t.Errorf("got %s and %v, want %s", results, err, want)
+		}
+	}
+}
+
+func TestBatchesAreLimitedAndGroupsAreNotSplit(t *testing.T) {
+	q, flights := recordingQueue()
+	for _, g := range [][][]byte{group("first"), make([][]byte, MaxCommands-1), group("a b"), {make([]byte, MaxBytes)}, group("c")} {
+		q.Add(g)
+	}
+	var sizes []int
+	for i := 0; i < len(*flights); i++ {
+		sizes = append(sizes, len((*flights)[i].commands))
+		(*flights)[i].echo()
+	}
+	if want := []int{1, MaxCommands - 1, 2, 1, 1}; !reflect.DeepEqual(sizes, want) {
+		t.Errorf("the batches have %v commands, want %v", sizes, want)
+	}
+}
+
+func TestABatchEndsWithItsLastCaller(t *testing.T) {
+	q, flights := recordingQueue()
+	q.Add(group("first"))
+	a, b := q.Add(group("a")), q.Add(group("b"))
+	(*flights)[0].echo()
+	q.Add(group("never")).Leave()
+	sent := (*flights)[1]
+	if !a.Leave() || sent.ctx.Err() != nil {
+		t.Error("the batch counts as not sent, or was canceled although a caller waits")
+	}
+	if !b.Leave() || sent.ctx.Err() == nil {
+		t.Error("the batch counts as not sent, or was not canceled")
+	}
+	sent.finish(nil, context.Canceled)
+	if len(*flights) != 2 {
+		t.Errorf("sent %s, for which nobody waits", (*flights)[2].commands)
+	}
+}
+
+func TestAListIsSplitOnlyIfItIsComplete(t *testing.T) {
+	items := [][]byte{[]byte("ab"), nil, []byte("c")}
+	list := Join(items)
+	if got, ok := Split(list); !ok || !reflect.DeepEqual(got, items) {
+		t.Errorf("Split returned %q, %v", got, ok)
+	}
+	for _, end := range []int{1, LengthSize + 1, len(list) - 1} {
+		if got, ok := Split(list[:end]); ok {
+			t.Errorf("the first %d bytes are split into %q", end, got)
+		}
+	}
+}
+
+func TestCallersBeyondTheWindowEncodeNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fitting = 8
+		w := NewWindow()
+		command := make([]byte, windowBytes/fitting-commandCost)
+		ctx, cancel := context.WithCancel(t.Context())
+		var encoded, inside atomic.Int64
+		var callers sync.WaitGroup
+		for range cap(w.encoders) + 100 {
+			callers.Go(func() {
+				_, err := w.Enter(ctx, func() [][]byte {
+					encoded.Add(1)
+					return [][]byte{command}
+				})
+				if err == nil {
+					inside.Add(1)
+				} else if !errors.Is(err, context.Canceled) {
+					t.Error(err)
+				}
+			})
+		}
+		for _, want := range []int64{fitting, fitting + 1} {
+			synctest.Wait()
+			if inside.Load() != want || encoded.Load() != want+int64(cap(w.encoders)) {
+				t.Errorf("%d callers have entered, want %d; %d have encoded their commands", inside.Load(), want, encoded.Load())
+			}
+			w.Leave(windowBytes / fitting)
+		}
+		cancel()
+		callers.Wait()
+	})
+}

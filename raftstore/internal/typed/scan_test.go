@@ -1,0 +1,112 @@
+package typed
+
+import (
+	"encoding/json"
+	"errors"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+// tricky has members that look like those of an entry.
+type tricky struct {
+	Command *string `json:"command"`
+	Data    []byte
+	Nested  any
+	Time    int64 `json:"time"`
+}
+
+func machineFor[C any]() *Machine {
+	return newMachine(Config{}, func(*int, C) (int, error) { return 0, nil })
+}
+
+// entriesFor returns the entries that a node may write for a command.
+func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string) {
+	t.Helper()
+	data, err := m.Commands.EncodeMessage(command)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head := EntryHead{Writer: "W", Number: math.MaxUint64, Answered: 7}
+	notes := m.Commands.Notes(command)
+	k := Key{Text: key, Shape: "abc", RetentionMs: 5, MaxKeys: 6}
+	for _, entry := range [][]byte{EncodeEntry(head, notes, data), k.EncodeEntry(head, notes, data)} {
+		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"timers":true,"init":true,"time":1766711509123`} {
+			all = append(all, string(entry[:len(entry)-1])+stamp+"}")
+		}
+	}
+	return all
+}
+
+func TestScanningAndParsingAgree(t *testing.T) {
+	text := `,"command":"x","time":5}`
+	for _, c := range []struct {
+		m       *Machine
+		command any
+	}{
+		{machineFor[tricky](), &tricky{}},
+		{machineFor[tricky](), &tricky{Command: &text, Data: []byte{1}, Time: 9}},
+		{machineFor[*tricky](), new((*tricky)(nil))},
+		{machineFor[int](), new(5)},
+		{machineFor[bool](), new(true)},
+		{machineFor[string](), &text},
+		{machineFor[time.Time](), new(time.Unix(1, 2).UTC())},
+	} {
+		for _, entry := range entriesFor(t, c.m, c.command, "schlüssel") {
+			want, err := c.m.parse([]byte(entry))
+			got, ok := c.m.scanEntry([]byte(entry))
+			if err != nil || !ok || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s\nis scanned as %+v (%v),\nbut parsed as %+v (%v)", entry, got, ok, want, err)
+			}
+			for end := range len(entry) {
+				if _, ok := c.m.scanEntry([]byte(entry[:end])); ok {
+					t.Errorf("accepted an entry that is cut off: %s", entry[:end])
+				}
+			}
+		}
+	}
+}
+
+func TestAKeyWithEscapesIsParsed(t *testing.T) {
+	m := machineFor[int]()
+	for _, key := range []string{`a"b`, `a\`, "<\n>"} {
+		entries := entriesFor(t, m, new(1), key)
+		c, err := m.decode([]byte(entries[len(entries)-1]))
+		if err != nil || c.key.Text != key {
+			t.Errorf("the key %q is read as %+v, %v", key, c.key, err)
+		}
+	}
+}
+
+// Earlier releases parse the whole entry, and reject it if that exceeds JSON's limit on nesting.
+func TestACommandIsTooDeepIfItsEntryIs(t *testing.T) {
+	m := machineFor[any]()
+	deepest := strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000)
+	entry := EncodeEntry(EntryHead{Writer: "W"}, m.Commands.Notes(new(any)), []byte(deepest))
+	if _, err := m.decode(entry); !errors.Is(err, errNotACommand) {
+		t.Errorf("decode returned the error %v, want %v", err, errNotACommand)
+	}
+}
+
+func TestAnswersAreWhatEncodingJSONWrites(t *testing.T) {
+	for _, a := range []Answer{
+		{Result: []byte(`5`), Index: 7},
+		{Result: []byte(`{"a":1,"index":2}`), Index: math.MaxUint64},
+		{Result: []byte(`{"a":1,"index":2}`)},
+		{Result: []byte(`{"a":1,"lost":"x"}`), Index: 7},
+		{Result: []byte(`"x"`), Lost: "why", Index: 7},
+		{Error: new("no"), Causes: []string{"because"}, Index: 7},
+		{Forgotten: true, Index: 7},
+		{Reused: true, Index: 7},
+	} {
+		want, _ := json.Marshal(a)
+		if got := a.encode(); string(got) != string(want) {
+			t.Errorf("encoded %s, want %s", got, want)
+		}
+		if got, err := DecodeAnswer(want); err != nil || !reflect.DeepEqual(got, a) {
+			t.Errorf("%s is decoded as %+v, %v", want, got, err)
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package raftstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// maxForwarded is how many calls with commands a follower has in flight. With several, a few callers don't wait for each other.
+const maxForwarded = 4
+
+var errCutOff = errors.New("raftstore: a list of commands or results is incomplete")
+
+// forward sends a group of commands to the leader.
+func (s *Store) forward(ctx context.Context, group [][]byte) ([][]byte, error) {
+	leader, err := s.otherLeader()
+	if err != nil {
+		return nil, err
+	}
+	// A caller that gives up here knows that nothing was executed. Once its batch has left the queue, it cannot know.
+	if err := s.peers.ConnectToLeader(ctx, leader); err != nil {
+		return nil, err
+	}
+	results, err := s.submit(ctx, s.toLeader, group)
+	if errors.Is(err, errNotAccepted) { // a forwarded call always says that its context has ended
+		err = fmt.Errorf("%w: %w", err, ctx.Err())
+	}
+	return results, err
+}
+
+// prepareCall is the proposal.Prepare of a follower: it makes a call to the leader of a batch.
+func (s *Store) prepareCall(commands [][]byte) proposal.Send {
+	leader, err := s.otherLeader()
+	if err != nil {
+		return failBatch(err)
+	}
+	n := len(commands)
+	var data []byte
+	if n == 1 {
+		data = bytes.Clone(commands[0])
+	} else if m, _ := s.liveness.Member(leader.ID); m.Hello.Batches {
+		data = proposal.Join(commands)
+	} else {
+		return failBatch(errs.ErrOneByOne)
+	}
+	s.node.Gate.Reenter() // the callers can't have left yet
+	return func(ctx context.Context, finish func([][]byte, error)) {
+		defer s.node.Gate.Leave()
+		s.node.Background.Go(func() { finish(s.callLeader(ctx, leader, n, data)) })
+	}
+}
+
+// callLeader sends one command, or a list of n.
+func (s *Store) callLeader(ctx context.Context, leader raftnode.Peer, n int, data []byte) ([][]byte, error) {
+	method := "ProposeBatch"
+	if n == 1 {
+		method = "Propose"
+	}
+	reply, err := s.peers.Call(ctx, leader, method, wire.Request{Data: data})
+	if err != nil {
+		return nil, s.leaderStops(err)
+	}
+	if n == 1 {
+		return [][]byte{reply.Data}, nil
+	}
+	results, ok := proposal.Split(reply.Data)
+	if !ok || len(results) != n {
+		return nil, errs.Unknown(errCutOff)
+	}
+	return results, nil
+}
+
+// Propose executes a command of another node.
+func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) (err error) {
+		r.Data, err = only(v.s.proposeForwarded(ctx, [][]byte{q.Data}))
+		return err
+	})
+}
+
+// ProposeBatch executes a list of commands, in one entry.
+func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(ctx context.Context) error {
+		group, ok := proposal.Split(q.Data)
+		if !ok || len(group) == 0 {
+			return errCutOff
+		}
+		results, err := v.s.proposeForwarded(ctx, group)
+		r.Data = proposal.Join(results)
+		return err
+	})
+}
+
+func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte, error) {
+	for _, command := range group {
+		if len(command) > s.cfg.MaxCommandBytes {
+			return nil, refuse(group, ErrTooLarge)
+		}
+	}
+	if !s.IsLeader() {
+		return nil, s.node.NotLeader()
+	}
+	if m := s.applier.typed; m != nil {
+		for _, command := range group {
+			if err := m.Accept(command); err != nil {
+				return nil, refuse(group, err)
+			}
+		}
+	}
+	return s.proposeLocal(ctx, group)
+}
+
+// leaderStops turns ErrClosed from the leader into ErrNoLeader: this node keeps
+// running, and another leader will follow soon.
+func (s *Store) leaderStops(err error) error {
+	select {
+	case <-s.node.Closing:
+		return err
+	default:
+	}
+	if errors.Is(err, ErrClosed) && !errors.Is(err, ErrOutcomeUnknown) {
+		return fmt.Errorf("%w: the leader is stopping", ErrNoLeader)
+	}
+	return err
+}
+
+// otherLeader returns the leader to forward to. It fails if the leader is unknown
+// or this node.
+func (s *Store) otherLeader() (raftnode.Peer, error) {
+	m, _, ok := s.Leader()
+	if !ok {
+		err := s.membership.CheckAdmitted()
+		switch {
+		case err == nil:
+			err = ErrNoLeader
+		case errors.Is(err, ErrNotAdmitted): // there may be one soon
+			err = fmt.Errorf("%w: %w", ErrNoLeader, err)
+		}
+		return raftnode.Peer{}, err
+	}
+	if m.ID == s.cfg.NodeID {
+		// raft has only just changed its mind about this node.
+		return raftnode.Peer{}, &NotLeaderError{}
+	}
+	return raftnode.Peer{ID: m.ID, Addr: m.Addr}, nil
+}

@@ -1,0 +1,86 @@
+package raftstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// CommandError is returned by Do if the apply function returned an error. errors.Is matches that
+// error, and those that it wraps, by their texts. errors.As can't match them, and the command's result
+// is the zero value. If callers need details, return them as a result, without an error.
+type CommandError struct {
+	Text   string
+	causes *[]string // a pointer, so that the struct is comparable
+}
+
+func (e *CommandError) Error() string { return e.Text }
+
+// Is reports whether target has the text of the error, or of one that it wrapped. The command may
+// have run on another node, which has only sent the texts.
+func (e *CommandError) Is(target error) bool {
+	text := typed.ValidText(target.Error())
+	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
+}
+
+// lostResult is ErrResultLost with the reason.
+type lostResult string
+
+var _ interface{ Unwrap() []error } = lostResult("")
+
+func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
+func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
+
+func errorOf(a typed.Answer) error {
+	switch {
+	case a.Forgotten:
+		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
+	case a.Reused:
+		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
+	case a.Lost != "":
+		return lostResult(a.Lost)
+	case a.Error != nil && a.Causes != nil:
+		return &CommandError{*a.Error, new(a.Causes)}
+	case a.Error != nil:
+		return &CommandError{Text: *a.Error}
+	}
+	return nil
+}
+
+// decodeResult decodes the result of a command, unless it has failed.
+func decodeResult[R any](data []byte, failure error) (result R, err error) {
+	if failure != nil {
+		return result, failure
+	}
+	if err := json.Unmarshal(data, &result); err != nil {
+		return result, lostResult(err.Error())
+	}
+	return result, nil
+}
+
+// explain adds the reason why retrying stopped to err.
+func (r *replicated) explain(ctx context.Context, err error) error {
+	if failure := r.Err(); failure != nil {
+		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
+			return errs.Unknown(failure)
+		}
+		return failure
+	}
+	causes := []error{ctx.Err()}
+	select {
+	case <-r.node.Closing:
+		causes = append(causes, ErrClosed)
+	default:
+	}
+	for _, cause := range causes {
+		if cause != nil && !errors.Is(err, cause) {
+			err = fmt.Errorf("%w: %w", err, cause)
+		}
+	}
+	return err
+}

@@ -1,0 +1,244 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// request has the commands of one call of Do, DoWithKey or DoAll.
+type request struct {
+	count   int
+	command func(i int) any // returns a pointer
+	key     *typed.Key
+	// deliver gets the encoded result or the error of each command, in order.
+	deliver func(i int, result []byte, err error)
+}
+
+// chunk has consecutive commands of a request, which go into the same log entry if the leader allows that.
+// A request has only one chunk in flight, so its commands keep their order when they are proposed again.
+type chunk struct {
+	entries [][]byte // of the commands without an outcome
+	first   uint64   // the number of its first command; 0 until it has one
+	bytes   int
+	// rejected is why the command after the entries cannot be proposed, or nil.
+	rejected error
+	// uncertain is how many of the entries may be in the log from an earlier attempt.
+	uncertain int
+	oneByOne  bool
+}
+
+// do returns the encoded result of one command.
+func (r *replicated) do(ctx context.Context, command any, key *typed.Key) (result []byte, err error) {
+	r.execute(ctx, &request{
+		count: 1, key: key,
+		command: func(int) any { return command },
+		deliver: func(_ int, encoded []byte, failure error) { result, err = encoded, failure },
+	})
+	return result, err
+}
+
+// execute delivers an outcome for every command of a request.
+func (r *replicated) execute(ctx context.Context, q *request) {
+	if r.machine.program.Timers != nil {
+		r.awaitFeature(ctx, typed.FeatureTimers)
+	}
+	p := progress{request: q, renewed: -1}
+	for p.next < q.count {
+		err := r.executeChunk(ctx, &p)
+		for err != nil && p.next < q.count {
+			p.settle(nil, err)
+		}
+	}
+}
+
+// progress is how far a request has got.
+type progress struct {
+	*request
+	next        int // the first command without an outcome
+	renewed     int // the latest command that was encoded for a second time; see errRenew
+	resultBytes int // of all outcomes so far
+}
+
+// Every node keeps the results of a chunk until the next one arrives. So the first chunk is small, and later ones have
+// as many commands as are expected to return chunkResultBytes.
+const (
+	firstChunk       = 128
+	chunkResultBytes = 4 << 20
+)
+
+// chunkSize returns the most commands that the next chunk may have.
+func (p *progress) chunkSize() int {
+	size := firstChunk
+	if p.next > 0 {
+		size = max(1, chunkResultBytes/(p.resultBytes/p.next+1))
+	}
+	return min(size, proposal.MaxCommands, p.count-p.next)
+}
+
+// settle delivers the outcome of the next command.
+func (p *progress) settle(result []byte, err error) {
+	p.deliver(p.next, result, err)
+	p.next++
+	p.resultBytes += len(result)
+}
+
+// errRenew means that this node was too far behind to prove that a command is new. Now it knows a later index.
+var errRenew = errors.New("the command needs a new entry")
+
+// executeChunk executes the next commands. An error is the outcome of all commands that have none yet.
+func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
+	var c chunk
+	defer func() {
+		if c.first != 0 {
+			r.numbers.End(c.first)
+		}
+	}()
+	room, err := r.window.Enter(ctx, func() [][]byte {
+		r.fill(&c, p)
+		return c.entries
+	})
+	if err != nil {
+		return r.explain(ctx, errNotAccepted)
+	}
+	defer r.window.Leave(room)
+	for len(c.entries) > 0 && err == nil {
+		err = r.send(ctx, &c, p)
+	}
+	if errors.Is(err, errRenew) {
+		return nil
+	}
+	if err == nil && c.rejected != nil {
+		p.settle(nil, c.rejected)
+	}
+	return err
+}
+
+// fill encodes commands until the chunk is full, or one of them is rejected.
+func (r *replicated) fill(c *chunk, p *progress) {
+	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
+	size := p.chunkSize()
+	c.first, head.Answered = r.numbers.Reserve(size)
+	for i := range size {
+		head.Number = c.first + uint64(i)
+		entry, err := r.encode(head, p.command(p.next+i), p.key)
+		if err != nil {
+			c.rejected = err
+			return
+		}
+		bytes := len(entry) + proposal.Overhead
+		if c.bytes > 0 && c.bytes+bytes > proposal.MaxBytes {
+			return
+		}
+		c.entries = append(c.entries, entry)
+		c.bytes += bytes
+		if c.bytes+bytes > proposal.MaxBytes { // a similar command would be encoded in vain
+			return
+		}
+	}
+}
+
+func (r *replicated) encode(head typed.EntryHead, command any, key *typed.Key) (entry []byte, err error) {
+	data, err := r.machine.Commands.EncodeMessage(command)
+	if err != nil {
+		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
+	}
+	notes := r.machine.Commands.Notes(command)
+	if key != nil {
+		entry = key.EncodeEntry(head, notes, data)
+	} else {
+		entry = typed.EncodeEntry(head, notes, data)
+	}
+	return entry, r.checkSize(entry)
+}
+
+// send settles at least the first entry of a chunk, unless it returns an error.
+func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
+	var answers [][]byte
+	var last error
+	err := Retry(ctx, r.Store, func() error {
+		answers, last = r.attempt(ctx, c)
+		return last
+	})
+	if err != nil {
+		return r.giveUp(ctx, c, p, err, last)
+	}
+	for _, data := range answers {
+		a, err := r.decodeAnswer(ctx, data)
+		if err != nil {
+			p.settle(nil, r.explain(ctx, err))
+		} else if a.Forgotten && c.uncertain == 0 && p.renewed != p.next {
+			p.renewed = p.next
+			return errRenew // the later entries cannot prove it either, so none of them was executed
+		} else {
+			p.settle(a.Result, errorOf(a))
+		}
+		c.dropFirst()
+	}
+	return nil
+}
+
+// attempt proposes the entries of a chunk, or only the first if they cannot travel together.
+func (r *replicated) attempt(ctx context.Context, c *chunk) ([][]byte, error) {
+	group := c.entries
+	if c.oneByOne {
+		group = group[:1]
+	}
+	answers, err := r.propose(ctx, group, true)
+	switch {
+	case errors.Is(err, errs.ErrOneByOne):
+		c.oneByOne = true
+		return r.attempt(ctx, c)
+	case errors.Is(err, ErrOutcomeUnknown):
+		c.uncertain = max(c.uncertain, len(group))
+	}
+	return answers, err
+}
+
+// giveUp handles the error of Retry. last is that of the last attempt.
+func (r *replicated) giveUp(ctx context.Context, c *chunk, p *progress, err, last error) error {
+	refused := errors.Is(last, ErrDataLoss) || errors.Is(last, ErrTooLarge) || errors.Is(last, ErrTooOld)
+	if c.uncertain == 0 && refused && (c.oneByOne || len(c.entries) == 1) { // the leader objects to this command alone
+		p.settle(nil, r.explain(ctx, err))
+		c.dropFirst()
+		return nil
+	}
+	if c.uncertain == 0 {
+		return r.explain(ctx, err)
+	}
+	if !errors.Is(err, ErrOutcomeUnknown) {
+		err = errs.Unknown(err)
+	}
+	err = r.explain(ctx, err)
+	for range c.uncertain {
+		p.settle(nil, err)
+	}
+	return r.explain(ctx, errNotSent)
+}
+
+var errNotSent = errors.New("raftstore: not executed, because the outcome of an earlier command is unknown")
+
+func (c *chunk) dropFirst() {
+	c.entries = c.entries[1:]
+	c.uncertain = max(0, c.uncertain-1)
+}
+
+func (r *replicated) decodeAnswer(ctx context.Context, data []byte) (typed.Answer, error) {
+	a, err := typed.DecodeAnswer(data)
+	if err != nil {
+		return a, errs.Unknown(err)
+	}
+	if a.Index == 0 { // the leader's release doesn't report the index; the result is valid even if this fails
+		_ = Retry(ctx, r.Store, func() error {
+			at, err := r.reads.join(ctx, r.Store, false)
+			a.Index = at.Index
+			return err
+		})
+	}
+	r.latest.raise(a.Index)
+	return a, nil
+}
