@@ -6,8 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// FirstChunk is how many commands DoAll sends before it knows the size of their results.
-const FirstChunk = firstChunk
+// The sizes of the first chunks of DoAll, if their results are small.
+const (
+	FirstChunk  = firstChunk
+	SecondChunk = firstChunk * chunkGrowth
+)
 
 // Calls returns the number of running calls on a node.
 func (s *Store) Calls() int {

@@ -137,9 +137,9 @@ type Outcome[R any] struct {
 // The commands are not atomic. Those of other callers may be executed between them, and readers may see the state in
 // between. A command that fails, because apply returns an error or because it cannot be stored, doesn't stop the others.
 //
-// DoAll stops early if ctx ends, if this node is closed, or if it cannot find out what has become of a command. Up to
-// 2,048 commands may then have ErrOutcomeUnknown, and those that follow them are never executed. Earlier commands stay
-// executed, so use the outcomes, not the error, to decide what to send again.
+// If DoAll has to stop, for example because ctx ends, up to 2,048 commands may have ErrOutcomeUnknown, and the rest get an
+// error without it. Earlier commands stay executed. So judge each outcome on its own, as you would an error of Do, to
+// decide what to send again.
 func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcome[R], error) {
 	outcomes := make([]Outcome[R], len(commands))
 	var first error

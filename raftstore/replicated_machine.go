@@ -83,7 +83,8 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
-	m := &replicatedMachine{program: program, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}, halt: func(err error) { panic(err) }}
+	m := &replicatedMachine{program: program, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}}
+	m.halt = func(err error) { panic(err) }
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -109,7 +108,7 @@ func TestDoAllKeepsItsOrderThroughAFailover(t *testing.T) {
 				c := pacedJournal(t)
 				leader := c.Leader()
 				sender, inject := fault(c, leader)
-				lines := numberedLines(raftstore.FirstChunk + proposal.MaxCommands + 10)
+				lines := numberedLines(raftstore.FirstChunk + raftstore.SecondChunk + 10)
 				before := leader.Store().AppliedIndex()
 				var running sync.WaitGroup
 				running.Go(func() {
@@ -122,6 +121,7 @@ func TestDoAllKeepsItsOrderThroughAFailover(t *testing.T) {
 					}
 				})
 				c.Until("the second entry to be in flight", func() bool {
+					synctest.Wait() // the first entry is applied a moment before it is answered
 					return leader.Store().AppliedIndex() > before && leader.Store().UnderWay() > 0
 				})
 				inject()
@@ -170,14 +170,15 @@ func TestDoAllSaysWhichCommandsWereInFlightWhenItsContextEnded(t *testing.T) {
 		defer cancel()
 		done := make(chan []raftstore.Outcome[int])
 		go func() {
-			outcomes, _ := leader.Inside().DoAll(ctx, numberedLines(2*proposal.MaxCommands))
+			outcomes, _ := leader.Inside().DoAll(ctx, numberedLines(1000))
 			done <- outcomes
 		}()
 		c.Until("the second entry to be in flight", func() bool {
+			synctest.Wait() // the first entry is applied a moment before it is answered
 			return leader.Store().AppliedIndex() > before && leader.Store().UnderWay() > 0
 		})
 		cancel()
-		const sent = raftstore.FirstChunk + proposal.MaxCommands
+		const sent = raftstore.FirstChunk + raftstore.SecondChunk
 		for i, o := range <-done {
 			answered := i < raftstore.FirstChunk
 			if errors.Is(o.Err, context.Canceled) == answered || errors.Is(o.Err, raftstore.ErrOutcomeUnknown) != (!answered && i < sent) {

@@ -47,7 +47,7 @@ func (r *replicated) execute(ctx context.Context, q *request) {
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
-	p := progress{request: q, renewed: -1}
+	p := progress{request: q, renewed: -1, chunkSize: firstChunk}
 	for p.next < q.count {
 		err := r.executeChunk(ctx, &p)
 		for err != nil && p.next < q.count {
@@ -59,32 +59,33 @@ func (r *replicated) execute(ctx context.Context, q *request) {
 // progress is how far a request has got.
 type progress struct {
 	*request
-	next        int // the first command without an outcome
-	renewed     int // the latest command that was encoded for a second time; see errRenew
-	resultBytes int // of all outcomes so far
+	next      int // the first command without an outcome
+	renewed   int // the latest command that was encoded for a second time; see errRenew
+	chunkSize int // the most commands in the next chunk
 }
 
-// Every node keeps the results of a chunk until the next one arrives. So the first chunk is small, and later ones have
-// as many commands as are expected to return chunkResultBytes.
+// Every node keeps the answers to a chunk until the next one arrives. So the first chunk is small, and each later one is
+// at most chunkGrowth times as large as the last, and expected to return at most chunkAnswerBytes.
 const (
 	firstChunk       = 128
-	chunkResultBytes = 4 << 20
+	chunkGrowth      = 4
+	chunkAnswerBytes = 4 << 20
 )
 
-// chunkSize returns the most commands that the next chunk may have.
-func (p *progress) chunkSize() int {
-	size := firstChunk
-	if p.next > 0 {
-		size = max(1, chunkResultBytes/(p.resultBytes/p.next+1))
+// resize chooses the size of the next chunk from the latest answers.
+func (p *progress) resize(answers [][]byte) {
+	bytes := 0
+	for _, a := range answers {
+		bytes += len(a)
 	}
-	return min(size, proposal.MaxCommands, p.count-p.next)
+	fitting := chunkAnswerBytes / (bytes/len(answers) + 1)
+	p.chunkSize = max(1, min(fitting, chunkGrowth*len(answers), proposal.MaxCommands))
 }
 
 // settle delivers the outcome of the next command.
 func (p *progress) settle(result []byte, err error) {
 	p.deliver(p.next, result, err)
 	p.next++
-	p.resultBytes += len(result)
 }
 
 // errRenew means that this node was too far behind to prove that a command is new. Now it knows a later index.
@@ -121,7 +122,7 @@ func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 // fill encodes commands until the chunk is full, or one of them is rejected.
 func (r *replicated) fill(c *chunk, p *progress) {
 	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
-	size := p.chunkSize()
+	size := min(p.chunkSize, p.count-p.next)
 	c.first, head.Answered = r.numbers.Reserve(size)
 	for i := range size {
 		head.Number = c.first + uint64(i)
@@ -167,6 +168,7 @@ func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 	if err != nil {
 		return r.giveUp(ctx, c, p, err, last)
 	}
+	p.resize(answers)
 	for _, data := range answers {
 		a, err := r.decodeAnswer(ctx, data)
 		if err != nil {

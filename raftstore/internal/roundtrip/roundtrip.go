@@ -158,7 +158,8 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 // the caller must discard the output. Between the steps of the check, an empty write gives the writer
 // a chance to stop it.
 func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
-	original, decoded, w := reflect.ValueOf(v), reflect.New(c.typ), &stateWriter{to: to}
+	original, decoded := reflect.ValueOf(v), reflect.New(c.typ)
+	w := &stateWriter{to: to}
 	err := encode(w, original)
 	if w.err != nil {
 		return Notes{}, w.err
