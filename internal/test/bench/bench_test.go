@@ -42,6 +42,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(libraryNode) != "" {
 		serveLibrary()
 	}
+	if os.Getenv(counterSystem) != "" {
+		serveCounters()
+	}
 	supervise()
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "bench-")

@@ -2,24 +2,24 @@ package bench_test
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"testing"
-	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/batchfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
-// counterService is three nodes of the program in the directory counters.
+// counterService is three nodes that run serveCounters.
 type counterService struct {
 	urls []string
 	pids []int
 }
 
-func startCounters(t *testing.T, program, system string) *counterService {
+func startCounters(t *testing.T, system string) *counterService {
 	s := &counterService{}
 	_, s.pids = three(t, func(i int, peers, clients []string) int {
 		s.urls = append(s.urls, "http://"+clients[i])
-		return run(t, nil, slices.Concat([]string{program, system, t.TempDir(), clients[i], peers[i]}, peers)...)
+		return run(t, []string{counterSystem + "=" + system}, slices.Concat([]string{os.Args[0], t.TempDir(), clients[i], peers[i]}, peers)...)
 	}, leadsCounters)
 	return s
 }
@@ -48,23 +48,21 @@ func (l callerLoad) measure(t *testing.T) (rate, cpu float64) {
 	if l.follower {
 		node = (node + 1) % len(l.service.urls)
 	}
-	var report struct {
-		Commands float64
-		Took     time.Duration
-	}
+	var report loadReport
 	before := processorTime(l.service.pids)
 	ok(t, ask(fmt.Sprintf("%s/load/%s/%d/%v", l.service.urls[node], l.sender, l.callers, *length), &report))
 	used := processorTime(l.service.pids) - before
-	return report.Commands / report.Took.Seconds(), float64(used.Microseconds()) / report.Commands
+	commands := float64(report.Commands)
+	return commands / report.Took.Seconds(), float64(used.Microseconds()) / commands
 }
 
 // TestRealLibraryCallers compares Do with plain hashicorp/raft, without a network between the callers and their node.
 func TestRealLibraryCallers(t *testing.T) {
-	program := batchfixture.Build(t, "internal/test/bench/counters")
+	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-callers")
-	ours := startCounters(t, program, "raftstore")
-	timed := startCounters(t, program, "timed")
-	plain := startCounters(t, program, "raft")
+	ours := startCounters(t, "raftstore")
+	timed := startCounters(t, "timed")
+	plain := startCounters(t, "raft")
 	do := func(callers int) callerLoad { return callerLoad{"`Do`", ours, "Do", callers, false} }
 	apply := func(callers int) callerLoad { return callerLoad{"plain raft", plain, "Apply", callers, false} }
 	pairs := [][2]callerLoad{

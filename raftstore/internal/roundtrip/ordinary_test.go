@@ -48,7 +48,7 @@ func TestDecodeMessageAgreesWithEncodingJSON(t *testing.T) {
 		at := time.Unix(0, rapid.Int64().Draw(t, "time")).In(zone)
 		data, err := json.Marshal(message{rapid.Make[everyKind]().Draw(t, "value"), at})
 		if err != nil {
-			t.Skip(err)
+			t.Fatal(err)
 		}
 		want := new(message)
 		if err := json.Unmarshal(data, want); err != nil {

@@ -1,4 +1,4 @@
-package main
+package bench_test
 
 import (
 	"encoding/binary"
@@ -32,7 +32,7 @@ func (*bareCounters) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.E
 func (*bareCounters) Restore(io.ReadCloser) error         { return errors.ErrUnsupported }
 
 // withRaft starts a node of hashicorp/raft on raft-wal, tuned for throughput. Each command is a log entry.
-func withRaft(at place) service {
+func withRaft(at counterPlace) counterNode {
 	disk, err := wal.Open(at.dir)
 	must(err)
 	entries, err := raft.NewLogCache(8192, disk)
@@ -53,7 +53,7 @@ func withRaft(at place) service {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
 	}
 	must(node.BootstrapCluster(members).Error())
-	return service{
+	return counterNode{
 		leads: func() bool { return node.State() == raft.Leader },
 		total: func() int64 {
 			state.mu.Lock()
@@ -62,7 +62,7 @@ func withRaft(at place) service {
 		},
 		senders: map[string]func(int) int{
 			"Apply": func(n int) int {
-				command := append(binary.BigEndian.AppendUint64(make([]byte, 0, 16), 1), nameOf(n)...)
+				command := append(binary.BigEndian.AppendUint64(make([]byte, 0, 16), 1), counterName(n)...)
 				must(node.Apply(command, 0).Error())
 				return 1
 			},

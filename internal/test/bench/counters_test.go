@@ -1,8 +1,4 @@
-// Command counters is a node of a service that adds to counters, on raftstore or on hashicorp/raft alone. On request, its
-// own goroutines send commands for a while, so that no network protocol hides the cost of the library.
-//
-// Usage: counters SYSTEM DIRECTORY CLIENT_ADDRESS RAFT_ADDRESS ALL_RAFT_ADDRESSES...
-package main
+package bench_test
 
 import (
 	"encoding/json"
@@ -16,42 +12,39 @@ import (
 	"time"
 )
 
-// place says where a node runs.
-type place struct {
+// counterSystem is the variable that makes this program a node of a service that adds to counters, and says what it is
+// built on. On request, the node's own goroutines send commands for a while.
+const counterSystem = "BENCH_COUNTERS"
+
+// counterPlace says where a node runs.
+type counterPlace struct {
 	dir, address string
 	all          []string
 }
 
-// service is a running node.
-type service struct {
+// counterNode is a running node.
+type counterNode struct {
 	leads func() bool
 	total func() int64 // of all counters
 	// senders add 1 to counters, starting with the nth. They return how many commands that took.
 	senders map[string]func(n int) int
 }
 
-// names has the names of the counters, all of the same length.
-var names = func() (all [1000]string) {
+// counterNames has the names of the counters, all of the same length.
+var counterNames = func() (all [1000]string) {
 	for i := range all {
 		all[i] = fmt.Sprintf("name-%03d", i)
 	}
 	return all
 }()
 
-func nameOf(n int) string { return names[n%len(names)] }
+func counterName(n int) string { return counterNames[n%len(counterNames)] }
 
-func must(err error) {
-	if err != nil {
-		log.Fatal(err)
-	}
-}
-
-func main() {
-	systems := map[string]func(place) service{"raftstore": withRaftstore, "timed": withLogTime, "raft": withRaft}
-	if len(os.Args) < 6 || systems[os.Args[1]] == nil {
-		log.Fatal("usage: counters raftstore|timed|raft DIRECTORY CLIENT_ADDRESS RAFT_ADDRESS ALL_RAFT_ADDRESSES...")
-	}
-	s := systems[os.Args[1]](place{dir: os.Args[2], address: os.Args[4], all: os.Args[5:]})
+// serveCounters never returns. The arguments are a directory, the address for clients, this node's address for the
+// others, and those of all nodes.
+func serveCounters() {
+	systems := map[string]func(counterPlace) counterNode{"raftstore": withRaftstore, "timed": withLogTime, "raft": withRaft}
+	s := systems[os.Getenv(counterSystem)](counterPlace{dir: os.Args[1], address: os.Args[3], all: os.Args[4:]})
 	http.HandleFunc("POST /leader", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.leads())) })
 	http.HandleFunc("POST /load/{sender}/{callers}/{duration}", func(w http.ResponseWriter, r *http.Request) {
 		callers, err := strconv.Atoi(r.PathValue("callers"))
@@ -60,17 +53,17 @@ func main() {
 		must(err)
 		must(json.NewEncoder(w).Encode(s.load(s.senders[r.PathValue("sender")], callers, duration)))
 	})
-	must(http.ListenAndServe(os.Args[3], nil))
+	must(http.ListenAndServe(os.Args[2], nil))
 }
 
-// report is the outcome of a load.
-type report struct {
+// loadReport is the outcome of a load.
+type loadReport struct {
 	Commands int64
 	Took     time.Duration
 }
 
 // load sends commands, and checks that each was executed once.
-func (s service) load(send func(n int) int, callers int, duration time.Duration) report {
+func (s counterNode) load(send func(n int) int, callers int, duration time.Duration) loadReport {
 	before := s.total()
 	var sent atomic.Int64
 	var stop atomic.Bool
@@ -87,7 +80,7 @@ func (s service) load(send func(n int) int, callers int, duration time.Duration)
 		})
 	}
 	running.Wait()
-	r := report{Commands: sent.Load(), Took: time.Since(began)}
+	r := loadReport{Commands: sent.Load(), Took: time.Since(began)}
 	if added := s.total() - before; added != r.Commands {
 		log.Fatalf("%d commands were acknowledged, but %d were executed", r.Commands, added)
 	}

@@ -1,4 +1,4 @@
-package main
+package bench_test
 
 import (
 	"context"
@@ -39,20 +39,20 @@ func (c *counters) total() (sum int64) {
 	return sum
 }
 
-func withRaftstore(at place) service {
+func withRaftstore(at counterPlace) counterNode {
 	apply := func(c *counters, a add) (int64, error) { return c.add(a.Name, a.Amount) }
-	return replicate(at, apply, func(n int) add { return add{Name: nameOf(n), Amount: 1} })
+	return replicateCounters(at, apply, func(n int) add { return add{Name: counterName(n), Amount: 1} })
 }
 
-func withLogTime(at place) service {
+func withLogTime(at counterPlace) counterNode {
 	apply := func(c *counters, a timedAdd) (int64, error) { return c.add(a.Name, a.Amount) }
-	return replicate(at, apply, func(n int) timedAdd { return timedAdd{Name: nameOf(n), Amount: 1} })
+	return replicateCounters(at, apply, func(n int) timedAdd { return timedAdd{Name: counterName(n), Amount: 1} })
 }
 
 // importSize is the number of commands in a call of DoAll.
 const importSize = 10_000
 
-func replicate[C any](at place, apply func(*counters, C) (int64, error), command func(n int) C) service {
+func replicateCounters[C any](at counterPlace, apply func(*counters, C) (int64, error), command func(n int) C) counterNode {
 	ctx := context.Background()
 	idOf := func(address string) string { return "n" + strconv.Itoa(slices.Index(at.all, address)) }
 	cfg := raftstore.Config{NodeID: idOf(at.address), DataDir: at.dir, Version: 2} // keys need that version
@@ -62,7 +62,7 @@ func replicate[C any](at place, apply func(*counters, C) (int64, error), command
 	node, err := raftstore.Replicate(ctx, cfg, apply)
 	must(err)
 	var keys atomic.Int64
-	return service{
+	return counterNode{
 		leads: node.IsLeader,
 		total: func() (sum int64) {
 			must(node.Read(ctx, func(c *counters) { sum = c.total() }))
