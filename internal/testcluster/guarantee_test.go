@@ -70,10 +70,10 @@ func TestAGuaranteeIsMetWhileLeadersDie(t *testing.T) {
 	b.has("notebook", 4)
 	var list api.AppExecutors
 	b.ok("GET", "/v1/apps/notebook/executors", nil, &list)
-	// If a crash has cut off the driver's launch, the notebook may have taken that room, and lost it again.
-	relaunched := driver.Current().Number > 0
-	if len(list.Executors) != 8 && !relaunched {
-		t.Errorf("the notebook has had %d executors, want none beyond its first 8", len(list.Executors))
+	// If a crash has cut off the driver's launch, the notebook may have taken back the two cores, and lost them again.
+	most := 8 + 2*int(driver.Current().Number)
+	if n := len(list.Executors); n < 8 || n > most {
+		t.Errorf("the notebook has had %d executors, want 8 to %d", n, most)
 	}
 	for i, e := range list.Executors {
 		if newest := i >= 4; newest != (e.State == "KILLED" && e.PreemptedBy == "default") || e.CausedByApp {
