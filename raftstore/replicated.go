@@ -119,7 +119,7 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 // ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
 //
-// Commands that are sent at the same time share log entries, so the rate grows with the number of callers. A node works
+// Commands that are sent at the same time share log entries, so many callers reach a far higher rate than one. A node works
 // on about 16,000 commands or 64 MiB at a time. Further callers wait for their turn, or until ctx ends.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
 	return decodeResult[R](r.inner.do(ctx, &command, nil))
