@@ -67,6 +67,11 @@ func (f *fakeTasks) ResourceOffers(_ context.Context, offers []WorkerOffer) (tas
 	return tasks
 }
 
+func (f *fakeTasks) adoptions() (n int) {
+	f.note(func() { n = len(f.adopted) })
+	return n
+}
+
 // ends are the terminal states that were told, by task.
 func (f *fakeTasks) ends() map[int64][]mesosutil.SparkTaskState {
 	f.mu.Lock()

@@ -365,10 +365,12 @@ func (s *fineSuite) restarted(change func()) {
 	s.t.Helper()
 	s.Close()
 	change()
+	before := s.tasks.adoptions()
 	var err error
 	s.Fine, err = NewFine(s.cfg)
 	s.do(err)
 	s.begin(s.Fine)
+	wait.Until(s.t, "the adoption", func() bool { return s.tasks.adoptions() > before })
 	wait.Until(s.t, "the subscription", func() bool { return s.Status().Subscribed })
 }
 
