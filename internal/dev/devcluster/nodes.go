@@ -45,6 +45,11 @@ func (c *Cluster) Signal(i int, sig syscall.Signal, wait bool) error {
 	return nil
 }
 
+// WaitServing waits until node i has opened its ports.
+func (c *Cluster) WaitServing(ctx context.Context, i int) error {
+	return c.await(ctx, c.nodes[i], c.readyFile(c.nodes[i].name), new(struct{}))
+}
+
 // PprofURL returns where node i serves its profiles. The nodes need the argument --pprof.
 func (c *Cluster) PprofURL(ctx context.Context, i int) (string, error) {
 	var ready struct{ Pprof string }

@@ -147,6 +147,14 @@ func (c *cluster) restart(t *testing.T, i int) {
 	}
 }
 
+// serving waits until node i has started, which "cluster join" requires. The node need not have a leader.
+func (c *cluster) serving(t *testing.T, i int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	check(t, c.WaitServing(ctx, i))
+}
+
 func address(url string) string { return strings.TrimPrefix(url, "http://") }
 
 // tokens is the file with the token of docs/installation.md.

@@ -178,6 +178,7 @@ func TestTheRunbookReplacesALostMajority(t *testing.T) {
 		}
 		for i := range c.nodes() {
 			c.restart(t, i)
+			c.serving(t, i)
 		}
 		eventually(t, "the survivor to lead", func() string {
 			return text(u.get(t.Context(), c.Info().Nodes[1].WebUI+"/readyz", &struct{}{}))
