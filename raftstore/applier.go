@@ -254,7 +254,8 @@ type machineSnapshot struct {
 // Persist leaves it to raft to close or cancel the sink.
 func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
 	var w io.Writer = sink
-	if s.stopping != nil { // nil offline, where there is no need to pace
+	_, ofCopy := s.s.(laterSnapshot)  // resting would keep the second copy of the state in memory for longer
+	if s.stopping != nil && !ofCopy { // offline, there is no need to pace
 		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
 	}
 	return format.WriteSnapshot(w, s.metadata, func(w io.Writer) error {

@@ -97,7 +97,7 @@ func compareSnapshots(a, b []byte) (same bool, detail string) {
 
 // valueIn returns the program's value and its backend's state if a snapshot is that of a Replicated, or else all of it.
 func valueIn(snapshot []byte) (value []byte, backend string) {
-	if !bytes.HasPrefix(snapshot, []byte(`{"value":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
+	if !bytes.HasPrefix(snapshot, []byte(`{"shape":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
 		return snapshot, ""
 	}
 	var stored struct {

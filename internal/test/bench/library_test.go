@@ -1,16 +1,20 @@
 package bench_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
 var records = flag.Int("records", 5000, "the largest number of records in TestRealLibrarySnapshots")
@@ -18,40 +22,56 @@ var records = flag.Int("records", 5000, "the largest number of records in TestRe
 // orderBatch is the number of records that one command adds.
 const orderBatch = 1000
 
-// TestRealLibrarySnapshots measures snapshots and starts of a service with few or many records.
+// TestRealLibrarySnapshots measures snapshots and starts of a service with few or many records, and of the same
+// service on the last release.
 func TestRealLibrarySnapshots(t *testing.T) {
 	fixture.Require(t, os.Executable)
+	before := fixture.Require(t, func() (string, error) { return releasedShop(t) })
 	table := newTable(t, "library")
 	rows := [][]any{{"records", "`BackgroundSnapshots`", "longest delay of a command, ms", "a snapshot takes, s", "elections",
 		"peak memory, MiB", "an ordinary start", "the first start after a field was added"}}
 	for _, n := range slices.Compact([]int{max(orderBatch, *records/50), max(orderBatch, *records/5), *records}) {
 		for _, setting := range []string{"off", "on"} {
 			t.Run(fmt.Sprint(n, "-", setting), func(t *testing.T) {
-				rows = append(rows, append([]any{n, setting}, withRecords(t, n, setting == "on")...))
+				rows = append(rows, append([]any{n, setting}, withRecords(t, n, shopConfig{Background: setting == "on"})...))
 			})
 		}
 	}
+	t.Run("released", func(t *testing.T) {
+		cells := withRecords(t, *records, shopConfig{Program: before, Background: true})
+		rows = append(rows, append([]any{fmt.Sprintf("%d, with %s", *records, released.Last.Commit), "on"}, cells...))
+	})
 	table.publish(rows)
 }
 
-func withRecords(t *testing.T, n int, background bool) (cells []any) {
+// releasedShop builds the service with the library of the last release.
+func releasedShop(t *testing.T) (string, error) {
+	source, err := os.ReadFile("libraryservice_test.go")
+	ok(t, err)
+	main := filepath.Join(t.TempDir(), "shop.go")
+	text := strings.Replace(string(source), "package bench_test", "package main", 1) + "\nfunc main() { serveLibrary() }\n"
+	ok(t, os.WriteFile(main, []byte(text), 0o600))
+	return released.Build(t.TempDir(), released.Last.Commit, main)
+}
+
+func withRecords(t *testing.T, n int, c shopConfig) (cells []any) {
 	var leader shopConfig
-	dir := t.TempDir()
+	c.Dir = t.TempDir()
 	measured := t.Run("snapshots", func(t *testing.T) { // the nodes end with it
-		nodes, pids, i := shops(t, shopConfig{Dir: dir, Background: background})
+		nodes, pids, i := shops(t, c)
 		leader = nodes[i]
 		for range n / orderBatch {
 			ok(t, ask(leader.url()+"/orders", new(int)))
 		}
 		var first, second snapshotCost
-		if background { // the second snapshot is built from this one
+		if c.Background { // the second snapshot is built from this one
 			ok(t, ask(leader.url()+"/snapshot", &first))
 		}
 		ok(t, ask(leader.url()+"/snapshot", &second))
 		cells = []any{max(first.Delay, second.Delay).Milliseconds(), figure(second.Took.Seconds()),
 			first.Elections + second.Elections, mebibytes(pids[i], "VmHWM")}
 	})
-	if !measured || !background { // starts don't depend on the setting
+	if !measured || !c.Background { // starts don't depend on the setting
 		return cells
 	}
 	for _, leader.NewField = range []bool{false, true} {
@@ -99,7 +119,7 @@ func (c shopConfig) url() string { return "http://" + c.Client }
 func (c shopConfig) run(t *testing.T) int {
 	text, err := json.Marshal(c)
 	ok(t, err)
-	return run(t, []string{libraryNode + "=" + string(text)}, os.Args[0])
+	return run(t, []string{libraryNode + "=" + string(text)}, cmp.Or(c.Program, os.Args[0]))
 }
 
 func ask(url string, answer any) error {

@@ -20,6 +20,7 @@ import (
 const libraryNode = "BENCH_LIBRARY_NODE"
 
 type shopConfig struct {
+	Program              string // empty for this one
 	Dir, Peer, Client    string
 	Peers                []string
 	Background, NewField bool

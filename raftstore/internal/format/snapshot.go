@@ -1,7 +1,9 @@
 package format
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -122,7 +124,7 @@ func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 	if err != nil || h.Metadata == nil {
 		return h, r, err
 	}
-	return h, &stateReader{r: r, sum: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
+	return h, &stateReader{r: bufio.NewReaderSize(r, 64<<10), sum: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
 }
 
 // trailingSum computes a checksum over everything but the last four bytes, which may be
@@ -132,13 +134,15 @@ type trailingSum struct {
 	last []byte
 }
 
-// pass adds p, and returns the bytes that are now known not to be the trailing checksum.
-func (t *trailingSum) pass(p []byte) []byte {
-	all := append(t.last[:len(t.last):len(t.last)], p...)
-	n := max(len(all)-streamSum, 0)
-	t.sum = crc32.Update(t.sum, Castagnoli, all[:n])
-	t.last = all[n:]
-	return all[:n]
+func (t *trailingSum) add(p []byte) {
+	if len(p) < streamSum {
+		p = append(t.last, p...)
+	} else {
+		t.sum = crc32.Update(t.sum, Castagnoli, t.last)
+	}
+	n := max(len(p)-streamSum, 0)
+	t.sum = crc32.Update(t.sum, Castagnoli, p[:n])
+	t.last = append(t.last[:0], p[n:]...)
 }
 
 func (t *trailingSum) check() error {
@@ -148,29 +152,30 @@ func (t *trailingSum) check() error {
 	return nil
 }
 
+// stateReader returns all but the last four bytes of a stream, and checks them at the end.
 type stateReader struct {
-	r    io.Reader
-	sum  trailingSum
-	buf  [32 << 10]byte
-	more []byte // read but not returned yet
+	r   *bufio.Reader
+	sum trailingSum
+	err error
 }
 
 func (s *stateReader) Read(p []byte) (int, error) {
-	for len(s.more) == 0 {
-		n, err := s.r.Read(s.buf[:])
-		s.more = s.sum.pass(s.buf[:n])
-		if err == io.EOF && len(s.more) == 0 {
-			if err := s.sum.check(); err != nil {
-				return 0, err
-			}
-		}
-		if err != nil && len(s.more) == 0 {
-			return 0, err
-		}
+	if s.err != nil {
+		return 0, s.err
 	}
-	n := copy(p, s.more)
-	s.more = s.more[n:]
-	return n, nil
+	ahead, err := s.r.Peek(max(s.r.Buffered(), streamSum+1))
+	if err != nil {
+		s.err = err
+		if err == io.EOF {
+			s.sum.add(ahead)
+			s.err = cmp.Or(s.sum.check(), io.EOF)
+		}
+		return 0, s.err
+	}
+	n := copy(p, ahead[:len(ahead)-streamSum])
+	s.sum.add(p[:n])
+	_, err = s.r.Discard(n)
+	return n, err
 }
 
 // SnapshotChecker is a writer that checks whether a complete stream passed through it.
@@ -195,7 +200,7 @@ func (c *SnapshotChecker) Write(p []byte) (int, error) {
 		}
 	}
 	if c.sum != nil {
-		c.sum.pass(p)
+		c.sum.add(p)
 	}
 	return n, nil
 }

@@ -43,6 +43,7 @@ func referenceOf(v reflect.Value) reference { return reference{spanOf(v), infoOf
 
 // compareStates takes pointers to two states, and an estimate of the references in each. Keeping the path of
 // every reference would take as much memory as the state, so a second walk finds those of the shared ones.
+// The spans of the result are sorted.
 func compareStates(original, decoded reflect.Value, references int) (*comparison, error) {
 	c := &comparison{spans: make([]span, 0, references)}
 	if c.states(original, decoded) != nil {
@@ -53,10 +54,10 @@ func compareStates(original, decoded reflect.Value, references int) (*comparison
 		}
 	}
 	shared := overlapping(c.spans)
-	if c.spans, c.shared = nil, shared; len(shared) == 0 {
+	if c.shared = shared; len(shared) == 0 {
 		return c, nil
 	}
-	c = &comparison{shared: shared, regions: make([]region, 0, 2*len(shared))}
+	c = &comparison{spans: c.spans, shared: shared, regions: make([]region, 0, 2*len(shared))}
 	return c, c.states(original, decoded)
 }
 

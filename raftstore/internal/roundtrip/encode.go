@@ -140,8 +140,7 @@ func (e *encoder) fields(v reflect.Value, depth int) {
 
 // isSplittable reports whether the field is certain to be written if its value v is large.
 func (f *placedField) isSplittable(v reflect.Value) bool {
-	type zeroer interface{ IsZero() bool }
-	return !f.omitZero || !v.IsZero() && !implements[zeroer](f.Type) && !f.Type.Implements(reflect.TypeFor[zeroer]())
+	return !f.omitZero || !v.IsZero() && !hasIsZero(f.Type)
 }
 
 func isLarge(v reflect.Value) bool { return countDown(v, largeValue) < 0 }

@@ -1,87 +1,94 @@
 package roundtrip
 
 import (
+	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 
 	jsonv2 "github.com/go-json-experiment/json"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
-// sameRules are the rules of encoding/json, except that the input is not validated in a pass of its own.
-var sameRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+// An ordinary type uses nothing on which encoding/json and go-json-experiment could disagree, except for the parts that
+// delegated hands back to encoding/json. The second library takes half the time, and can decode a stream.
 
-// DecodeMessage decodes what EncodeMessage of a codec with the same shape has returned. The value is the one that
-// encoding/json would return. If ok is false, only Decode can tell whether the document is usable.
-func (c Codec) DecodeMessage(data []byte) (v any, ok bool) {
-	if !c.ordinary {
-		return c.DecodeMember(data)
-	}
-	v = c.New()
-	return v, jsonv2.Unmarshal(data, v, sameRules) == nil // this takes half the time of encoding/json
+// ordinariness is a walk through a type that decides whether it is ordinary. When in doubt, it says no.
+type ordinariness struct {
+	seen       map[reflect.Type]bool
+	delegates  bool // some part needs delegated
+	hasMethods bool // some part is decoded by the program's own code
 }
 
-// DecodeMember is like DecodeMessage, but always uses encoding/json. It treats the message as a member of a larger
-// document, as earlier releases do.
-func (c Codec) DecodeMember(data []byte) (v any, ok bool) {
-	if c.typ.Name() == "" && c.typ.Kind() == reflect.Struct { // only on its own would it use the methods that it embeds
-		list := reflect.New(reflect.ArrayOf(1, c.typ))
-		err := json.Unmarshal(slices.Concat([]byte("["), data, []byte("]")), list.Interface())
-		return list.Elem().Index(0).Addr().Interface(), err == nil
-	}
-	v = c.New()
-	return v, json.Unmarshal(data, v) == nil
-}
-
-// isOrdinary reports whether a type uses nothing on which the two versions of encoding/json could disagree: no methods
-// for JSON or text, no interfaces, no byte slices, no unusual tags and no conflicting names.
-// When in doubt, it returns false.
-func isOrdinary(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || t == timeType {
+func (o *ordinariness) accepts(t reflect.Type) bool {
+	if o.seen[t] || t == timeType {
 		return true
 	}
-	seen[t] = true
-	if infoOf(t).custom() || implements[jsonv2.UnmarshalerFrom](t) || t == numberType {
+	o.seen[t] = true
+	switch info := infoOf(t); {
+	case t == numberType || t == rawType || t == reflect.TypeFor[any]() || t == reflect.TypeFor[[]byte]():
+		o.delegates = true
+		return true
+	case info.decodes:
+		o.delegates = true
+		o.hasMethods = o.hasMethods || !info.dropped
+		return t.Name() != "" // encoding/json ignores the methods that an unnamed struct embeds
+	case info.encodes || implements[jsonv2.UnmarshalerFrom](t):
 		return false
 	}
 	switch t.Kind() {
 	case reflect.Interface:
 		return false
 	case reflect.Map:
-		return t.Key() != timeType && isOrdinary(t.Key(), seen) && isOrdinary(t.Elem(), seen)
+		return o.acceptsKey(t.Key()) && o.accepts(t.Elem())
 	case reflect.Slice: // bytes would get another capacity, which apply can observe through append
-		return t.Elem().Kind() != reflect.Uint8 && isOrdinary(t.Elem(), seen)
-	case reflect.Pointer, reflect.Array:
-		return isOrdinary(t.Elem(), seen)
+		return t.Elem().Kind() != reflect.Uint8 && o.accepts(t.Elem())
+	case reflect.Pointer:
+		return t.Name() == "" && o.accepts(t.Elem())
+	case reflect.Array:
+		return o.accepts(t.Elem())
 	case reflect.Struct:
-		return hasOrdinaryFields(t, seen)
+		return o.acceptsFields(t)
 	}
 	return true
 }
 
-func hasOrdinaryFields(t reflect.Type, seen map[reflect.Type]bool) bool {
+func (o *ordinariness) acceptsKey(t reflect.Type) bool {
+	if infoOf(t).custom() && !isTextKey(t) || t == timeType || t == numberType {
+		return false
+	}
+	return o.accepts(t)
+}
+
+// isTextKey reports whether a type is decoded from text alone, as a map key or elsewhere.
+func isTextKey(t reflect.Type) bool {
+	return implements[encoding.TextUnmarshaler](t) && !implements[json.Unmarshaler](t)
+}
+
+func (o *ordinariness) acceptsFields(t reflect.Type) bool {
 	if _, ok := layoutOf(t); !ok {
 		return false
 	}
+	if jsonv2.Unmarshal([]byte("{}"), reflect.New(t).Interface(), sameRules) != nil {
+		return false // it rejects some declarations that encoding/json tolerates
+	}
 	for f := range t.Fields() {
 		tag := f.Tag.Get("json")
-		if tag == "-" {
+		if tag == "-" || !f.IsExported() && !f.Anonymous {
 			continue
 		}
-		if !f.IsExported() || !hasOrdinaryOptions(tag) || !isOrdinary(f.Type, seen) {
+		if f.Anonymous && !isOrdinaryEmbedding(f) || !hasOrdinaryOptions(tag) || !o.accepts(f.Type) {
 			return false
 		}
 	}
 	return true
 }
 
+func isOrdinaryEmbedding(f reflect.StructField) bool {
+	return !infoOf(indirect(f.Type)).custom() && (f.IsExported() || f.Type.Kind() == reflect.Struct)
+}
+
 func hasOrdinaryOptions(tag string) bool {
-	for _, option := range strings.Split(tag, ",")[1:] {
-		if option != "omitempty" && option != "omitzero" {
-			return false
-		}
-	}
-	return true
+	unusual := func(option string) bool { return option != "omitempty" && option != "omitzero" }
+	return !slices.ContainsFunc(strings.Split(tag, ",")[1:], unusual)
 }

@@ -2,8 +2,17 @@ package roundtrip
 
 import (
 	"encoding/json"
+	"errors"
+	"io"
+	"math/big"
+	"net"
+	"net/netip"
 	"reflect"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -40,7 +49,7 @@ func TestDecodeMessageAgreesWithEncodingJSON(t *testing.T) {
 		At  time.Time
 	}
 	c := codecFor[message](1)
-	if !c.ordinary {
+	if c.rules == nil {
 		t.Fatal("the type is not ordinary, so this would compare encoding/json with itself")
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -60,6 +69,78 @@ func TestDecodeMessageAgreesWithEncodingJSON(t *testing.T) {
 		}
 		if all := got.(*message).All; cap(all.Numbers) != cap(want.All.Numbers) || cap(all.Lists) != cap(want.All.Lists) {
 			t.Fatalf("the slices of %s have other capacities", data)
+		}
+	})
+}
+
+// everyDelegate has the parts that go-json-experiment hands back to encoding/json.
+type everyDelegate struct {
+	job
+	Bytes    []byte
+	Blobs    map[string][]byte
+	Any      any
+	Number   json.Number
+	Raw      json.RawMessage
+	Dropped  Dropped
+	At       *time.Time
+	_        sync.Mutex
+	Integers []*big.Int
+	Hosts    map[netip.Addr]net.IP
+	Own      forgetful
+	Optional *forgetful
+}
+
+func TestDelegatedPartsAgreeWithEncodingJSON(t *testing.T) {
+	c := codecFor[everyDelegate](1)
+	if c.rules == nil || c.Streams() {
+		t.Fatalf("the type has the rules %v and streams: %v; want it ordinary, without streaming", c.rules, c.Streams())
+	}
+	documents := rapid.SampledFrom([]string{"null", "1.5", `"a\u003c"`, `[1,[],{}]`, `{"a":{"b":[null,true]}}`})
+	rapid.Check(t, func(t *rapid.T) {
+		n := rapid.Int64().Draw(t, "n")
+		bytes := rapid.Make[[]byte]().Draw(t, "bytes")
+		v := &everyDelegate{
+			job: job{Name: rapid.String().Draw(t, "name")}, Bytes: bytes, Blobs: map[string][]byte{"nil": nil, "empty": {}},
+			Any: parse([]byte(documents.Draw(t, "any"))), Raw: json.RawMessage(documents.Draw(t, "raw")),
+			Number: json.Number(strconv.FormatInt(n, 10)), Integers: []*big.Int{nil, big.NewInt(n)}, Own: forgetful{kept: int(n)},
+			Hosts: map[netip.Addr]net.IP{{}: nil, netip.AddrFrom4([4]byte{byte(n)}): net.IPv4(1, 2, 3, byte(n))},
+		}
+		if n%2 == 0 {
+			v.At, v.Optional = new(time.Unix(0, n)), &forgetful{kept: 1}
+		}
+		data, err := json.Marshal(v)
+		want := new(everyDelegate)
+		if err := errors.Join(err, json.Unmarshal(data, want)); err != nil {
+			t.Fatal(err)
+		}
+		got, ok := c.DecodeMessage(data)
+		if !ok || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s is decoded as %+v (%v), want %+v", data, got, ok, want)
+		}
+	})
+}
+
+func TestAStreamIsDecodedLikeAWholeDocument(t *testing.T) {
+	type state struct {
+		All   []everyKind
+		Bytes []byte
+		Any   any
+	}
+	c := codecFor[state](1)
+	if !c.Streams() {
+		t.Fatal("the type doesn't stream")
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		bytes := rapid.Make[[]byte]().Draw(t, "bytes")
+		data, err := json.Marshal(state{rapid.Make[[]everyKind]().Draw(t, "all"), bytes, []any{bytes}})
+		want := new(state)
+		if err := errors.Join(err, json.Unmarshal(data, want)); err != nil {
+			t.Fatal(err)
+		}
+		got, after, err := c.DecodeStream(iotest.HalfReader(strings.NewReader(string(data) + ",rest")))
+		rest, _ := io.ReadAll(after)
+		if err != nil || !reflect.DeepEqual(got, want) || string(rest) != ",rest" {
+			t.Fatalf("%s is decoded as %+v (%v) and followed by %q, want %+v", data, got, err, rest, want)
 		}
 	})
 }
@@ -95,9 +176,16 @@ func TestEncodingLeavesAMessageAlone(t *testing.T) {
 	}
 }
 
+type blob []byte
+
+type onlyEncodes struct{ N int }
+
+func (onlyEncodes) MarshalJSON() ([]byte, error) { return []byte(`{"n":1}`), nil }
+
 func TestTypesWithSubtleRulesAreNotOrdinary(t *testing.T) {
 	for _, v := range []any{
-		with[any]{}, with[[]byte]{}, with[json.Number]{}, with[json.RawMessage]{}, with[[]Dropped]{}, with[map[time.Time]int]{},
+		with[error]{}, with[blob]{}, with[map[time.Time]int]{}, with[map[json.Number]int]{}, with[struct{ Touchy }]{}, with[onlyEncodes]{},
+		with[struct{ blob }]{}, with[struct{ *job }]{}, with[struct{ time.Duration }]{}, forgetful{},
 		struct{ hidden int }{1},
 		struct {
 			N int `json:",string"`
@@ -110,7 +198,7 @@ func TestTypesWithSubtleRulesAreNotOrdinary(t *testing.T) {
 			Extra string
 		}{},
 	} {
-		if NewCodec(reflect.TypeOf(v), 1).ordinary {
+		if NewCodec(reflect.TypeOf(v), 1).rules != nil {
 			t.Errorf("%T is ordinary", v)
 		}
 	}

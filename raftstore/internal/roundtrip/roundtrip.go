@@ -1,20 +1,19 @@
 // Package roundtrip stores Go values with encoding/json, and detects what JSON would lose.
 //
-// A writer decodes what it has encoded and compares the two values. A reader, whose types may be
-// those of another release, encodes what it has decoded and compares the two documents. What a
-// document alone cannot tell the reader is in its Notes. The document itself is exactly what
+// Where a value might not survive, a writer decodes what it has encoded and compares the two. A reader,
+// whose types may be those of another release, encodes what it has decoded and compares the two documents.
+// What a document alone cannot tell the reader is in its Notes. The document itself is exactly what
 // encoding/json writes, so a reader that ignores the notes can still use it.
 package roundtrip
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
-	"io"
 	"reflect"
-	"slices"
 	"sync"
+
+	jsonv2 "github.com/go-json-experiment/json"
 )
 
 // Notes accompany a document.
@@ -36,20 +35,26 @@ type Notes struct {
 
 // Codec encodes and decodes values of one type. Its methods take and return pointers to them.
 type Codec struct {
-	typ      reflect.Type
-	shape    string
-	plain    bool // see isPlain
-	ordinary bool // see isOrdinary
-	noNotes  bool // no value has any, apart from the shape
-	warn     func(difference error)
+	typ     reflect.Type
+	shape   string
+	plain   bool           // see isPlain
+	rules   jsonv2.Options // nil unless the type is ordinary
+	streams bool
+	noNotes bool // no value has any, apart from the shape
+	warn    func(difference error)
 }
 
 // NewCodec returns the codec for a type in one version of a program.
 func NewCodec(t reflect.Type, version uint32) Codec {
 	c := Codec{typ: t, shape: shapeOf(t, version), warn: func(error) {}}
 	c.plain = isPlain(t, map[reflect.Type]bool{})
-	c.ordinary = isOrdinary(t, map[reflect.Type]bool{})
-	c.noNotes = c.ordinary && !mayContain(t, field.mayBeNoted, true, map[reflect.Type]bool{})
+	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
+	if o := (ordinariness{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
+		c.rules, c.streams = sameRules, !o.hasMethods
+		if o.delegates {
+			c.rules = delegated
+		}
+	}
 	return c
 }
 
@@ -126,128 +131,6 @@ func (c *comparison) check(v reflect.Value, data []byte) error {
 		return locate(v, err)
 	}
 	return c.values(v, decoded.Elem())
-}
-
-// EncodeState is like WriteState, but returns the document.
-func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
-	var b Buffer
-	notes, err := c.WriteState(&b, v)
-	return b.Take(), notes, err
-}
-
-// IsLoss reports whether an error is about a value, as opposed to the writer that it was sent to.
-func IsLoss(err error) bool { return errors.As(err, new(*loss)) }
-
-// stateWriter keeps a copy of what it writes.
-type stateWriter struct {
-	to         io.Writer
-	kept       Buffer
-	references int // an estimate
-	err        error
-}
-
-func (w *stateWriter) Write(p []byte) (int, error) {
-	if _, w.err = w.to.Write(p); w.err != nil {
-		return 0, w.err
-	}
-	w.references += min(bytes.Count(p, []byte("{"))+bytes.Count(p, []byte("[")), len(p)/16)
-	return w.kept.Write(p)
-}
-
-// WriteState writes a value whose decoded form must behave exactly like the original. If it fails,
-// the caller must discard the output. Between the steps of the check, an empty write gives the writer
-// a chance to stop it.
-func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
-	original, decoded := reflect.ValueOf(v), reflect.New(c.typ)
-	w := &stateWriter{to: to}
-	err := encode(w, original)
-	if w.err != nil {
-		return Notes{}, w.err
-	}
-	if err == nil {
-		err = json.Unmarshal(w.kept.Take(), decoded.Interface())
-	}
-	if err != nil {
-		return Notes{}, locate(original.Elem(), err)
-	}
-	if _, err := to.Write(nil); err != nil {
-		return Notes{}, err
-	}
-	found, err := compareStates(original, decoded, w.references)
-	if err == nil {
-		_, err = to.Write(nil)
-	}
-	if err == nil {
-		err = tryLinks(original, decoded, found)
-	}
-	if err != nil {
-		return Notes{}, err
-	}
-	c.warn(found.warning)
-	notes := c.Notes(v)
-	notes.Links, notes.Empty = found.restore, findEmpty(original, found.empty)
-	if found.warning != nil && len(notes.Empty) > 0 {
-		tryEmpty(original, decoded, found, notes.Empty)
-	}
-	return notes, nil
-}
-
-// tryLinks checks that the links that a comparison has found make the copy complete.
-func tryLinks(original, decoded reflect.Value, found *comparison) error {
-	if err := relink(decoded, found.restore); err != nil || !slices.ContainsFunc(found.restore, Link.intricate) {
-		return err
-	}
-	again := &comparison{shared: found.shared}
-	err := again.states(original, decoded)
-	if err == nil && len(again.restore) > 0 {
-		return again.restore[0].failed()
-	}
-	return err
-}
-
-// tryEmpty is for a copy that differs from the original, so that a walk may meet its fields in another order.
-// If that leaves an empty field nil, all fields of that name are restored as empty, which is safe to write to.
-func tryEmpty(original, decoded reflect.Value, found *comparison, empty map[string]Empty) {
-	restoreEmpty(decoded, empty)
-	again := &comparison{shared: found.shared}
-	_ = again.states(original, decoded) // losses have been ruled out
-	for name := range again.empty {
-		empty[name] = Empty{Count: empty[name].Count}
-	}
-}
-
-// Decode decodes a document. It fails if a value that is not zero would be lost.
-func (c Codec) Decode(data []byte, notes Notes) (any, error) {
-	v, _, err := c.DecodeExact(data, notes)
-	return v, err
-}
-
-// DecodeExact is like Decode. It also reports whether the document appears to have been written from
-// exactly this type: it has no extra or missing members.
-func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err error) {
-	v, data = c.New(), bytes.TrimSpace(data)
-	err = json.Unmarshal(data, v)
-	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
-	case mismatch && notes.Shape == "": // readers that predate notes also reject this document
-		_, lost := findLoss(reflect.ValueOf(v), data, notes)
-		err = cmp.Or(lost, err)
-	case mismatch, err == nil && notes.Shape != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
-		exact, err = findLoss(reflect.ValueOf(v), data, notes)
-	}
-	if err == nil {
-		err = relink(reflect.ValueOf(v), notes.Links)
-	}
-	if err != nil {
-		return v, false, err
-	}
-	restoreEmpty(reflect.ValueOf(v), notes.Empty)
-	return v, exact || notes.Shape == c.shape, nil
-}
-
-// MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
-func (c Codec) MayBeExact(data []byte, notes Notes) bool {
-	data = bytes.TrimSpace(data)
-	return notes.Shape == c.shape || len(data) > 0 && mayWrite(c.typ, data)
 }
 
 // Dropped is a field that accepts any value and discards it. Types that embed it behave the same way.

@@ -27,6 +27,7 @@ type typeInfo struct {
 	needsAddress     bool          // it has unexported fields, and a marshal method that is only called through a pointer
 	layout           []placedField // see layoutOf
 	dropped          bool
+	transparent      bool    // see isTransparent
 	time             bool    // time.Time, or a type defined from it
 	fields           []field // a struct's fields, except those that hold no data
 	equal            func(a, b reflect.Value) bool
@@ -51,8 +52,7 @@ func infoOf(t reflect.Type) *typeInfo {
 		return info.(*typeInfo)
 	}
 	info := &typeInfo{
-		encodes: implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t),
-		decodes: implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t),
+		encodes: encodesItself(t), decodes: decodesItself(t), transparent: isTransparent(t),
 		dropped: implements[dropper](t) && t.Size() == 0,
 	}
 	if t.Kind() == reflect.Struct {
@@ -70,6 +70,22 @@ func infoOf(t reflect.Type) *typeInfo {
 }
 
 func (i *typeInfo) custom() bool { return i.encodes || i.decodes }
+
+func hasMethods(t reflect.Type) bool { return encodesItself(t) || decodesItself(t) }
+
+func encodesItself(t reflect.Type) bool {
+	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
+}
+
+func decodesItself(t reflect.Type) bool {
+	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
+}
+
+// hasIsZero reports whether omitzero asks a method of the type.
+func hasIsZero(t reflect.Type) bool {
+	type zeroer interface{ IsZero() bool }
+	return implements[zeroer](t) || t.Implements(reflect.TypeFor[zeroer]())
+}
 
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())

@@ -158,5 +158,20 @@ func (f field) mayBeNoted() bool {
 	return !f.hidden && !f.inline && (f.binary || f.mayLookZero() || f.mayLookSet())
 }
 
+// mayHaveNotes reports whether Notes may name a field within a value of this type.
+func mayHaveNotes(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if t.Kind() == reflect.Interface {
+		return true
+	}
+	if seen[t] || !mayHaveFields(t) {
+		return false
+	}
+	seen[t] = true
+	if t.Kind() != reflect.Struct {
+		return mayHaveNotes(t.Elem(), seen)
+	}
+	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool { return f.mayBeNoted() || !f.hidden && mayHaveNotes(f.typ, seen) })
+}
+
 // IsEmpty reports whether v holds no value.
 func (Codec) IsEmpty(v any) bool { return !new(usage).holdsValue(reflect.ValueOf(v).Elem()) }

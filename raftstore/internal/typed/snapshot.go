@@ -1,8 +1,6 @@
 package typed
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +23,8 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	w := &countingWriter{to: to}
-	err := snapshot{bookkeeping: m.bookkeeping, Embedded: m.embeddedSnapshot()}.write(w, func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
+	s := snapshot{bookkeeping: m.bookkeeping, Embedded: m.embeddedSnapshot()}
+	err := s.write(w, m.opening(), func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
 	if roundtrip.IsLoss(err) {
 		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
 	}
@@ -43,66 +42,15 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// write lets its caller insert the value, because encoding/json would copy it and parse it again.
-func (s snapshot) write(w io.Writer, writeValue func() (roundtrip.Notes, error)) (err error) {
-	const opening = `{"value":`
-	if _, err := io.WriteString(w, opening); err != nil {
-		return err
-	}
-	if s.Notes, err = writeValue(); err != nil {
-		return err
-	}
-	s.Value = nil
-	rest, err := json.Marshal(s)
-	if err == nil {
-		_, err = w.Write(bytes.TrimPrefix(rest, []byte(opening+"null")))
-	}
-	return err
-}
-
-func (s snapshot) encode() ([]byte, error) {
-	var b roundtrip.Buffer
-	err := s.write(&b, func() (roundtrip.Notes, error) {
-		_, err := b.Write(s.Value)
-		return s.Notes, err
-	})
-	return b.Take(), err
-}
-
-// borrowed is like json.RawMessage, but refers to the input of json.Unmarshal instead of copying it.
-type borrowed []byte
-
-var _ json.Unmarshaler = (*borrowed)(nil)
-
-func (b *borrowed) UnmarshalJSON(data []byte) error {
-	*b = data
-	return nil
-}
-
-func readSnapshot(from io.Reader) (snapshot, error) {
-	var b roundtrip.Buffer
-	if _, err := io.Copy(&b, from); err != nil {
-		return snapshot{}, err
-	}
-	var stored struct {
-		snapshot
-		Value borrowed `json:"value"`
-	}
-	err := json.Unmarshal(b.Take(), &stored)
-	stored.snapshot.Value = json.RawMessage(stored.Value)
-	return stored.snapshot, err
-}
-
 // Restore replaces the state with a snapshot.
 func (m *Machine) Restore(from io.Reader) error {
-	stored, err := readSnapshot(from)
+	stored, value, err := m.load(from)
 	if err == nil && stored.Embedded != nil {
 		err = m.checkEmbedded(stored.EmbeddedVersion)
 	}
-	if err != nil {
-		return err
+	if err == nil && value == nil {
+		value, err = m.states.read(stored.Value, stored.Notes)
 	}
-	value, err := m.states.read(stored.Value, stored.Notes)
 	if err != nil {
 		return err
 	}
@@ -137,7 +85,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 		if _, err := m.states.read(stored.Value, stored.Notes); err != nil {
 			return nil, err
 		}
-		return stored.encode()
+		return m.encode(stored)
 	}
 	value, err := m.states.readWhole(stored.Value, stored.Notes)
 	if err != nil {
@@ -150,5 +98,5 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 	}
 	// These hold indexes of another log.
 	stored.Writers, stored.Lost = make(map[string]*writer), 0
-	return stored.encode()
+	return m.encode(stored)
 }

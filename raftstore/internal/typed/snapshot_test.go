@@ -1,0 +1,87 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"reflect"
+	"strconv"
+	"testing"
+	"testing/iotest"
+)
+
+type shelf struct {
+	Items  map[string]*item
+	Latest *item
+	Empty  map[string]int `json:",omitempty"`
+}
+
+type item struct{ Name string }
+
+func newShelves() *Machine {
+	return newMachine(Config{}, func(*shelf, int) (int, error) { return 0, nil })
+}
+
+// snapshotOfShelf returns a state that needs its notes, and its snapshot.
+func snapshotOfShelf(t *testing.T) (*shelf, []byte) {
+	t.Helper()
+	m := newShelves()
+	s := m.value.(*shelf)
+	s.Items, s.Empty = map[string]*item{}, map[string]int{}
+	for i := range 3 {
+		s.Latest = &item{Name: "item " + strconv.Itoa(i)}
+		s.Items[strconv.Itoa(i)] = s.Latest
+	}
+	m.Lost = 7
+	data, err := m.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, data
+}
+
+func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
+	want, data := snapshotOfShelf(t)
+	opening := []byte(newShelves().opening())
+	for name, snapshot := range map[string][]byte{
+		"as written":      data,
+		"as by 0.5.0":     bytes.Replace(data, opening, []byte(plainOpening), 1),
+		"with whitespace": bytes.Replace(data, opening, []byte(`{ "value": `), 1),
+	} {
+		m := newShelves()
+		if err := m.Restore(iotest.OneByteReader(bytes.NewReader(snapshot))); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := m.value.(*shelf); !reflect.DeepEqual(got, want) || got.Latest != got.Items["2"] || m.Lost != 7 {
+			t.Errorf("%s: the state is %+v and Lost is %d, want %+v with a shared item, and 7", name, got, m.Lost, want)
+		}
+	}
+}
+
+func TestASnapshotIsLoadedAsAStream(t *testing.T) {
+	_, data := snapshotOfShelf(t)
+	stored, state, err := newShelves().load(bytes.NewReader(data))
+	if err != nil || state == nil || len(stored.Value) > len("null") {
+		t.Errorf("load returns the state %v and keeps %s (%v), want only the state", state, stored.Value, err)
+	}
+}
+
+func TestADamagedSnapshotChangesNothing(t *testing.T) {
+	_, data := snapshotOfShelf(t)
+	damage := errors.New("wrong checksum")
+	for name, from := range map[string]io.Reader{
+		"intact":  bytes.NewReader(data),
+		"garbled": bytes.NewReader(bytes.Replace(data, []byte(`"Name"`), []byte(`!Name"`), 1)),
+	} {
+		m := newShelves()
+		if err := m.Restore(io.MultiReader(from, iotest.ErrReader(damage))); !errors.Is(err, damage) || m.value.(*shelf).Items != nil {
+			t.Errorf("%s: Restore returns %v with the state %+v, want the reader's error and an empty state", name, err, m.value)
+		}
+	}
+	for end := range len(data) {
+		m := newShelves()
+		if err := m.Restore(bytes.NewReader(data[:end])); err == nil || m.value.(*shelf).Items != nil {
+			t.Fatalf("Restore of %s returns %v with the state %+v", data[:end], err, m.value)
+		}
+	}
+}
