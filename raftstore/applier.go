@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -149,11 +148,15 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 	return a.machine.Apply(e)
 }
 
-func (a *applier) shared(l *raft.Log) (results [][]byte) {
+func (a *applier) shared(l *raft.Log) [][]byte {
+	results := make([][]byte, 0, proposal.Count(l.Data))
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
-		n := proposal.LengthSize + int(binary.BigEndian.Uint32(rest))
-		results = append(results, a.command(l, rest[proposal.LengthSize:n:n]))
-		rest = rest[n:]
+		command, more, ok := proposal.Cut(rest)
+		if !ok {
+			a.halt(fmt.Errorf("log entry %d: %w", l.Index, errCutOff))
+			break
+		}
+		results, rest = append(results, a.command(l, command)), more
 	}
 	return results
 }

@@ -30,12 +30,9 @@ func (s *Store) commandSetOf(l *raft.Log) uint32 {
 	case format.EntryCommand:
 		return m.CommandSetOf(l.Data)
 	case format.EntryShared: // all its commands have the same set
-		if len(l.Data) < proposal.LengthSize { // damaged, which its checksum will show
-			return 0
+		if first, _, ok := proposal.Cut(l.Data); ok { // otherwise it is damaged, which its checksum will show
+			return m.CommandSetOf(first)
 		}
-		first := l.Data[proposal.LengthSize:]
-		size := min(binary.BigEndian.Uint32(l.Data), uint32(len(first)))
-		return m.CommandSetOf(first[:size])
 	case format.EntryRestore:
 		set, _ := binary.Uvarint(l.Data)
 		return uint32(set)

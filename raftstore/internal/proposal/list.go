@@ -22,17 +22,36 @@ func Join(items [][]byte) []byte {
 
 // Split returns the items of a list, which share its memory. ok is false if the list is cut off.
 func Split(list []byte) (items [][]byte, ok bool) {
-	for len(list) >= LengthSize {
-		size := binary.BigEndian.Uint32(list)
-		list = list[LengthSize:]
-		if uint64(size) > uint64(len(list)) {
+	items = make([][]byte, 0, Count(list))
+	for len(list) > 0 {
+		var item []byte
+		if item, list, ok = Cut(list); !ok {
 			return nil, false
 		}
-		var item []byte // an empty one is nil, as it is when it travels alone
-		if size > 0 {
-			item = list[:size:size]
+		if len(item) == 0 {
+			item = nil // as it is when it travels alone
 		}
-		items, list = append(items, item), list[size:]
+		items = append(items, item)
 	}
-	return items, len(list) == 0
+	return items, true
+}
+
+// Count returns the number of complete items in a list.
+func Count(list []byte) (n int) {
+	for _, rest, ok := Cut(list); ok; _, rest, ok = Cut(rest) {
+		n++
+	}
+	return n
+}
+
+// Cut returns the first item of a list, and the list without it. ok is false if there is no complete item.
+func Cut(list []byte) (item, rest []byte, ok bool) {
+	if len(list) < LengthSize {
+		return nil, nil, false
+	}
+	size, rest := binary.BigEndian.Uint32(list), list[LengthSize:]
+	if uint64(size) > uint64(len(rest)) {
+		return nil, nil, false
+	}
+	return rest[:size:size], rest[size:], true
 }

@@ -70,6 +70,48 @@ func TestBatchesAreLimitedAndGroupsAreNotSplit(t *testing.T) {
 	}
 }
 
+func TestOneFullBatchIsSentWithoutWaiting(t *testing.T) {
+	q, flights := recordingQueue()
+	full := make([][]byte, MaxCommands)
+	for i, c := range []struct {
+		group [][]byte
+		sent  int
+	}{{group("first"), 1}, {full, 1}, {full, 2}, {group("last"), 2}} {
+		q.Add(c.group)
+		if len(*flights) != c.sent {
+			t.Fatalf("after group %d, %d batches are sent, want %d", i, len(*flights), c.sent)
+		}
+	}
+	for i, want := range []int{3, 3, 4} {
+		(*flights)[i].echo()
+		if len(*flights) != want {
+			t.Fatalf("after the answer to batch %d, %d batches are sent, want %d", i, len(*flights), want)
+		}
+	}
+}
+
+// Commands are stamped when their batch is prepared, so batches must not overtake each other.
+func TestABatchWaitsUntilTheOneBeforeHasBeenHandedOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proceed := make(chan struct{})
+		var sent []string
+		q := NewQueue(2, func(commands [][]byte) Send {
+			return func(context.Context, func([][]byte, error)) {
+				<-proceed
+				sent = append(sent, string(commands[0]))
+			}
+		})
+		go q.Add(group("first"))
+		synctest.Wait()
+		q.Add(group("second")) // returns at once
+		close(proceed)
+		synctest.Wait()
+		if fmt.Sprint(sent) != "[first second]" {
+			t.Errorf("sent %v, want [first second]", sent)
+		}
+	})
+}
+
 func TestABatchEndsWithItsLastCaller(t *testing.T) {
 	q, flights := recordingQueue()
 	q.Add(group("first"))

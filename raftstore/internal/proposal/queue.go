@@ -34,9 +34,11 @@ type Queue struct {
 	mu       sync.Mutex
 	waiting  []*batch // oldest first
 	inFlight int
+	sending  bool // a goroutine is calling a Send, and will then look for the next batch
+	lastSize int  // how many commands the latest batch had
 }
 
-// NewQueue returns a queue that sends at most maxInFlight batches at a time.
+// NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
 func NewQueue(maxInFlight int, prepare Prepare) *Queue {
 	return &Queue{prepare: prepare, maxInFlight: maxInFlight}
 }
@@ -92,33 +94,42 @@ func (q *Queue) batchWithRoom(commands, bytes int) *batch {
 			return last
 		}
 	}
-	b := &batch{done: make(chan struct{})}
+	b := &batch{commands: make([][]byte, 0, q.lastSize), done: make(chan struct{})}
 	q.waiting = append(q.waiting, b)
 	return b
 }
 
-// unlockAndSend unlocks the queue, and sends the oldest batch unless too many are in flight.
+// unlockAndSend sends the batches that are ready, in order, and unlocks the queue.
 func (q *Queue) unlockAndSend() {
-	if len(q.waiting) == 0 || q.inFlight == q.maxInFlight {
+	for !q.sending && q.ready() {
+		b := q.waiting[0]
+		q.waiting = slices.Delete(q.waiting, 0, 1)
+		q.inFlight++
+		send := q.prepare(b.remaining())
+		q.lastSize, b.commands = len(b.commands), nil
+		ctx, cancel := context.WithCancel(context.Background())
+		b.cancel, q.sending = cancel, true
 		q.mu.Unlock()
-		return
-	}
-	b := q.waiting[0]
-	q.waiting = slices.Delete(q.waiting, 0, 1)
-	q.inFlight++
-	send := q.prepare(b.remaining())
-	b.commands = nil
-	ctx, cancel := context.WithCancel(context.Background())
-	b.cancel = cancel
-	q.mu.Unlock()
 
-	send(ctx, func(results [][]byte, err error) {
-		cancel()
-		b.finish(results, err)
+		send(ctx, func(results [][]byte, err error) {
+			cancel()
+			b.finish(results, err)
+			q.mu.Lock()
+			q.inFlight--
+			q.unlockAndSend()
+		})
+
 		q.mu.Lock()
-		q.inFlight--
-		q.unlockAndSend()
-	})
+		q.sending = false
+	}
+	q.mu.Unlock()
+}
+
+// ready reports whether the oldest batch should be sent. One that is full gains nothing by waiting, so it may exceed the
+// limit. The disks and the network then work on it while the one before is applied.
+func (q *Queue) ready() bool {
+	full := len(q.waiting) > 1
+	return len(q.waiting) > 0 && q.inFlight < q.maxInFlight || full && q.inFlight == q.maxInFlight
 }
 
 // remaining returns the commands that have not been withdrawn.
