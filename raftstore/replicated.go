@@ -122,7 +122,9 @@ func checkTypes(state, command, result reflect.Type, conversions []Conversion) e
 // Commands that are sent at the same time share log entries, so many callers reach a far higher rate than one. A node works
 // on about 16,000 commands or 64 MiB at a time. Further callers wait for their turn, or until ctx ends.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
-	return decodeResult[R](r.inner.do(ctx, &command, nil))
+	var result R
+	err := r.inner.do(ctx, &command, &result, nil)
+	return result, err
 }
 
 // Outcome is what Do would have returned for a command of DoAll.
@@ -148,7 +150,7 @@ func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcom
 		command: func(i int) any { return &commands[i] },
 		deliver: func(i int, result []byte, err error) {
 			o := &outcomes[i]
-			o.Result, o.Err = decodeResult[R](result, err)
+			o.Err = r.inner.decodeResult(result, err, &o.Result)
 			if o.Err != nil && first == nil {
 				first = fmt.Errorf("commands[%d]: %w", i, o.Err)
 			}

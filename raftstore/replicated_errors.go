@@ -52,15 +52,15 @@ func errorOf(a typed.Answer) error {
 	return nil
 }
 
-// decodeResult decodes the result of a command, unless it has failed.
-func decodeResult[R any](data []byte, failure error) (result R, err error) {
-	if failure != nil {
-		return result, failure
+// decodeResult decodes the result of a command into a zero value, unless the command has failed.
+func (r *replicated) decodeResult(data []byte, failure error, into any) error {
+	if failure != nil || r.machine.Results.DecodeSimple(data, into) {
+		return failure
 	}
-	if err := json.Unmarshal(data, &result); err != nil {
-		return result, lostResult(err.Error())
+	if err := json.Unmarshal(data, into); err != nil {
+		return lostResult(err.Error())
 	}
-	return result, nil
+	return nil
 }
 
 // explain adds the reason why retrying stopped to err.

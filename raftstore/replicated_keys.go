@@ -25,23 +25,24 @@ const maxKeyBytes = 256
 //
 // Errors: ErrInvalidKey; ErrTooOld until all members support keys; and those of Do.
 func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command C) (result R, err error) {
-	return decodeResult[R](r.inner.doWithKey(ctx, key, &command))
+	err = r.inner.doWithKey(ctx, key, &command, &result)
+	return result, err
 }
 
-func (r *replicated) doWithKey(ctx context.Context, key string, command any) ([]byte, error) {
+func (r *replicated) doWithKey(ctx context.Context, key string, command, result any) error {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
-		return nil, fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
+		return fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
 	}
 	if !r.machine.InUse(typed.FeatureKeys) {
 		if err := r.linearize(ctx); err != nil { // this node may lag
-			return nil, err
+			return err
 		}
 		r.awaitFeature(ctx, typed.FeatureKeys)
 		if err := r.checkFeature(typed.FeatureKeys); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return r.do(ctx, command, &typed.Key{
+	return r.do(ctx, command, result, &typed.Key{
 		Text: key, Shape: r.machine.Commands.Shape(),
 		RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys,
 	})

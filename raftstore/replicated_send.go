@@ -22,8 +22,8 @@ type request struct {
 // chunk has consecutive commands of a request, which go into the same log entry if the leader allows that.
 // A request has only one chunk in flight, so its commands keep their order when they are proposed again.
 type chunk struct {
-	entries [][]byte // of the commands without an outcome
-	first   uint64   // the number of its first command; 0 until it has one
+	entries [][]byte    // of the commands without an outcome
+	numbers typed.Range // zero until it is filled
 	bytes   int
 	// rejected is why the command after the entries cannot be proposed, or nil.
 	rejected error
@@ -32,14 +32,14 @@ type chunk struct {
 	oneByOne  bool
 }
 
-// do returns the encoded result of one command.
-func (r *replicated) do(ctx context.Context, command any, key *typed.Key) (result []byte, err error) {
+// do executes one command. It takes pointers to the command and to its result.
+func (r *replicated) do(ctx context.Context, command, result any, key *typed.Key) (err error) {
 	r.execute(ctx, &request{
 		count: 1, key: key,
 		command: func(int) any { return command },
-		deliver: func(_ int, encoded []byte, failure error) { result, err = encoded, failure },
+		deliver: func(_ int, encoded []byte, failure error) { err = r.decodeResult(encoded, failure, result) },
 	})
-	return result, err
+	return err
 }
 
 // execute delivers an outcome for every command of a request.
@@ -95,8 +95,8 @@ var errRenew = errors.New("the command needs a new entry")
 func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 	var c chunk
 	defer func() {
-		if c.first != 0 {
-			r.numbers.End(c.first)
+		if c.numbers.First != 0 {
+			r.numbers.End(c.numbers)
 		}
 	}()
 	room, err := r.window.Enter(ctx, func() [][]byte {
@@ -123,9 +123,10 @@ func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 func (r *replicated) fill(c *chunk, p *progress) {
 	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
 	size := min(p.chunkSize, p.count-p.next)
-	c.first, head.Answered = r.numbers.Reserve(size)
+	c.numbers, head.Answered = r.numbers.Reserve(size)
+	c.entries = make([][]byte, 0, size)
 	for i := range size {
-		head.Number = c.first + uint64(i)
+		head.Number = c.numbers.First + uint64(i)
 		entry, err := r.encode(head, p.command(p.next+i), p.key)
 		if err != nil {
 			c.rejected = err

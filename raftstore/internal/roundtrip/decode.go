@@ -40,7 +40,6 @@ func delegate[T any](d *jsontext.Decoder, into T) error {
 	return json.Unmarshal(data, into)
 }
 
-// decodeBytes gives the slice the capacity that encoding/json would.
 func decodeBytes(d *jsontext.Decoder, into *[]byte) error {
 	data, err := d.ReadValue()
 	if err != nil {
@@ -49,21 +48,43 @@ func decodeBytes(d *jsontext.Decoder, into *[]byte) error {
 	if data.Kind() != '"' || bytes.IndexByte(data, '\\') >= 0 {
 		return json.Unmarshal(data, into)
 	}
-	text := data[1 : len(data)-1]
+	*into, err = fromBase64(data[1 : len(data)-1])
+	return err
+}
+
+// fromBase64 gives its result the capacity that encoding/json would.
+func fromBase64(text []byte) ([]byte, error) {
 	decoded := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
 	n, err := base64.StdEncoding.Decode(decoded, text)
-	*into = decoded[:n]
-	return err
+	return decoded[:n], err
 }
 
 // DecodeMessage decodes what EncodeMessage of a codec with the same shape has returned. The value is the one that
 // encoding/json would return. If ok is false, only Decode can tell whether the document is usable.
 func (c Codec) DecodeMessage(data []byte) (v any, ok bool) {
+	if c.simple != nil {
+		if v = c.New(); c.DecodeSimple(data, v) {
+			return v, true
+		}
+	}
 	if c.rules == nil {
 		return c.DecodeMember(data)
 	}
 	v = c.New()
 	return v, jsonv2.Unmarshal(data, v, c.rules) == nil
+}
+
+// DecodeSimple is a shortcut for json.Unmarshal into a zero value. If it returns false, the value is still zero.
+func (c Codec) DecodeSimple(data []byte, into any) bool {
+	if c.simple == nil {
+		return false
+	}
+	v := reflect.ValueOf(into).Elem()
+	if rest, ok := c.simple.decode(data, v); ok && len(rest) == 0 {
+		return true
+	}
+	v.SetZero()
+	return false
 }
 
 // DecodeMember is like DecodeMessage, but always uses encoding/json. It treats the message as a member of a larger

@@ -11,8 +11,9 @@ import (
 // placedField is a field as it appears in the JSON object of a struct. Its Index leads through embedded structs.
 type placedField struct {
 	reflect.StructField
-	key                string
-	optional, omitZero bool
+	key                 string
+	optional            bool
+	omitEmpty, omitZero bool
 }
 
 var ordinaryKey = regexp.MustCompile(`^[\pL\w.-]+$`)
@@ -37,7 +38,10 @@ func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool
 				all = append(all, p)
 			}
 		default:
-			all = append(all, placedField{f, cmp.Or(name, f.Name), strings.Contains(options, "omit"), strings.Contains(options, "omitzero")})
+			all = append(all, placedField{
+				StructField: f, key: cmp.Or(name, f.Name), optional: strings.Contains(options, "omit"),
+				omitEmpty: strings.Contains(options, "omitempty"), omitZero: strings.Contains(options, "omitzero"),
+			})
 		}
 	}
 	seen := map[string]bool{}

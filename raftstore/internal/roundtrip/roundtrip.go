@@ -40,7 +40,8 @@ type Codec struct {
 	plain   bool           // see isPlain
 	rules   jsonv2.Options // nil unless the type is ordinary
 	streams bool
-	noNotes bool // no value has any, apart from the shape
+	simple  *simple // nil unless the type is
+	noNotes bool    // no value has any, apart from the shape
 	warn    func(difference error)
 }
 
@@ -48,6 +49,7 @@ type Codec struct {
 func NewCodec(t reflect.Type, version uint32) Codec {
 	c := Codec{typ: t, shape: shapeOf(t, version), warn: func(error) {}}
 	c.plain = isPlain(t, map[reflect.Type]bool{})
+	c.simple = simpleOf(t)
 	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
 	if o := (ordinariness{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
 		c.rules, c.streams = sameRules, !o.hasMethods
@@ -92,6 +94,11 @@ func (c Codec) Notes(v any) Notes {
 // if there is one.
 func (c Codec) EncodeMessage(v any) ([]byte, error) {
 	value := reflect.ValueOf(v).Elem()
+	if c.simple != nil {
+		if data, ok := c.simple.encode(value); ok {
+			return data, nil
+		}
+	}
 	if !c.plain { // a pointer would make encoding/json call other methods
 		v = value.Interface()
 	}

@@ -78,7 +78,7 @@ func (m *Machine) answer(result any, err error) (answer Answer, sum uint64) {
 	if err != nil {
 		return refusal(err), 0
 	}
-	if answer.Result, err = m.results.EncodeMessage(result); err != nil {
+	if answer.Result, err = m.Results.EncodeMessage(result); err != nil {
 		answer.Lost = ValidText(err.Error())
 	}
 	if answer.Result == nil {

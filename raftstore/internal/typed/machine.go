@@ -24,7 +24,7 @@ type Machine struct {
 	program  Program
 	states   *format
 	Commands *format
-	results  roundtrip.Codec
+	Results  roundtrip.Codec
 	cfg      Config
 
 	mu    stateLock
@@ -68,7 +68,7 @@ func NewMachine(cfg Config, program Program) *Machine {
 	m := &Machine{
 		program: program, cfg: cfg,
 		states: newFormat(program.State, "state", cfg), Commands: newFormat(program.Command, "command", cfg),
-		results: newCodec(program.Result, "result", cfg),
+		Results: newCodec(program.Result, "result", cfg),
 		mu:      newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
 	m.install(m.initialized(m.states.New()), bookkeeping{})
@@ -83,7 +83,7 @@ func (m *Machine) Empty(clock Clock) *Machine {
 		program.Embedded = program.Embedded.Empty()
 	}
 	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, program)
-	second.states, second.Commands, second.results = m.states, m.Commands, m.results
+	second.states, second.Commands, second.Results = m.states, m.Commands, m.Results
 	return second
 }
 
@@ -188,7 +188,9 @@ func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, 
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	defer m.setAlarm()
+	if m.program.Timers != nil {
+		defer m.setAlarm()
+	}
 	now := m.begin(index, c.stamp)
 	execute := func() Answer { return m.execute(index, data, c.Command, now, nil) }
 	switch {

@@ -21,19 +21,22 @@ func TestForgettingAResultDoesNotScanTheOthers(t *testing.T) {
 
 func TestTheLowestPendingNumberIsAlwaysTheStartOfARange(t *testing.T) {
 	var n Numbers
+	ranges := map[uint64]Range{}
 	reserve := func(count int, wantFirst, wantLowest uint64) {
 		t.Helper()
-		if first, lowest := n.Reserve(count); first != wantFirst || lowest != wantLowest {
-			t.Fatalf("Reserve(%d) = %d, %d, want %d, %d", count, first, lowest, wantFirst, wantLowest)
+		r, lowest := n.Reserve(count)
+		if r.First != wantFirst || lowest != wantLowest {
+			t.Fatalf("Reserve(%d) = %d, %d, want %d, %d", count, r.First, lowest, wantFirst, wantLowest)
 		}
+		ranges[r.First] = r
 	}
 	reserve(10, 1, 1)
 	reserve(1, 11, 1)
-	n.End(11)
+	n.End(ranges[11])
 	reserve(5, 12, 1)
-	n.End(1)
+	n.End(ranges[1])
 	reserve(1, 17, 12)
-	n.End(17)
-	n.End(12)
+	n.End(ranges[17])
+	n.End(ranges[12])
 	reserve(1, 18, 18)
 }

@@ -1,0 +1,144 @@
+package roundtrip
+
+import (
+	"reflect"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// decode reads a value in the form that append writes, and returns what follows it. v must be zero and addressable.
+func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
+	switch {
+	case s.time:
+		text, rest, ok := cutVerbatim(data)
+		return rest, ok && v.Addr().Interface().(*time.Time).UnmarshalText(text) == nil
+	case s.kind == reflect.Struct:
+		return s.decodeFields(data, v)
+	case s.kind == reflect.String:
+		return decodeString(data, v)
+	case s.kind == reflect.Bool:
+		v.SetBool(hasPrefix(data, "true"))
+		return skip(data, strconv.FormatBool(v.Bool()))
+	case s.bits > 0:
+		return s.decodeNumber(data, v)
+	case hasPrefix(data, "null"):
+		return skip(data, "null")
+	case s.bytes:
+		text, rest, ok := cutVerbatim(data)
+		decoded, err := fromBase64(text)
+		v.SetBytes(decoded)
+		return rest, ok && err == nil
+	case s.kind == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return s.elem.decode(data, v.Elem())
+	}
+	return s.decodeElements(data, v)
+}
+
+func hasPrefix(data []byte, prefix string) bool {
+	return len(data) >= len(prefix) && string(data[:len(prefix)]) == prefix
+}
+
+func skip(data []byte, prefix string) (rest []byte, found bool) {
+	if !hasPrefix(data, prefix) {
+		return data, false
+	}
+	return data[len(prefix):], true
+}
+
+// cutVerbatim reads a string that consists of verbatim bytes.
+func cutVerbatim(data []byte) (text, rest []byte, ok bool) {
+	data, opened := skip(data, `"`)
+	n := verbatimPrefix(data)
+	rest, closed := skip(data[n:], `"`)
+	return data[:n], rest, opened && closed
+}
+
+func decodeString(data []byte, v reflect.Value) ([]byte, bool) {
+	if text, rest, ok := cutVerbatim(data); ok {
+		v.SetString(string(text))
+		return rest, true
+	}
+	for i := 1; i < len(data); i++ {
+		switch data[i] {
+		case '\\':
+			i++
+		case '"':
+			text, err := jsontext.AppendUnquote(nil, data[:i+1])
+			v.SetString(string(text))
+			return data[i+1:], err == nil
+		}
+	}
+	return nil, false
+}
+
+func (s *simple) decodeNumber(data []byte, v reflect.Value) (rest []byte, ok bool) {
+	rest, _ = skip(data, "-")
+	if len(rest) > 1 && rest[0] == '0' && isDigit(rest[1]) {
+		return nil, false
+	}
+	rest, ok = skipDigits(rest)
+	if ok && hasPrefix(rest, ".") {
+		rest, ok = skipDigits(rest[1:])
+	}
+	text := string(data[:len(data)-len(rest)])
+	switch {
+	case v.CanInt():
+		n, err := strconv.ParseInt(text, 10, s.bits)
+		v.SetInt(n)
+		return rest, ok && err == nil
+	case v.CanUint():
+		n, err := strconv.ParseUint(text, 10, s.bits)
+		v.SetUint(n)
+		return rest, ok && err == nil
+	}
+	n, err := strconv.ParseFloat(text, s.bits)
+	v.SetFloat(n)
+	return rest, ok && err == nil
+}
+
+func isDigit(b byte) bool { return '0' <= b && b <= '9' }
+
+func skipDigits(data []byte) (rest []byte, found bool) {
+	for rest = data; len(rest) > 0 && isDigit(rest[0]); {
+		rest = rest[1:]
+	}
+	return rest, len(rest) < len(data)
+}
+
+// decodeFields expects the members in the order of the fields. Any of them may be missing.
+func (s *simple) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
+	data, ok := skip(data, "{")
+	separator := ""
+	for i := 0; ok && i < len(s.fields); i++ {
+		f := &s.fields[i]
+		member, separated := skip(data, separator)
+		if value, named := skip(member, f.key); separated && named {
+			data, ok = f.decode(value, v.FieldByIndex(f.index))
+			separator = ","
+		}
+	}
+	data, closed := skip(data, "}")
+	return data, ok && closed
+}
+
+// decodeElements grows the slice as encoding/json does, because apply can observe its capacity through append.
+func (s *simple) decodeElements(data []byte, v reflect.Value) ([]byte, bool) {
+	if rest, empty := skip(data, "[]"); empty {
+		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
+		return rest, true
+	}
+	data, ok := skip(data, "[")
+	for i := 0; ok; i++ {
+		v.Grow(1)
+		v.SetLen(i + 1)
+		if data, ok = s.elem.decode(data, v.Index(i)); !ok {
+			return nil, false
+		}
+		data, ok = skip(data, ",")
+	}
+	data, closed := skip(data, "]")
+	return data, closed && v.Len() > 0
+}

@@ -1,0 +1,146 @@
+package roundtrip
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+// everySimple has each simple kind, with each option.
+type everySimple struct {
+	Promoted
+	Text     string `json:"text"`
+	Upper    string `json:"Text,omitempty"`
+	Flag     bool
+	Small    int8  `json:",omitempty"`
+	Number   int64 `json:"n,omitzero"`
+	Unsigned uint64
+	Single   float32 `json:",omitempty"`
+	Double   float64
+	Bytes    []byte
+	Blob     blob      `json:",omitempty"`
+	Lists    [][]int16 `json:",omitzero"`
+	Names    []string  `json:",omitempty"`
+	Always   Optional  `json:",omitempty"`
+	Maybe    Optional  `json:",omitzero"`
+	Pointer  *Optional `json:",omitempty"`
+	Flags    []*bool
+	None     struct{}
+	Cache    int `json:"-"`
+}
+
+type timedSimple struct {
+	All   everySimple
+	At    time.Time
+	Unset time.Time  `json:",omitzero"`
+	Later *time.Time `json:",omitempty"`
+}
+
+var timedSimples = codecFor[timedSimple](1)
+
+func drawSimple(t *rapid.T) *timedSimple {
+	v := &timedSimple{All: rapid.Make[everySimple]().Draw(t, "value"), At: time.Unix(0, rapid.Int64().Draw(t, "time")).UTC()}
+	floats := rapid.SampledFrom([]float64{0, math.Copysign(0, -1), 0.1, -12345.678, 2e-5, 9e19})
+	if rapid.IntRange(0, 9).Draw(t, "any floats") > 0 {
+		v.All.Single, v.All.Double = float32(floats.Draw(t, "single")), floats.Draw(t, "double")
+	}
+	if rapid.Bool().Draw(t, "more times") {
+		v.Unset, v.Later = v.At, new(time.Time)
+	}
+	return v
+}
+
+// wantAsUnmarshal checks that data is either left to the libraries, or decoded as by encoding/json.
+func wantAsUnmarshal(t *rapid.T, data []byte) (decoded bool) {
+	got, want := new(timedSimple), new(timedSimple)
+	if !timedSimples.DecodeSimple(data, got) {
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s leaves %+v behind", data, got)
+		}
+		return false
+	}
+	if err := json.Unmarshal(data, want); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("%s is decoded as %+v, want %+v (%v)", data, got, want, err)
+	}
+	if cap(got.All.Names) != cap(want.All.Names) || cap(got.All.Flags) != cap(want.All.Flags) {
+		t.Fatalf("the slices of %s have other capacities", data)
+	}
+	return true
+}
+
+func TestSimpleValuesAreWrittenAndReadAsByEncodingJSON(t *testing.T) {
+	s := simpleOf(reflect.TypeFor[timedSimple]())
+	if s == nil {
+		t.Fatal("the type is not simple")
+	}
+	encoded := 0
+	rapid.Check(t, func(t *rapid.T) {
+		v := drawSimple(t)
+		got, ok := s.encode(reflect.ValueOf(v).Elem())
+		if !ok {
+			return
+		}
+		encoded++
+		if want, err := json.Marshal(v); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("got %s, want %s (%v)", got, want, err)
+		}
+		if !wantAsUnmarshal(t, got) {
+			t.Fatalf("%s is left to the libraries", got)
+		}
+	})
+	if encoded == 0 {
+		t.Error("every value was left to the libraries")
+	}
+}
+
+// Anyone can propose an entry, and nodes of other releases read it with encoding/json.
+func TestAnAlteredDocumentIsNeverReadDifferently(t *testing.T) {
+	pieces := []string{"", " ", "0", "-", ".", "e1", ",", `"`, `\`, `\ud800`, "\xff", "\n", "null", "true", "[", "]", "{", "}", `"text":"a",`}
+	rapid.Check(t, func(t *rapid.T) {
+		data, _ := json.Marshal(drawSimple(t)) // nil if that fails
+		for at := range len(data) {
+			piece := pieces[(at+len(data))%len(pieces)]
+			wantAsUnmarshal(t, slices.Concat(data[:at], []byte(piece), data[at:]))
+			wantAsUnmarshal(t, slices.Concat(data[:at], []byte(piece), data[at+1:]))
+		}
+	})
+}
+
+func TestValuesThatMayNotSurviveAreLeftToTheLibraries(t *testing.T) {
+	for _, v := range []any{"\xff", math.NaN(), 1e21, 1e-7, time.Unix(1, 0).In(time.FixedZone("", 1)), time.Unix(1<<40, 0).UTC()} {
+		if data, ok := simpleOf(reflect.TypeOf(v)).encode(reflect.ValueOf(v)); ok {
+			t.Errorf("%v is encoded as %s", v, data)
+		}
+	}
+	for _, v := range []any{job{}, map[string]int{}, [2]int{}, with[any]{}, new(*int), new([]int), json.Number(""), forgetful{}, lease{}} {
+		if simpleOf(reflect.TypeOf(v)) != nil {
+			t.Errorf("%T is simple", v)
+		}
+	}
+}
+
+func BenchmarkSimple(b *testing.B) {
+	type command struct {
+		Name   string
+		Amount int64
+	}
+	withSimple := codecFor[command](1)
+	without := withSimple
+	without.simple = nil
+	for name, c := range map[string]Codec{"with": withSimple, "without": without} {
+		b.Run(name, func(b *testing.B) {
+			for v := (&command{"name-001", 1}); b.Loop(); {
+				data, err := c.EncodeMessage(v)
+				if _, ok := c.DecodeMessage(data); err != nil || !ok {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
