@@ -3,17 +3,14 @@ package dispatcher
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"sync"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 )
 
 // sharedBytes limits the keys by which needs are shared.
@@ -56,12 +53,12 @@ func (n *needs) of(d *fsm.Driver) (*placement.Need, error) {
 	return need, nil
 }
 
-// shared returns the same Need for all drivers of a shape, and evaluates only one of those that were submitted with
+// shared returns the same Need for all drivers of a shape, and decodes only one of those that were submitted with
 // the same settings.
 func (n *needs) shared(d *fsm.Driver) (*placement.Need, error) {
 	var key []byte
 	if d.Run.Schedule == "" || !hasRunPlaceholders(d.Spec) {
-		key = appendNeedKey(nil, d.Spec)
+		key = appendNeedKey(make([]byte, 0, 2048), d.Spec)
 	}
 	n.mu.Lock()
 	need := n.bySpec[string(key)]
@@ -99,17 +96,7 @@ func (n *needs) shared(d *fsm.Driver) (*placement.Need, error) {
 // appendNeedKey appends an encoded specpb.Spec without what differs between runs of a job and has no bearing on
 // its need: the name, program, arguments and environment. It returns nil if the spec is malformed.
 func appendNeedKey(key, spec []byte) []byte {
-	var s specpb.Spec
-	if proto.Unmarshal(spec, &s) != nil {
-		return nil
-	}
-	s.Name, s.AppResource, s.MainClass, s.Args, s.Environment = "", "", "", nil, nil
-	s.Properties = slices.DeleteFunc(s.Properties, func(p *specpb.KeyValue) bool { return p.Key == sparkconf.AppName.Name })
-	key, err := proto.MarshalOptions{}.MarshalAppend(key, &s)
-	if err != nil {
-		return nil
-	}
-	return key
+	return specwire.AppendSettings(key, spec, sparkconf.AppName.Name)
 }
 
 func (n *needs) forget(id string) {

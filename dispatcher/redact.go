@@ -3,17 +3,23 @@ package dispatcher
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/specwire"
 )
 
 // SpecRedactor returns a function that redacts the secrets of an encoded submission wherever a text repeats them.
 // pattern matches their names.
 func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string {
 	return func(spec []byte, text string) string {
-		if text == "" {
-			return ""
+		if !strings.Contains(text, `\`) { // which may escape a part of a secret
+			spec = repeatedIn(spec, text)
+		}
+		if len(spec) == 0 {
+			return text
 		}
 		d, err := DecodeSpec(spec)
 		if err != nil {
@@ -21,6 +27,17 @@ func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string 
 		}
 		return d.WithoutSecrets(pattern, text)
 	}
+}
+
+// repeatedIn returns the parts of an encoded submission from which a text may repeat a secret. Lists redact texts for
+// every driver, and would otherwise spend most of their time on decoding.
+func repeatedIn(spec []byte, text string) []byte {
+	if len(text) < sparkconf.RepeatedLength {
+		return nil
+	}
+	var pieces sparkconf.Pieces
+	pieces.Add(text)
+	return specwire.Mentioning(spec, func(part []byte) bool { return sparkconf.MayRepeat(&pieces, part) })
 }
 
 func (s *Service) redact(spec []byte, text string) string {

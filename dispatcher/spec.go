@@ -80,8 +80,10 @@ func commandFilesOf(d *launch.Description) commandFiles {
 
 func pairsToPB(pairs []launch.KV) []*specpb.KeyValue {
 	out := make([]*specpb.KeyValue, len(pairs))
+	messages := make([]specpb.KeyValue, len(pairs))
 	for i, p := range pairs {
-		out[i] = &specpb.KeyValue{Key: p.Key, Value: p.Value}
+		out[i] = &messages[i]
+		out[i].Key, out[i].Value = p.Key, p.Value
 	}
 	return out
 }

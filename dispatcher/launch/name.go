@@ -30,9 +30,9 @@ func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string
 // repeatedIn returns the parts of the description from which a text may repeat a secret. Every submission and
 // launch needs the name, and searching all parts for secrets would double their cost.
 func (d *Description) repeatedIn(shown string) *Description {
-	var pieces substringFilter
-	pieces.add(shown)
-	related := func(text string) bool { return pieces.anyIn(text) || strings.Contains(text, "%") } // a password in a URL is also decoded
+	var pieces sparkconf.Pieces
+	pieces.Add(shown)
+	related := func(text string) bool { return sparkconf.MayRepeat(&pieces, text) }
 	out := &Description{Command: d.Command}
 	if slices.ContainsFunc(d.Args, related) {
 		out.Args = d.Args // one argument can make the next a secret
@@ -41,8 +41,7 @@ func (d *Description) repeatedIn(shown string) *Description {
 		out.AppResource = d.AppResource
 	}
 	for _, p := range d.Properties {
-		unquoted := p.Key == sparkconf.DriverJavaOptions.Name || p.Key == sparkconf.DriverDefaultJavaOptions.Name
-		if related(p.Key) || related(p.Value) || unquoted && strings.ContainsAny(p.Value, `'"`) {
+		if related(p.Key) || related(p.Value) {
 			out.Properties = append(out.Properties, p)
 		}
 	}
@@ -52,34 +51,4 @@ func (d *Description) repeatedIn(shown string) *Description {
 		}
 	}
 	return out
-}
-
-// substringFilter is a Bloom filter of substrings of length repeatedLength.
-type substringFilter [1 << 10]uint64
-
-// nextPiece shifts a byte into a piece, and returns the piece's place in a substringFilter.
-func nextPiece(piece *uint64, c byte) (word, bit uint64) {
-	*piece = (*piece<<8 | uint64(c)) & (1<<(8*repeatedLength) - 1)
-	hash := *piece * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
-	return hash / 64, 1 << (hash % 64)
-}
-
-func (s *substringFilter) add(text string) {
-	var piece uint64
-	for i := range len(text) {
-		if word, bit := nextPiece(&piece, text[i]); i >= repeatedLength-1 {
-			s[word] |= bit
-		}
-	}
-}
-
-// anyIn reports whether a text may contain one of the pieces.
-func (s *substringFilter) anyIn(text string) bool {
-	var piece uint64
-	for i := range len(text) {
-		if word, bit := nextPiece(&piece, text[i]); s[word]&bit != 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -80,11 +80,12 @@ func (q Drivers) matchesLabels(d *fsm.Driver) bool {
 			return false
 		}
 	}
-	labels := Labels(d, q.Redactor)
+	var unredacted []string
 	if q.Caller.MayChange(d) {
-		labels = append(labels, realLabelsIn(string(value))...)
+		unredacted = realLabelsIn(string(value))
 	}
-	return HasLabels(labels, q.Labels)
+	// Redacting costs more than the rest of a list, so the shown labels come last.
+	return HasLabels(unredacted, q.Labels) || HasLabels(append(unredacted, Labels(d, q.Redactor)...), q.Labels)
 }
 
 // labelsProperty returns a driver's value of LabelsKey, or nil.

@@ -1,15 +1,21 @@
-// Package specwire reads a property of a stored submission, an encoded specpb.Spec, without decoding the rest and
+// Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest and
 // without allocating. It is pure.
 package specwire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Field numbers in spec.proto.
+// Field numbers of Spec in spec.proto.
 const (
-	mainClassField       = 3 // of Spec
-	propertiesField      = 6 // of Spec
-	keyField, valueField = 1, 2
+	resourceField    = 2
+	mainClassField   = 3
+	argsField        = 4
+	environmentField = 5
+	propertiesField  = 6
+	commandField     = 8
 )
+
+// Field numbers of KeyValue.
+const keyField, valueField = 1, 2
 
 // Property returns the value of a property, which is empty if it is not set. The value is a part of spec.
 // If spec is malformed before the property, ok is false.
@@ -29,6 +35,53 @@ func Property(spec []byte, key string) (value []byte, ok bool) {
 
 // MainClass returns the main class, or nil. It is a part of spec.
 func MainClass(spec []byte) []byte { return first(spec, mainClassField) }
+
+// AppendSettings appends spec without its name, program, arguments and environment, and without the property
+// omit. It returns nil if spec is malformed.
+func AppendSettings(to, spec []byte, omit string) []byte {
+	for len(spec) > 0 {
+		number, content, size := next(spec)
+		if size < 0 {
+			return nil
+		}
+		if number > propertiesField || number == propertiesField && string(first(content, keyField)) != omit {
+			to = append(to, spec[:size]...)
+		}
+		spec = spec[size:]
+	}
+	return to
+}
+
+// Mentioning returns a spec with only the texts that match: the resource, environment variables and properties one by
+// one, and the arguments together. The command is always kept. It returns spec itself if that is malformed.
+func Mentioning(spec []byte, matches func(text []byte) bool) (kept []byte) {
+	keepArgs := false
+	for rest := spec; len(rest) > 0; {
+		number, content, size := next(rest)
+		if size < 0 {
+			return spec
+		}
+		switch number {
+		case argsField:
+			keepArgs = keepArgs || matches(content)
+		case commandField:
+			kept = append(kept, rest[:size]...)
+		case resourceField, environmentField, propertiesField:
+			if matches(content) {
+				kept = append(kept, rest[:size]...)
+			}
+		}
+		rest = rest[size:]
+	}
+	for keepArgs && len(spec) > 0 {
+		number, _, size := next(spec)
+		if number == argsField {
+			kept = append(kept, spec[:size]...)
+		}
+		spec = spec[size:]
+	}
+	return kept
+}
 
 // first returns the content of the first field with this number, or nil.
 func first(message []byte, wanted protowire.Number) []byte {

@@ -1,6 +1,7 @@
 package specwire
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -41,7 +42,7 @@ func randomSpec(r *rand.Rand) *specpb.Spec {
 }
 
 // Specs are read whole, and cut short.
-func TestPropertyAgreesWithTheDecoder(t *testing.T) {
+func TestReadersAgreeWithTheDecoder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		data, key := encode(t, randomSpec(r)), texts[r.IntN(len(texts))]
@@ -50,7 +51,7 @@ func TestPropertyAgreesWithTheDecoder(t *testing.T) {
 		}
 		var s specpb.Spec
 		if proto.Unmarshal(data, &s) != nil {
-			if _, ok := Property(data, "missing"); ok {
+			if _, ok := Property(data, "missing"); ok || AppendSettings([]byte("x"), data, key) != nil {
 				t.Fatalf("%q is accepted", data)
 			}
 			continue
@@ -63,13 +64,19 @@ func TestPropertyAgreesWithTheDecoder(t *testing.T) {
 		if got, ok := Property(data, key); !ok || string(got) != want {
 			t.Fatalf("property %q of %v: got %q, %v, want %q", key, &s, got, ok, want)
 		}
+		s.Name, s.AppResource, s.MainClass, s.Args, s.Environment = "", "", "", nil, nil
+		s.Properties = slices.DeleteFunc(s.Properties, hasKey)
+		if got, want := AppendSettings([]byte("x"), data, key), append([]byte("x"), encode(t, &s)...); !bytes.Equal(got, want) {
+			t.Fatalf("settings of %q without %q: got %q, want %q", data, key, got, want)
+		}
 	}
 }
 
-func TestPropertyDoesNotAllocate(t *testing.T) {
+func TestReadersDoNotAllocate(t *testing.T) {
 	long := texts[len(texts)-1]
 	data := encode(t, &specpb.Spec{Properties: slices.Repeat([]*specpb.KeyValue{{Key: long, Value: long}}, 100)})
-	if n := testing.AllocsPerRun(5, func() { Property(data, "a") }); n > 0 {
+	to := make([]byte, 0, len(data))
+	if n := testing.AllocsPerRun(5, func() { Property(data, "a"); AppendSettings(to, data, "a") }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -1,0 +1,57 @@
+package dispatcher
+
+import (
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+)
+
+func TestRedactingWithAnEncodedSubmissionHidesWhatTheDecodedOneWould(t *testing.T) {
+	words := rapid.SampledFrom([]string{
+		"hunter22", "--password", "--token=opensesame", "opensesame", "http://ann:a%2Fb-c-d@host/x", "a/b-c-d", "team:etl", `with\,comma`,
+		"with,comma", `-Dsecret=hun"ter"33`, "hunter33", "short",
+	})
+	keys := rapid.SampledFrom([]string{"spark.password", "API_TOKEN", "spark.driver.extraJavaOptions", "spark.mesos.driver.labels"})
+	pairs := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) launch.KV {
+		return launch.KV{Key: keys.Draw(t, "key"), Value: words.Draw(t, "value")}
+	}), 0, 2)
+	redacted := 0
+	rapid.Check(t, func(t *rapid.T) {
+		d := &launch.Description{
+			AppResource: words.Draw(t, "resource"), Args: rapid.SliceOfN(words, 0, 3).Draw(t, "args"),
+			Command:     strings.Join(rapid.SliceOfN(words, 0, 2).Draw(t, "command"), " "),
+			Environment: pairs.Draw(t, "environment"), Properties: pairs.Draw(t, "properties"),
+		}
+		spec, err := EncodeSpec(d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, text := range rapid.SliceOfN(words, 10, 10).Draw(t, "texts") {
+			want := d.WithoutSecrets(sparkconf.DefaultRedaction, text)
+			if got := SpecRedactor(sparkconf.DefaultRedaction)(spec, text); got != want {
+				t.Fatalf("%q is shown as %q, want %q", text, got, want)
+			}
+			if want != text {
+				redacted++
+			}
+		}
+	})
+	if redacted == 0 {
+		t.Error("no text had a secret")
+	}
+}
+
+func TestATextThatRepeatsNothingCostsNoDecoding(t *testing.T) {
+	spec, err := EncodeSpec(&launch.Description{Args: []string{"10"}, Properties: []launch.KV{{Key: "spark.password", Value: "hunter22"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	redact := SpecRedactor(sparkconf.DefaultRedaction)
+	if n := testing.AllocsPerRun(100, func() { redact(spec, "no agent has enough memory") }); n > 0 {
+		t.Errorf("it allocates %v times, want never", n)
+	}
+}

@@ -1,0 +1,34 @@
+package sparkconf
+
+// Pieces is a Bloom filter of a text's substrings of length RepeatedLength.
+type Pieces [1 << 10]uint64
+
+// nextPiece shifts a byte into a piece, and returns the piece's place in Pieces.
+func nextPiece(piece *uint64, c byte) (word, bit uint64) {
+	*piece = (*piece<<8 | uint64(c)) & (1<<(8*RepeatedLength) - 1)
+	hash := *piece * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
+	return hash / 64, 1 << (hash % 64)
+}
+
+// Add adds the substrings of a text.
+func (p *Pieces) Add(text string) {
+	var piece uint64
+	for i := range len(text) {
+		if word, bit := nextPiece(&piece, text[i]); i >= RepeatedLength-1 {
+			p[word] |= bit
+		}
+	}
+}
+
+// MayRepeat reports whether the text that the pieces are from may repeat a secret in source.
+func MayRepeat[T string | []byte](p *Pieces, source T) bool {
+	var piece uint64
+	for i := range len(source) {
+		c := source[i]
+		changes := c == '%' || c == '"' || c == '\'' // a password in a URL is also decoded, and Java options are unquoted
+		if word, bit := nextPiece(&piece, c); changes || p[word]&bit != 0 {
+			return true
+		}
+	}
+	return false
+}
