@@ -14,7 +14,7 @@ const leastGarbage = 14 << 20
 
 // enoughGarbage is how much garbage makes collections rare enough, in bytes. A node
 // accumulates more only if its live heap is larger than this.
-const enoughGarbage = 300 << 20
+const enoughGarbage = 128 << 20
 
 // gcPercent returns the GOGC value for a live heap of this size, in bytes. Under
 // load, a small heap would otherwise be collected many times a second. For a
