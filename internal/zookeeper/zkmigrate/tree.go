@@ -71,6 +71,9 @@ type Tree struct {
 	Queued      []Node
 	Launched    []Node
 	Retrying    []Node
+
+	// edits has the latest transaction that added or deleted a node, for each list of drivers.
+	edits [3]int64
 }
 
 // Len returns the number of drivers.
@@ -81,11 +84,37 @@ const reads = 32
 
 // read fetches a tree. It fails with ErrNoTree, ctx.Err() or an error from zkconn.
 func read(ctx context.Context, s Source, progress func(done, total int)) (*Tree, error) {
-	cfg := zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password}
-	return zkconn.Read(ctx, cfg, func(conn *zkconn.Conn) (*Tree, error) { return readTree(conn, s, progress) })
+	return zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) {
+		t, err := listTree(conn, s)
+		if err != nil {
+			return nil, err
+		}
+		r := reader{conn: conn, progress: progress, total: t.Len()}
+		for _, nodes := range []*[]Node{&t.Launched, &t.Retrying, &t.Queued} {
+			if *nodes, err = r.fetch(*nodes); err != nil {
+				return nil, err
+			}
+		}
+		return t, nil
+	})
 }
 
-func readTree(conn *zkconn.Conn, s Source, progress func(done, total int)) (*Tree, error) {
+// changedSince reports whether anything has written to a tree since it was read, which means that its dispatcher is
+// running. That only ever creates and deletes nodes, so the drivers need not be read again.
+func changedSince(ctx context.Context, s Source, before *Tree) (bool, error) {
+	now, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
+	if err != nil {
+		return false, err
+	}
+	return now.edits != before.edits || now.FrameworkID.Version != before.FrameworkID.Version, nil
+}
+
+func (s Source) config() zkconn.Config {
+	return zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password}
+}
+
+// listTree returns a tree whose drivers have only their paths.
+func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 	t := new(Tree)
 	if _, _, err := conn.Children(s.Dir); errors.Is(err, zkconn.ErrNoNode) {
 		return nil, fmt.Errorf("%w: %s; is this the dispatcher's spark.deploy.zookeeper.dir?", ErrNoTree, s.Dir)
@@ -97,24 +126,35 @@ func readTree(conn *zkconn.Conn, s Source, progress func(done, total int)) (*Tre
 		return nil, err
 	}
 	t.FrameworkID = id
-	r := reader{conn: conn, progress: progress}
-	for _, part := range []struct {
+	for i, part := range []struct {
 		dir   string
 		nodes *[]Node
 	}{{dirLaunched, &t.Launched}, {dirRetry, &t.Retrying}, {dirQueue, &t.Queued}} {
-		if *part.nodes, err = r.list(path.Join(s.Dir, part.dir)); err != nil {
-			return nil, err
-		}
-	}
-	for _, nodes := range []*[]Node{&t.Launched, &t.Retrying, &t.Queued} {
-		if *nodes, err = r.fetch(*nodes); err != nil {
+		if *part.nodes, t.edits[i], err = list(conn, path.Join(s.Dir, part.dir)); err != nil {
 			return nil, err
 		}
 	}
 	return t, nil
 }
 
-// reader reads the parts of a tree.
+// list returns the drivers of one part, ordered by id, and the latest transaction that added or deleted one.
+func list(conn *zkconn.Conn, dir string) (nodes []Node, edit int64, err error) {
+	names, stat, err := conn.Children(dir)
+	if errors.Is(err, zkconn.ErrNoNode) {
+		return nil, 0, nil
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	slices.Sort(names)
+	nodes = make([]Node, len(names))
+	for i, name := range names {
+		nodes[i].Path = path.Join(dir, name)
+	}
+	return nodes, stat.Pzxid, nil
+}
+
+// reader reads the drivers of a tree.
 type reader struct {
 	conn     *zkconn.Conn
 	progress func(done, total int)
@@ -123,25 +163,7 @@ type reader struct {
 	done     int
 }
 
-// list returns the drivers of one part, ordered by id.
-func (r *reader) list(dir string) ([]Node, error) {
-	names, _, err := r.conn.Children(dir)
-	if errors.Is(err, zkconn.ErrNoNode) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	slices.Sort(names)
-	nodes := make([]Node, len(names))
-	for i, name := range names {
-		nodes[i].Path = path.Join(dir, name)
-	}
-	r.total += len(nodes)
-	return nodes, nil
-}
-
-// fetch reads nodes. It skips nodes that were deleted meanwhile, which Changed
+// fetch reads nodes. It skips nodes that were deleted meanwhile, which changedSince
 // detects.
 func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	var g errgroup.Group
@@ -175,14 +197,4 @@ func readNode(conn *zkconn.Conn, at string) (n Node, found bool, err error) {
 		return Node{}, false, err
 	}
 	return Node{Path: at, ID: path.Base(at), Data: data, Version: stat.Mzxid}, true, nil
-}
-
-// Changed reports whether anything wrote to the tree between two reads, which
-// means that its dispatcher is running.
-func Changed(before, after *Tree) bool {
-	same := func(a, b Node) bool { return a.Path == b.Path && a.Version == b.Version }
-	return !same(before.FrameworkID, after.FrameworkID) ||
-		!slices.EqualFunc(before.Queued, after.Queued, same) ||
-		!slices.EqualFunc(before.Launched, after.Launched, same) ||
-		!slices.EqualFunc(before.Retrying, after.Retrying, same)
 }

@@ -1,0 +1,40 @@
+package zkmigrate
+
+import (
+	"errors"
+	"path"
+	"strconv"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+)
+
+func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
+	server := zkfixture.Require(t)
+	conn := dial(t, server)
+	defer conn.Close()
+	const driver = "/driver-20261122141146-0003"
+	replace := func(at string) error { return errors.Join(conn.Delete(at), conn.Create(at, []byte("new"))) }
+	for i, c := range []struct {
+		name    string
+		write   func(dir string) error
+		changed bool
+	}{
+		{"nothing", func(string) error { return nil }, false},
+		{"a node elsewhere", func(dir string) error { return conn.Create(dir+"/other", nil) }, false},
+		{"a new framework", func(dir string) error { return replace(path.Join(dir, dirScheduler)) }, true},
+		{"a queued driver", func(dir string) error { return conn.Create(path.Join(dir, dirQueue)+driver, nil) }, true},
+		{"a launched driver", func(dir string) error { return conn.Create(path.Join(dir, dirLaunched)+driver, nil) }, true},
+		{"a deleted driver", func(dir string) error { return conn.Delete(path.Join(dir, dirRetry) + driver) }, true},
+		{"a rewritten driver", func(dir string) error { return replace(path.Join(dir, dirRetry) + driver) }, true},
+	} {
+		source := options(server, "/tree"+strconv.Itoa(i)).Source
+		store(t, server, source.Dir, sample(t, "3.5.1"))
+		tree, err := read(t.Context(), source, func(int, int) {})
+		must(t, err)
+		must(t, c.write(source.Dir))
+		if changed, err := changedSince(t.Context(), source, tree); err != nil || changed != c.changed {
+			t.Errorf("after %s: changed = %v (%v), want %v", c.name, changed, err, c.changed)
+		}
+	}
+}
