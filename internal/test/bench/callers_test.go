@@ -11,17 +11,28 @@ import (
 
 // counterService is three nodes that run serveCounters.
 type counterService struct {
-	urls []string
-	pids []int
+	urls  []string
+	pids  []int
+	start []func() (pid int)
 }
 
 func startCounters(t *testing.T, system string) *counterService {
 	s := &counterService{}
 	_, s.pids = three(t, func(i int, peers, clients []string) int {
+		command := slices.Concat([]string{os.Args[0], t.TempDir(), clients[i], peers[i]}, peers)
 		s.urls = append(s.urls, "http://"+clients[i])
-		return run(t, []string{counterSystem + "=" + system}, slices.Concat([]string{os.Args[0], t.TempDir(), clients[i], peers[i]}, peers)...)
+		s.start = append(s.start, func() int { return run(t, []string{counterSystem + "=" + system}, command...) })
+		return s.start[i]()
 	}, leadsCounters)
 	return s
+}
+
+func (s *counterService) leader(t *testing.T) (node int) {
+	until(t, "a leader", func() bool {
+		node = slices.IndexFunc(s.urls, leadsCounters)
+		return node >= 0
+	})
+	return node
 }
 
 func leadsCounters(url string) (leads bool) {
@@ -40,11 +51,7 @@ type callerLoad struct {
 
 // measure returns the commands per second, and the CPU time of the three nodes for each, in microseconds.
 func (l callerLoad) measure(t *testing.T) (rate, cpu float64) {
-	node := -1
-	until(t, "a leader", func() bool {
-		node = slices.IndexFunc(l.service.urls, leadsCounters)
-		return node >= 0
-	})
+	node := l.service.leader(t)
 	if l.follower {
 		node = (node + 1) % len(l.service.urls)
 	}
@@ -65,8 +72,12 @@ func TestRealLibraryCallers(t *testing.T) {
 	plain := startCounters(t, "raft")
 	do := func(callers int) callerLoad { return callerLoad{"`Do`", ours, "Do", callers, false} }
 	apply := func(callers int) callerLoad { return callerLoad{"plain raft", plain, "Apply", callers, false} }
+	share := func(callers int) callerLoad {
+		return callerLoad{"raft with shared entries", plain, "Share", callers, false}
+	}
 	pairs := [][2]callerLoad{
 		{do(1), apply(1)}, {do(64), apply(64)}, {do(1024), apply(1024)}, {do(8192), apply(8192)},
+		{do(1), share(1)}, {do(64), share(64)}, {do(1024), share(1024)}, {do(8192), share(8192)},
 		{{"`DoAll`", ours, "DoAll", 1, false}, apply(8192)},
 		{{"`Do` on a follower", ours, "Do", 1024, true}, do(1024)},
 		{{"`Do` with `Timed`", timed, "Do", 1024, false}, do(1024)},

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,8 +13,15 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// amountSize is the size of a command's amount, which its name follows.
-const amountSize = 8
+// A command is an amount and a name.
+const (
+	amountSize  = 8
+	commandSize = 16
+)
+
+func bareCommand(n int) []byte {
+	return append(binary.BigEndian.AppendUint64(make([]byte, 0, commandSize), 1), counterName(n)...)
+}
 
 // bareCounters is a raft.FSM. It doesn't notice repeated commands, and takes no snapshots.
 type bareCounters struct {
@@ -24,14 +32,17 @@ type bareCounters struct {
 func (c *bareCounters) Apply(l *raft.Log) any {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	value, _ := c.add(string(l.Data[amountSize:]), int64(binary.BigEndian.Uint64(l.Data))) // never fails
+	var value int64
+	for command := range slices.Chunk(l.Data, commandSize) {
+		value, _ = c.add(string(command[amountSize:]), int64(binary.BigEndian.Uint64(command))) // never fails
+	}
 	return value
 }
 
 func (*bareCounters) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.ErrUnsupported }
 func (*bareCounters) Restore(io.ReadCloser) error         { return errors.ErrUnsupported }
 
-// withRaft starts a node of hashicorp/raft on raft-wal, tuned for throughput. Each command is a log entry.
+// withRaft starts a node of hashicorp/raft on raft-wal, tuned for throughput.
 func withRaft(at counterPlace) counterNode {
 	disk, err := wal.Open(at.dir)
 	must(err)
@@ -53,6 +64,7 @@ func withRaft(at counterPlace) counterNode {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
 	}
 	must(node.BootstrapCluster(members).Error())
+	shared := shareEntries(node)
 	return counterNode{
 		leads: func() bool { return node.State() == raft.Leader },
 		total: func() int64 {
@@ -62,10 +74,47 @@ func withRaft(at counterPlace) counterNode {
 		},
 		senders: map[string]func(int) int{
 			"Apply": func(n int) int {
-				command := append(binary.BigEndian.AppendUint64(make([]byte, 0, 16), 1), counterName(n)...)
-				must(node.Apply(command, 0).Error())
+				must(node.Apply(bareCommand(n), 0).Error())
+				return 1
+			},
+			"Share": func(n int) int {
+				<-shared.add(bareCommand(n))
 				return 1
 			},
 		},
 	}
+}
+
+// sharedEntries collects commands in one log entry while the one before is being committed.
+type sharedEntries struct {
+	mu      sync.Mutex
+	data    []byte
+	applied chan struct{} // for the commands in data
+	pending chan struct{} // has a value if data has commands
+}
+
+func shareEntries(node *raft.Raft) *sharedEntries {
+	s := &sharedEntries{applied: make(chan struct{}), pending: make(chan struct{}, 1)}
+	go func() {
+		for range s.pending {
+			s.mu.Lock()
+			data, applied := s.data, s.applied
+			s.data, s.applied = nil, make(chan struct{})
+			s.mu.Unlock()
+			must(node.Apply(data, 0).Error())
+			close(applied)
+		}
+	}()
+	return s
+}
+
+// add returns a channel that is closed when the command has been applied.
+func (s *sharedEntries) add(command []byte) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.data == nil {
+		s.pending <- struct{}{}
+	}
+	s.data = append(s.data, command...)
+	return s.applied
 }

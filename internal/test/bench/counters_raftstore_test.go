@@ -68,6 +68,13 @@ func replicateCounters[C any](at counterPlace, apply func(*counters, C) (int64, 
 			must(node.Read(ctx, func(c *counters) { sum = c.total() }))
 			return sum
 		},
+		term: func() uint64 {
+			_, term, _ := node.Leader()
+			return term
+		},
+		voters: func() int {
+			return len(slices.DeleteFunc(node.Status().Members, func(m raftstore.Member) bool { return !m.Voter }))
+		},
 		senders: map[string]func(int) int{
 			"Do": func(n int) int {
 				_, err := node.Do(ctx, command(n))

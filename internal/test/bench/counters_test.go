@@ -26,6 +26,9 @@ type counterPlace struct {
 type counterNode struct {
 	leads func() bool
 	total func() int64 // of all counters
+	// term and voters are nil for plain raft.
+	term   func() uint64
+	voters func() int
 	// senders add 1 to counters, starting with the nth. They return how many commands that took.
 	senders map[string]func(n int) int
 }
@@ -46,6 +49,9 @@ func serveCounters() {
 	systems := map[string]func(counterPlace) counterNode{"raftstore": withRaftstore, "timed": withLogTime, "raft": withRaft}
 	s := systems[os.Getenv(counterSystem)](counterPlace{dir: os.Args[1], address: os.Args[3], all: os.Args[4:]})
 	http.HandleFunc("POST /leader", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.leads())) })
+	http.HandleFunc("POST /total", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.total())) })
+	http.HandleFunc("POST /term", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.term())) })
+	http.HandleFunc("POST /voters", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.voters())) })
 	http.HandleFunc("POST /load/{sender}/{callers}/{duration}", func(w http.ResponseWriter, r *http.Request) {
 		callers, err := strconv.Atoi(r.PathValue("callers"))
 		must(err)

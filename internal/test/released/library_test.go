@@ -181,6 +181,9 @@ func (c *counters) count() {
 	for i := range c.nodes {
 		c.sum++
 		c.want(i, "add", c.sum)
+		const burst = 100
+		c.sum += burst
+		c.want(i, "burst", burst)
 	}
 	for i := range c.nodes {
 		c.want(i, "read", c.sum)

@@ -5,11 +5,13 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -75,6 +77,14 @@ func answer[S any](node *raftstore.Replicated[S, command, int], verb string) (re
 		return result, err
 	case "save":
 		return "saved", node.SaveSnapshot(ctx, io.Discard)
+	case "burst": // followers forward these together, if the leader allows it
+		var callers sync.WaitGroup
+		failures := make([]error, 100)
+		for i := range failures {
+			callers.Go(func() { _, failures[i] = node.Do(ctx, command{Verb: "add"}) })
+		}
+		callers.Wait()
+		return len(failures), errors.Join(failures...)
 	case "lead":
 		if !node.IsLeader() {
 			err = node.Transfer(ctx, os.Args[1])
