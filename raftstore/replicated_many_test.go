@@ -274,9 +274,9 @@ func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
 		cancel()
 		running.Wait()
 		leader.Disk.Heal()
-		c.Until("the entry in flight to be applied", func() bool { return leader.Store().UnderWay() == 0 })
-		if executed := len(readJournal(t, leader.Inside())); executed != 1 || unknown.Load() != 1 {
-			t.Errorf("%d commands were executed and %d had an unknown outcome, want only the one in flight", executed, unknown.Load())
+		c.Until("the entries in flight to be applied", func() bool { return leader.Store().UnderWay() == 0 })
+		if executed := len(readJournal(t, leader.Inside())); executed != 2 || unknown.Load() != 2 {
+			t.Errorf("%d commands were executed and %d had an unknown outcome, want only the two in flight", executed, unknown.Load())
 		}
 	})
 }

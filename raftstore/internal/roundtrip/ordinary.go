@@ -15,9 +15,9 @@ import (
 
 // ordinariness is a walk through a type that decides whether it is ordinary. When in doubt, it says no.
 type ordinariness struct {
-	seen       map[reflect.Type]bool
-	delegates  bool // some part needs delegated
-	hasMethods bool // some part is decoded by the program's own code
+	seen         map[reflect.Type]bool
+	delegates    bool // some part needs delegated
+	callsProgram bool // some part is decoded by the program's own code
 }
 
 func (o *ordinariness) accepts(t reflect.Type) bool {
@@ -31,7 +31,7 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 		return true
 	case info.decodes:
 		o.delegates = true
-		o.hasMethods = o.hasMethods || !info.dropped
+		o.callsProgram = o.callsProgram || !info.dropped
 		return t.Name() != "" // encoding/json ignores the methods that an unnamed struct embeds
 	case info.encodes || implements[jsonv2.UnmarshalerFrom](t):
 		return false
@@ -40,7 +40,7 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	case reflect.Interface:
 		return false
 	case reflect.Map:
-		return o.acceptsKey(t.Key()) && o.accepts(t.Elem())
+		return isUsualKey(t.Key()) && o.accepts(t.Key()) && o.accepts(t.Elem())
 	case reflect.Slice: // bytes would get another capacity, which apply can observe through append
 		return t.Elem().Kind() != reflect.Uint8 && o.accepts(t.Elem())
 	case reflect.Pointer:
@@ -53,16 +53,14 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	return true
 }
 
-func (o *ordinariness) acceptsKey(t reflect.Type) bool {
-	if infoOf(t).custom() && !isTextKey(t) || t == timeType || t == numberType {
-		return false
+// isUsualKey reports whether a map's keys are strings or integers without methods, or values that are decoded from text
+// alone. encoding/json writes some other keys, such as pointers, but cannot read them.
+func isUsualKey(t reflect.Type) bool {
+	if hasMethods(t) {
+		return implements[encoding.TextUnmarshaler](t) && !implements[json.Unmarshaler](t)
 	}
-	return o.accepts(t)
-}
-
-// isTextKey reports whether a type is decoded from text alone, as a map key or elsewhere.
-func isTextKey(t reflect.Type) bool {
-	return implements[encoding.TextUnmarshaler](t) && !implements[json.Unmarshaler](t)
+	zero := reflect.Zero(t)
+	return t.Kind() == reflect.String && t != numberType || zero.CanInt() || zero.CanUint()
 }
 
 func (o *ordinariness) acceptsFields(t reflect.Type) bool {

@@ -4,6 +4,13 @@
 // whose types may be those of another release, encodes what it has decoded and compares the two documents.
 // What a document alone cannot tell the reader is in its Notes. The document itself is exactly what
 // encoding/json writes, so a reader that ignores the notes can still use it.
+//
+// Types fall into overlapping classes, each of which allows a shortcut:
+//
+//	plain        a message needs no check, except for invalid UTF-8 (isPlain)
+//	transparent  a state is checked by walking through it, without a copy (survey.go)
+//	ordinary     go-json-experiment decodes it as encoding/json would (ordinary.go)
+//	simple       a message is encoded and decoded without either library (simple.go)
 package roundtrip
 
 import (
@@ -52,7 +59,7 @@ func NewCodec(t reflect.Type, version uint32) Codec {
 	c.simple = simpleOf(t)
 	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
 	if o := (ordinariness{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
-		c.rules, c.streams = sameRules, !o.hasMethods
+		c.rules, c.streams = sameRules, !o.callsProgram
 		if o.delegates {
 			c.rules = delegated
 		}

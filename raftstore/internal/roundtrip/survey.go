@@ -11,22 +11,25 @@ import (
 )
 
 const (
-	deepestSurvey = 500    // a deeper state may have a cycle
-	deepestJSON   = 10_000 // encoding/json reads nothing deeper
+	deepestSurvey = 500     // a deeper state may have a cycle
+	deepestJSON   = 10_000  // encoding/json reads nothing deeper
+	largestPart   = 1 << 20 // in bytes; comparing a larger part alone saves little, and may have to be repeated
 )
 
 // survey proves that a state survives JSON, without the time and memory that a decoded copy takes. In transparent
-// types, it looks for the few things that JSON can lose. Parts of other types are encoded and compared one by one.
-// It gives up at anything that needs a link, a warning or an error, and leaves those to the comparison with a copy.
+// types, it looks for the few things that JSON can lose. Small parts of other types are encoded and compared one by one.
+// It gives up at large ones, and at anything that needs a link, a warning or an error. Those are left to writeAndCompare.
 type survey struct {
 	spans []span
 	empty map[string]Empty // see comparison
 	depth int
 }
 
+func newSurvey() *survey { return &survey{empty: map[string]Empty{}} }
+
 // surveyState takes a pointer to a state. If ok, it returns the names for findEmpty.
 func surveyState(state reflect.Value) (empty map[string]Empty, ok bool) {
-	s := &survey{empty: map[string]Empty{}}
+	s := newSurvey()
 	s.refer(state)
 	if !s.value(state.Elem(), infoOf(state.Type().Elem()), false) {
 		return nil, false
@@ -125,7 +128,7 @@ func keySurvives(key reflect.Value, info *typeInfo) bool {
 	alone := reflect.New(reflect.MapOf(key.Type(), reflect.TypeFor[bool]())).Elem()
 	alone.Set(reflect.MakeMap(alone.Type()))
 	alone.SetMapIndex(key, reflect.ValueOf(true))
-	return new(survey).part(alone, false)
+	return newSurvey().part(alone, false) // its spans must not count
 }
 
 // part compares an addressable value with its own decoded copy.
@@ -133,13 +136,16 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	if v.Type().Name() == "" && infoOf(v.Type()).custom() {
 		return false // only on its own would it use the methods that it embeds
 	}
+	if isLarge(v) {
+		return false
+	}
 	encoded := v.Addr()
 	if byValue {
 		encoded = v
 	}
 	data, err := json.Marshal(encoded.Interface())
 	decoded := reflect.New(v.Type())
-	if err != nil || json.Unmarshal(data, decoded.Interface()) != nil || isTooDeep(data, s.depth) {
+	if err != nil || len(data) > largestPart || json.Unmarshal(data, decoded.Interface()) != nil || isTooDeep(data, s.depth) {
 		return false
 	}
 	found, err := compareStates(v.Addr(), decoded, 0)
@@ -151,9 +157,7 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 		found.spans = slices.Delete(found.spans, i, i+1)
 	}
 	s.spans = appendMerged(s.spans, found.spans) // the copy has the same overlaps among them
-	if s.empty != nil {
-		maps.Copy(s.empty, found.empty)
-	}
+	maps.Copy(s.empty, found.empty)
 	return true
 }
 
@@ -187,6 +191,8 @@ func isTransparent(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Interface:
 		return false
+	case reflect.Map:
+		return isUsualKey(t.Key())
 	case reflect.Pointer: // a target that is written as null would come back as a nil pointer
 		return t.Name() == "" && (t.Elem() == timeType || !isReference(t.Elem().Kind()) && !hasMethods(t.Elem()))
 	case reflect.Struct:

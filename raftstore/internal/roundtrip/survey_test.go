@@ -1,6 +1,7 @@
 package roundtrip
 
 import (
+	"encoding"
 	"encoding/json"
 	"io"
 	"maps"
@@ -125,6 +126,35 @@ func TestASurveyGivesUpOnlyAtWhatNeedsACopy(t *testing.T) {
 		changes[other]()
 		if _, ok := surveyState(reflect.ValueOf(h)); ok {
 			t.Errorf("the survey misses that memory is shared in a method and %s", other)
+		}
+	}
+}
+
+// writeOnly is a map key that cannot be read.
+type writeOnly struct{ N int }
+
+func (writeOnly) MarshalText() ([]byte, error) { return []byte("key"), nil }
+
+func TestKeysThatCannotBeReadAreRefused(t *testing.T) {
+	for name, got := range map[string]outcome{
+		"pointer":         try(map[*big.Int]int{big.NewInt(1): 1}),
+		"pointer to time": try(map[*time.Time]int{new(time.Unix(1, 0).UTC()): 1}),
+		"interface":       try(map[encoding.TextMarshaler]int{writeOnly{}: 1}),
+		"without a key":   try(map[writeOnly]int{}),
+	} {
+		wantError(t, name, got.state, "V cannot be stored")
+		wantError(t, name+" in a message", got.message, "V cannot be stored")
+	}
+}
+
+func TestALargePartIsNotComparedTwice(t *testing.T) {
+	type quoted struct {
+		N    int `json:",string"`
+		Jobs []job
+	}
+	for _, state := range []any{&quoted{Jobs: make([]job, 2*largeValue)}, &with[heap]{heap{[]*job{{Name: strings.Repeat("a", largestPart)}}}}} {
+		if _, ok := surveyState(reflect.ValueOf(state)); ok {
+			t.Errorf("the survey has compared all of a %T", state)
 		}
 	}
 }

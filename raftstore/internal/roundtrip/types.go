@@ -87,6 +87,7 @@ func hasIsZero(t reflect.Type) bool {
 	return implements[zeroer](t) || t.Implements(reflect.TypeFor[zeroer]())
 }
 
+// implements asks about a pointer to t, so it is false for pointers and interfaces themselves.
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }

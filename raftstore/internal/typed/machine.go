@@ -83,7 +83,9 @@ func (m *Machine) Empty(clock Clock) *Machine {
 		program.Embedded = program.Embedded.Empty()
 	}
 	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, program)
-	second.states, second.Commands, second.Results = m.states, m.Commands, m.Results
+	second.states = m.states
+	second.Commands = m.Commands
+	second.Results = m.Results
 	return second
 }
 

@@ -50,7 +50,7 @@ func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 	} {
 		m := newShelves()
 		if err := m.Restore(iotest.OneByteReader(bytes.NewReader(snapshot))); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("restore the snapshot %s: %v", name, err)
 		}
 		if got := m.value.(*shelf); !reflect.DeepEqual(got, want) || got.Latest != got.Items["2"] || m.Lost != 7 {
 			t.Errorf("%s: the state is %+v and Lost is %d, want %+v with a shared item, and 7", name, got, m.Lost, want)
