@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"bytes"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,15 +30,18 @@ func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string 
 	}
 }
 
-// repeatedIn returns the parts of an encoded submission from which a text may repeat a secret. Lists redact texts for
-// every driver, and would otherwise spend most of their time on decoding.
+// repeatedIn returns at least those parts of an encoded submission that WithoutSecrets examines for a text. Lists redact
+// texts for every driver, and would otherwise spend most of their time on decoding.
 func repeatedIn(spec []byte, text string) []byte {
 	if len(text) < sparkconf.RepeatedLength {
 		return nil
 	}
 	var pieces sparkconf.Pieces
 	pieces.Add(text)
-	return specwire.Mentioning(spec, func(part []byte) bool { return sparkconf.MayRepeat(&pieces, part) })
+	return specwire.Mentioning(spec, func(part []byte) bool {
+		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0 // Java options are also unquoted
+		return quoted || sparkconf.MayRepeat(&pieces, part)
+	})
 }
 
 func (s *Service) redact(spec []byte, text string) string {

@@ -45,6 +45,18 @@ func TestRedactingWithAnEncodedSubmissionHidesWhatTheDecodedOneWould(t *testing.
 	}
 }
 
+func TestAQuotedArgumentDoesNotMaskALaterSecret(t *testing.T) {
+	spec, err := EncodeSpec(&launch.Description{
+		Args: []string{"--prompt", "Enter 'db' password:"}, Properties: []launch.KV{{Key: "spark.db.password", Value: "hunter22"}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := SpecRedactor(sparkconf.DefaultRedaction)(spec, "db:hunter22"); strings.Contains(got, "hunter22") {
+		t.Errorf("the label is shown as %q, want it without the password", got)
+	}
+}
+
 func TestATextThatRepeatsNothingCostsNoDecoding(t *testing.T) {
 	spec, err := EncodeSpec(&launch.Description{Args: []string{"10"}, Properties: []launch.KV{{Key: "spark.password", Value: "hunter22"}}})
 	if err != nil {

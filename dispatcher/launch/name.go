@@ -41,7 +41,8 @@ func (d *Description) repeatedIn(shown string) *Description {
 		out.AppResource = d.AppResource
 	}
 	for _, p := range d.Properties {
-		if related(p.Key) || related(p.Value) {
+		unquoted := p.Key == sparkconf.DriverJavaOptions.Name || p.Key == sparkconf.DriverDefaultJavaOptions.Name
+		if related(p.Key) || related(p.Value) || unquoted && strings.ContainsAny(p.Value, `'"`) {
 			out.Properties = append(out.Properties, p)
 		}
 	}

@@ -24,9 +24,7 @@ func (p *Pieces) Add(text string) {
 func MayRepeat[T string | []byte](p *Pieces, source T) bool {
 	var piece uint64
 	for i := range len(source) {
-		c := source[i]
-		changes := c == '%' || c == '"' || c == '\'' // a password in a URL is also decoded, and Java options are unquoted
-		if word, bit := nextPiece(&piece, c); changes || p[word]&bit != 0 {
+		if word, bit := nextPiece(&piece, source[i]); p[word]&bit != 0 || source[i] == '%' { // a password in a URL is also decoded
 			return true
 		}
 	}

@@ -1,5 +1,4 @@
-// Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest and
-// without allocating. It is pure.
+// Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest. It is pure.
 package specwire
 
 import "google.golang.org/protobuf/encoding/protowire"
