@@ -188,3 +188,30 @@ func TestSourcesAreParsedFromZooKeeperURLs(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangingTreeMeansThatTheOldDispatcherStillRuns(t *testing.T) {
+	before, same := treeOf(sample(t, "3.5.1")), treeOf(sample(t, "3.5.1"))
+	sort := func(t *Tree) {
+		for _, part := range [][]Node{t.Queued, t.Launched, t.Retrying} {
+			slices.SortFunc(part, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
+		}
+	}
+	sort(before)
+	sort(same)
+	if Changed(before, same) {
+		t.Error("two equal readings")
+	}
+	for name, change := range map[string]func(*Tree){
+		"framework":  func(t *Tree) { t.FrameworkID.Version++ },
+		"new driver": func(t *Tree) { t.Queued = append(t.Queued, Node{Path: "/d/new"}) },
+		"gone":       func(t *Tree) { t.Launched = t.Launched[1:] },
+		"rewritten":  func(t *Tree) { t.Retrying[0].Version++ },
+	} {
+		after := treeOf(sample(t, "3.5.1"))
+		sort(after)
+		change(after)
+		if !Changed(before, after) {
+			t.Errorf("%s was not noticed", name)
+		}
+	}
+}

@@ -102,11 +102,11 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		return r, err
 	}
 	// A long import gives a supervisor time to restart the old dispatcher.
-	changed, err := changedSince(ctx, o.Source, tree)
+	after, err := reread(ctx, o.Source, tree, func(int, int) {})
 	if err != nil {
 		return r, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 	}
-	if changed {
+	if Changed(tree, after) {
 		if !o.Force {
 			return r, fmt.Errorf("%w: its ZooKeeper nodes changed during the import, which is incomplete", ErrAlive)
 		}
@@ -137,31 +137,31 @@ func importDrivers(ctx context.Context, o Options, target Target, c *comparison,
 	return recordLeftOut(ctx, target, p.FrameworkID, r.Quarantine)
 }
 
-// readSettled reads the tree, and interprets a change during the next o.Watch as a running dispatcher.
+// readSettled reads the tree twice and interprets a difference as a running
+// dispatcher.
 func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 	o.Watch = cmp.Or(o.Watch, 3*time.Second)
-	tree, err := read(ctx, o.Source, func(done, total int) { o.Progress(StepRead, done, total) })
+	before, err := read(ctx, o.Source, func(done, total int) { o.Progress(StepRead, done, total) })
 	if err != nil {
 		return nil, err
 	}
-	o.Progress(StepAgain, 0, tree.Len())
+	o.Progress(StepAgain, 0, before.Len())
 	select {
 	case <-time.After(o.Watch):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	changed, err := changedSince(ctx, o.Source, tree)
-	switch {
-	case err != nil:
+	tree, err := reread(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
+	if err != nil {
 		return nil, err
-	case !changed:
-		o.Progress(StepAgain, tree.Len(), tree.Len())
-		return tree, nil
-	case !o.Force:
-		return nil, fmt.Errorf("%w: its ZooKeeper nodes changed within %v", ErrAlive, o.Watch)
 	}
-	r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed while they were read; the old dispatcher is still running")
-	return read(ctx, o.Source, func(done, total int) { o.Progress(StepAgain, done, total) })
+	if Changed(before, tree) {
+		if !o.Force {
+			return nil, fmt.Errorf("%w: its ZooKeeper nodes changed within %v", ErrAlive, o.Watch)
+		}
+		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed while they were read; the old dispatcher is still running")
+	}
+	return tree, nil
 }
 
 func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) error {

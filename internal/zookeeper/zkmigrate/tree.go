@@ -99,14 +99,21 @@ func read(ctx context.Context, s Source, progress func(done, total int)) (*Tree,
 	})
 }
 
-// changedSince reports whether anything has written to a tree since it was read, which means that its dispatcher is
-// running. That only ever creates and deletes nodes, so the drivers need not be read again.
-func changedSince(ctx context.Context, s Source, before *Tree) (bool, error) {
+// reread is like read, but returns before if the lists of drivers show that nothing has been written since. Spark's
+// dispatcher only ever creates and deletes nodes. A difference in the lists' transactions proves nothing, because
+// servers of older ZooKeeper releases can disagree on them.
+func reread(ctx context.Context, s Source, before *Tree, progress func(done, total int)) (*Tree, error) {
 	now, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	return now.edits != before.edits || now.FrameworkID.Version != before.FrameworkID.Version, nil
+	if now.edits != before.edits || now.Len() != before.Len() || now.FrameworkID.Version != before.FrameworkID.Version {
+		return read(ctx, s, progress)
+	}
+	if before.Len() > 0 {
+		progress(before.Len(), before.Len())
+	}
+	return before, nil
 }
 
 func (s Source) config() zkconn.Config {
@@ -163,7 +170,7 @@ type reader struct {
 	done     int
 }
 
-// fetch reads nodes. It skips nodes that were deleted meanwhile, which changedSince
+// fetch reads nodes. It skips nodes that were deleted meanwhile, which Changed
 // detects.
 func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	var g errgroup.Group
@@ -197,4 +204,14 @@ func readNode(conn *zkconn.Conn, at string) (n Node, found bool, err error) {
 		return Node{}, false, err
 	}
 	return Node{Path: at, ID: path.Base(at), Data: data, Version: stat.Mzxid}, true, nil
+}
+
+// Changed reports whether anything wrote to the tree between two reads, which
+// means that its dispatcher is running.
+func Changed(before, after *Tree) bool {
+	same := func(a, b Node) bool { return a.Path == b.Path && a.Version == b.Version }
+	return !same(before.FrameworkID, after.FrameworkID) ||
+		!slices.EqualFunc(before.Queued, after.Queued, same) ||
+		!slices.EqualFunc(before.Launched, after.Launched, same) ||
+		!slices.EqualFunc(before.Retrying, after.Retrying, same)
 }

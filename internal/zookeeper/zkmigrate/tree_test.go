@@ -33,8 +33,10 @@ func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
 		tree, err := read(t.Context(), source, func(int, int) {})
 		must(t, err)
 		must(t, c.write(source.Dir))
-		if changed, err := changedSince(t.Context(), source, tree); err != nil || changed != c.changed {
-			t.Errorf("after %s: changed = %v (%v), want %v", c.name, changed, err, c.changed)
+		again, err := reread(t.Context(), source, tree, func(int, int) {})
+		must(t, err)
+		if changed, fetched := Changed(tree, again), again != tree; changed != c.changed || fetched != c.changed {
+			t.Errorf("after %s: changed = %v and fetched again = %v, want %v", c.name, changed, fetched, c.changed)
 		}
 	}
 }
