@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -31,6 +32,7 @@ type replicated struct {
 	opened  time.Time
 	numbers typed.Numbers
 	window  *proposal.Window
+	backlog backlog
 	feed    feed.Feed
 	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
 	// It is 0 until the node has heard from a leader.
@@ -134,7 +136,8 @@ type Outcome[R any] struct {
 }
 
 // DoAll executes many commands, much faster than a loop over Do. They are executed in the given order, each exactly
-// once, even if the leader changes. It returns an Outcome for each command, and the first of their errors.
+// once, even if the leader changes. It returns an Outcome for each command. Its error is the first one that
+// doesn't come from apply, or else the first that does. So a *CommandError means that all commands were executed.
 //
 // The commands are not atomic. Those of other callers may be executed between them, and readers may see the state in
 // between. A command that fails, because apply returns an error or because it cannot be stored, doesn't stop the others.
@@ -142,19 +145,19 @@ type Outcome[R any] struct {
 // If DoAll has to stop, for example because ctx ends, up to 2,048 commands may have ErrOutcomeUnknown, and the rest get an
 // error without it. Earlier commands stay executed. So judge each outcome on its own, as you would an error of Do, to
 // decide what to send again.
+//
+// While the leader runs release 0.5.0 or earlier of this package, a follower sends the commands one at a time.
 func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcome[R], error) {
 	outcomes := make([]Outcome[R], len(commands))
-	var first error
+	var failures firstErrors
 	r.inner.execute(ctx, &request{
 		count:   len(commands),
 		command: func(i int) any { return &commands[i] },
 		deliver: func(i int, result []byte, err error) {
 			o := &outcomes[i]
 			o.Err = r.inner.decodeResult(result, err, &o.Result)
-			if o.Err != nil && first == nil {
-				first = fmt.Errorf("commands[%d]: %w", i, o.Err)
-			}
+			failures.note(i, o.Err)
 		},
 	})
-	return outcomes, first
+	return outcomes, cmp.Or(failures.other, failures.ofApply)
 }

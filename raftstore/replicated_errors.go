@@ -63,6 +63,22 @@ func (r *replicated) decodeResult(data []byte, failure error, into any) error {
 	return nil
 }
 
+// firstErrors has the first error of each kind among the commands of a DoAll.
+type firstErrors struct{ ofApply, other error }
+
+func (f *firstErrors) note(i int, err error) {
+	if err == nil {
+		return
+	}
+	first := &f.other
+	if _, ok := errors.AsType[*CommandError](err); ok {
+		first = &f.ofApply
+	}
+	if *first == nil {
+		*first = fmt.Errorf("commands[%d]: %w", i, err)
+	}
+}
+
 // explain adds the reason why retrying stopped to err.
 func (r *replicated) explain(ctx context.Context, err error) error {
 	if failure := r.Err(); failure != nil {

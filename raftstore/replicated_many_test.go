@@ -146,8 +146,8 @@ func TestEachCommandOfDoAllFailsAlone(t *testing.T) {
 			{Number: 0}, {Number: -1}, {Text: "\xff"}, {Number: 1}, {Text: strings.Repeat("x", 2<<20)},
 			{Number: 2}, {Text: strings.Repeat("too long for the leader", 100)}, {Number: 3},
 		})
-		if !errors.Is(err, errNegative) || !strings.Contains(err.Error(), "commands[1]") {
-			t.Errorf("DoAll returned %v, want the error of commands[1]", err)
+		if !errors.Is(err, raftstore.ErrDataLoss) || !strings.Contains(err.Error(), "commands[2]") {
+			t.Errorf("DoAll returned %v, want the error of commands[2]", err)
 		}
 		for i, want := range []error{nil, errNegative, raftstore.ErrDataLoss, nil, raftstore.ErrTooLarge, nil, raftstore.ErrTooLarge, nil} {
 			if got := outcomes[i].Err; !errors.Is(got, want) || errors.Is(got, raftstore.ErrOutcomeUnknown) {
@@ -278,6 +278,65 @@ func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
 		if executed := len(readJournal(t, leader.Inside())); executed != 2 || unknown.Load() != 2 {
 			t.Errorf("%d commands were executed and %d had an unknown outcome, want only the two in flight", executed, unknown.Load())
 		}
+	})
+}
+
+func TestAFollowerDoesNotSendFarMoreThanItHasApplied(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const commands, window = 40_000, 16_384
+		var slowNode atomic.Value
+		var applied atomic.Int64
+		c := storetest.Replicate(t, (*journal).write, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			id := cfg.NodeID
+			cfg.Hooks.AfterApply, cfg.Hooks.Inspect = nil, nil
+			cfg.Hooks.BeforeApply = func(raftstore.Entry) {
+				if slowNode.Load() == id {
+					applied.Add(1)
+					time.Sleep(10 * time.Microsecond)
+				}
+			}
+		}})
+		sender := c.Others(c.Leader())[0]
+		c.Applied()
+		slowNode.Store(sender.ID)
+		_, err := sender.Inside().DoAll(t.Context(), numberedLines(commands))
+		wantError(t, "DoAll", err, nil)
+		if behind := commands - applied.Load(); behind > window {
+			t.Errorf("the sender has yet to apply %d of its commands, want at most %d", behind, window)
+		}
+		wantPrefix(t, sender.Inside(), commands)
+	})
+}
+
+func TestAFollowerThatAppliesNothingStillSends(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const commands = 40_000
+		c := journalCluster(t, 3)
+		leader := c.Leader()
+		sender := c.Others(leader)[0]
+		c.Applied()
+		sender.Disk.Hang()
+		defer sender.Disk.Heal()
+		_, err := sender.Inside().DoAll(t.Context(), numberedLines(commands))
+		wantError(t, "DoAll", err, nil)
+		wantPrefix(t, leader.Inside(), commands)
+	})
+}
+
+func TestARefusalDoesNotHideThatDoAllHasStopped(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		lines := numberedLines(10_000)
+		lines[0].Number = -1
+		node := pacedJournal(t).Leader().Inside()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() {
+			_ = node.Wait(ctx, func(j *journal) bool { return len(j.Numbers) > raftstore.FirstChunk })
+			cancel()
+		}()
+		outcomes, err := node.DoAll(ctx, lines)
+		wantError(t, "the first command", outcomes[0].Err, errNegative)
+		wantError(t, "DoAll", err, context.Canceled)
 	})
 }
 

@@ -106,7 +106,7 @@ func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 	if err != nil {
 		return r.explain(ctx, errNotAccepted)
 	}
-	defer r.window.Leave(room)
+	defer r.leaveWindow(room)
 	for len(c.entries) > 0 && err == nil {
 		err = r.send(ctx, &c, p)
 	}
