@@ -125,6 +125,9 @@ func (a *applier) Apply(l *raft.Log) any {
 	return result
 }
 
+// progress grows with every command and every entry.
+func (a *applier) progress() uint64 { return a.tally.commands.Load() + a.applied.get() }
+
 // advance records the entry that the state has reached.
 func (a *applier) advance(term, index uint64) {
 	if a.typed != nil {

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
@@ -10,7 +11,7 @@ import (
 // processor from the one goroutine that applies the log, and the node would fall ever further behind. So commands keep
 // their room in the window until this node has applied them.
 
-// backlogPatience is the longest wait for that. A node that cannot apply anything must still be able to forward commands.
+// backlogPatience ends the wait for a node that applies nothing for this long. It must still be able to forward commands.
 const backlogPatience = 500 * time.Millisecond
 
 // backlog has the room of the commands that have ended, but that this node has yet to apply.
@@ -47,9 +48,20 @@ func (r *replicated) leaveWindow(room int64) {
 
 func (r *replicated) drainBacklog() {
 	for room := r.backlog.take(); room > 0; room = r.backlog.take() {
-		ctx, cancel := context.WithTimeout(context.Background(), backlogPatience)
-		_ = r.applier.applied.wait(ctx, r.latest.get(), r.node.Closing) // the room is freed in any case
-		cancel()
+		r.awaitApplied(r.latest.get())
 		r.window.Leave(room)
+	}
+}
+
+// awaitApplied returns when this node has reached a log index, has stopped making progress, or is closing.
+func (r *replicated) awaitApplied(index uint64) {
+	for {
+		before := r.applier.progress()
+		ctx, cancel := context.WithTimeout(context.Background(), backlogPatience)
+		err := r.applier.applied.wait(ctx, index, r.node.Closing)
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) || r.applier.progress() == before {
+			return
+		}
 	}
 }

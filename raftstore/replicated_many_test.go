@@ -292,7 +292,7 @@ func TestAFollowerDoesNotSendFarMoreThanItHasApplied(t *testing.T) {
 			cfg.Hooks.BeforeApply = func(raftstore.Entry) {
 				if slowNode.Load() == id {
 					applied.Add(1)
-					time.Sleep(10 * time.Microsecond)
+					time.Sleep(time.Millisecond)
 				}
 			}
 		}})

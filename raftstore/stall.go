@@ -68,7 +68,7 @@ func (s *Store) watchApply() {
 	for ctx := s.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
 		reading := a.typed != nil && a.typed.Reading()
 		blocked := a.applying.Load() || reading && a.applied.get() < s.node.Raft.CommitIndex()
-		if progress := a.tally.commands.Load() + a.applied.get(); !blocked || progress != last {
+		if progress := a.progress(); !blocked || progress != last {
 			last, ticks, since = progress, 0, time.Now()
 			if a.stall.Swap(nil) != nil {
 				s.log.Info("raftstore: commands are applied again")
