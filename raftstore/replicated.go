@@ -137,7 +137,7 @@ type Outcome[R any] struct {
 
 // DoAll executes many commands, much faster than a loop over Do. They are executed in the given order, each exactly
 // once, even if the leader changes. It returns an Outcome for each command. Its error is the first one that
-// doesn't come from apply, or else the first that does. So a *CommandError means that all commands were executed.
+// doesn't come from apply, or else the first that does. So if it wraps a *CommandError, all commands were executed.
 //
 // The commands are not atomic. Those of other callers may be executed between them, and readers may see the state in
 // between. A command that fails, because apply returns an error or because it cannot be stored, doesn't stop the others.

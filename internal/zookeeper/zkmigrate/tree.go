@@ -170,8 +170,7 @@ type reader struct {
 	done     int
 }
 
-// fetch reads nodes. It skips nodes that were deleted meanwhile, which Changed
-// detects.
+// fetch reads nodes. It skips nodes that were deleted meanwhile.
 func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	var g errgroup.Group
 	g.SetLimit(reads)

@@ -40,7 +40,7 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	case reflect.Interface:
 		return false
 	case reflect.Map:
-		return isUsualKey(t.Key()) && o.accepts(t.Key()) && o.accepts(t.Elem())
+		return o.acceptsKey(t.Key()) && o.accepts(t.Elem())
 	case reflect.Slice: // bytes would get another capacity, which apply can observe through append
 		return t.Elem().Kind() != reflect.Uint8 && o.accepts(t.Elem())
 	case reflect.Pointer:
@@ -53,14 +53,11 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	return true
 }
 
-// isUsualKey reports whether a map's keys are strings or integers without methods, or values that are decoded from text
-// alone. encoding/json writes some other keys, such as pointers, but cannot read them.
-func isUsualKey(t reflect.Type) bool {
-	if hasMethods(t) {
-		return implements[encoding.TextUnmarshaler](t) && !implements[json.Unmarshaler](t)
+func (o *ordinariness) acceptsKey(t reflect.Type) bool {
+	if hasMethods(t) && (!implements[encoding.TextUnmarshaler](t) || implements[json.Unmarshaler](t)) {
+		return false // for a key, encoding/json chooses among the methods in its own way
 	}
-	zero := reflect.Zero(t)
-	return t.Kind() == reflect.String && t != numberType || zero.CanInt() || zero.CanUint()
+	return isReadableKey(t) && t != numberType && o.accepts(t)
 }
 
 func (o *ordinariness) acceptsFields(t reflect.Type) bool {

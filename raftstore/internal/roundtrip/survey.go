@@ -192,7 +192,7 @@ func isTransparent(t reflect.Type) bool {
 	case reflect.Interface:
 		return false
 	case reflect.Map:
-		return isUsualKey(t.Key())
+		return isReadableKey(t.Key())
 	case reflect.Pointer: // a target that is written as null would come back as a nil pointer
 		return t.Name() == "" && (t.Elem() == timeType || !isReference(t.Elem().Kind()) && !hasMethods(t.Elem()))
 	case reflect.Struct:

@@ -147,6 +147,16 @@ func TestKeysThatCannotBeReadAreRefused(t *testing.T) {
 	}
 }
 
+func TestALargeMapIsSurveyedKeyByKey(t *testing.T) {
+	days := map[time.Time]int{}
+	for i := range 2 * largeValue {
+		days[time.Date(2026, 1, i, 0, 0, 0, 0, time.UTC)] = i
+	}
+	if _, ok := surveyState(reflect.ValueOf(&days)); !ok {
+		t.Error("the survey has given up")
+	}
+}
+
 func TestALargePartIsNotComparedTwice(t *testing.T) {
 	type quoted struct {
 		N    int `json:",string"`

@@ -81,6 +81,12 @@ func decodesItself(t reflect.Type) bool {
 	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
 }
 
+// isReadableKey reports whether encoding/json can read a map with such keys. It writes some others, such as pointers.
+func isReadableKey(t reflect.Type) bool {
+	zero := reflect.Zero(t)
+	return t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() || implements[encoding.TextUnmarshaler](t)
+}
+
 // hasIsZero reports whether omitzero asks a method of the type.
 func hasIsZero(t reflect.Type) bool {
 	type zeroer interface{ IsZero() bool }
