@@ -19,9 +19,6 @@ import (
 
 var records = flag.Int("records", 5000, "the largest number of records in TestRealLibrarySnapshots")
 
-// orderBatch is the number of records that one command adds.
-const orderBatch = 1000
-
 // TestRealLibrarySnapshots measures snapshots and starts of a service with few or many records, and of the same
 // service on the last release.
 func TestRealLibrarySnapshots(t *testing.T) {
