@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"reflect"
+	"runtime"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -39,8 +40,23 @@ func surveyState(state reflect.Value) (empty map[string]Empty, ok bool) {
 
 func (s *survey) refer(v reflect.Value) {
 	if found := spanOf(v); found.end > found.start {
+		s.grow(1)
 		s.spans = append(s.spans, found)
 	}
+}
+
+// grow makes room for n more spans. Unlike append, it copies many in pieces; see pieceSize.
+func (s *survey) grow(n int) {
+	const perPiece = pieceSize / 16
+	if len(s.spans) < perPiece || len(s.spans)+n <= cap(s.spans) {
+		return
+	}
+	grown := make([]span, 0, 2*len(s.spans)+n)
+	for piece := range slices.Chunk(s.spans, perPiece) {
+		grown = append(grown, piece...)
+		runtime.Gosched()
+	}
+	s.spans = grown
 }
 
 // value takes an addressable value. byValue means that encoding/json cannot take its address.
@@ -156,6 +172,7 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	if i := slices.Index(found.spans, own); i >= 0 { // it lies within the span of its parent
 		found.spans = slices.Delete(found.spans, i, i+1)
 	}
+	s.grow(len(found.spans))
 	s.spans = appendMerged(s.spans, found.spans) // the copy has the same overlaps among them
 	maps.Copy(s.empty, found.empty)
 	return true

@@ -147,6 +147,20 @@ func TestKeysThatCannotBeReadAreRefused(t *testing.T) {
 	}
 }
 
+func TestASurveyFindsOneSharedValueAmongMany(t *testing.T) {
+	numbers := make([]*int, pieceSize/4)
+	for i := range numbers {
+		numbers[i] = new(i)
+	}
+	if _, ok := surveyState(reflect.ValueOf(&numbers)); !ok {
+		t.Error("the survey has given up, although nothing is shared")
+	}
+	numbers[len(numbers)-1] = numbers[0]
+	if _, ok := surveyState(reflect.ValueOf(&numbers)); ok {
+		t.Error("the survey misses the shared value")
+	}
+}
+
 func TestALargeMapIsSurveyedKeyByKey(t *testing.T) {
 	days := map[time.Time]int{}
 	for i := range 2 * largeValue {

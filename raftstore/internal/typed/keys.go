@@ -1,7 +1,7 @@
 package typed
 
 import (
-	"encoding/json"
+	"reflect"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -21,10 +21,12 @@ type Key struct {
 	MaxKeys     int    `json:"max"`
 }
 
+var keyCodec = roundtrip.NewCodec(reflect.TypeFor[Key](), 0)
+
 // EncodeEntry returns the entry for a command with this key.
 func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
 	k.Command = xxhash.Sum64(command)
-	key, _ := json.Marshal(k) // can't fail: a string and numbers
+	key, _ := keyCodec.EncodeMessage(&k) // can't fail: valid strings and numbers
 	b := make([]byte, 0, len(envelopePrefix)+len(key)+entryOverhead+len(command)+16)
 	b = append(append(b, envelopePrefix+`"key":`...), key...)
 	b = appendEntry(append(b, `,"entry":`...), h, notes, command)

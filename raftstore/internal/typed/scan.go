@@ -16,7 +16,7 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	s := scanner{rest: data}
 	c.stamp = s.closing()
 	if s.skip(envelopePrefix) {
-		c.key = s.key()
+		c.key = s.key(m.Commands.Shape())
 		s.expect(`,"entry":`)
 		s.closing()
 	}
@@ -99,11 +99,13 @@ func (s *scanner) number(member string) uint64 {
 
 func isDigit(b byte) bool { return '0' <= b && b <= '9' }
 
-func (s *scanner) key() *Key {
+// key reads a key for a command of this shape.
+func (s *scanner) key(shape string) *Key {
 	text := s.text(`"key":{"text":`)
 	command := s.number(`,"command":`)
-	shape := s.text(`,"shape":`)
-	retention := s.number(`,"retention":`)
+	s.expect(`,"shape":"`)
+	s.expect(shape)
+	retention := s.number(`","retention":`)
 	maxKeys := s.number(`,"max":`)
 	s.expect("}")
 	if retention > math.MaxInt64 || maxKeys > math.MaxInt {

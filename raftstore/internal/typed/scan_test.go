@@ -31,7 +31,7 @@ func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string
 	}
 	head := EntryHead{Writer: "W", Number: math.MaxUint64, Answered: 7}
 	notes := m.Commands.Notes(command)
-	k := Key{Text: key, Shape: "abc", RetentionMs: 5, MaxKeys: 6}
+	k := Key{Text: key, Shape: m.Commands.Shape(), RetentionMs: 5, MaxKeys: 6}
 	for _, entry := range [][]byte{EncodeEntry(head, notes, data), k.EncodeEntry(head, notes, data)} {
 		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"timers":true,"init":true,"time":1766711509123`} {
 			all = append(all, string(entry[:len(entry)-1])+stamp+"}")
