@@ -36,11 +36,11 @@ func repeatedIn(spec []byte, text string) []byte {
 	if len(text) < sparkconf.RepeatedLength {
 		return nil
 	}
-	var pieces sparkconf.Pieces
-	pieces.Add(text)
+	pieces := sparkconf.PiecesOf(text)
+	defer pieces.Release(text)
 	return specwire.Mentioning(spec, func(part []byte) bool {
 		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0 // Java options are also unquoted
-		return quoted || sparkconf.MayRepeat(&pieces, part)
+		return quoted || sparkconf.MayRepeat(pieces, part)
 	})
 }
 

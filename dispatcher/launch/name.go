@@ -30,9 +30,9 @@ func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string
 // repeatedIn returns the parts of the description from which a text may repeat a secret. Every submission and
 // launch needs the name, and searching all parts for secrets would double their cost.
 func (d *Description) repeatedIn(shown string) *Description {
-	var pieces sparkconf.Pieces
-	pieces.Add(shown)
-	related := func(text string) bool { return sparkconf.MayRepeat(&pieces, text) }
+	pieces := sparkconf.PiecesOf(shown)
+	defer pieces.Release(shown)
+	related := func(text string) bool { return sparkconf.MayRepeat(pieces, text) }
 	out := &Description{Command: d.Command}
 	if slices.ContainsFunc(d.Args, related) {
 		out.Args = d.Args // one argument can make the next a secret

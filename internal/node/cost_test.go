@@ -58,8 +58,8 @@ func TestASubmissionStaysWithinItsAllocationBudget(t *testing.T) {
 		name, master string
 		most         uint64 // 15 % more than with the race detector, which adds a few
 	}{
-		{"job", "local[1]", 175},
-		{"nightly-report", "spark+mesos://", 280},
+		{"job", "local[1]", 168},
+		{"nightly-report", "spark+mesos://", 274},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			submit, fewest := submitter(t, c.name, c.master), uint64(math.MaxUint64)

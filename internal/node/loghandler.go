@@ -1,16 +1,142 @@
 package node
 
 import (
+	"context"
 	"io"
 	"log/slog"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// NewLogHandler returns the handler for a node's log, which redacts secrets. A line has been written to w when
-// the call that logs it returns, so audit lines survive if the process is killed.
+// NewLogHandler returns the handler for a node's log. Its output is that of slog's text or JSON handler with
+// WithoutSecrets. A line has been written to w when the call that logs it returns.
 func NewLogHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
+	out := newGroupWriter(w)
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: WithoutSecrets}
 	if json {
-		return slog.NewJSONHandler(w, opts)
+		return &logHandler{Handler: slog.NewJSONHandler(out, opts), out: out, json: true}
 	}
-	return slog.NewTextHandler(w, opts)
+	return &logHandler{Handler: slog.NewTextHandler(out, opts), out: out}
+}
+
+// logHandler formats simple records itself, because every change request logs one. A record is simple if it has
+// only integers and texts that need no escaping. All others go to slog's handler.
+type logHandler struct {
+	slog.Handler
+	out   *groupWriter
+	json  bool
+	attrs []byte // from WithAttrs, formatted
+}
+
+func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	next := &logHandler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs)}
+	for _, a := range attrs {
+		if next.attrs = h.appendAttr(next.attrs, a); next.attrs == nil {
+			return next.Handler
+		}
+	}
+	return next
+}
+
+func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
+	if line := h.appendRecord(make([]byte, 0, 512), &r); line != nil {
+		_, err := h.out.Write(line)
+		return err
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// appendRecord returns nil unless the record is simple.
+func (h *logHandler) appendRecord(b []byte, r *slog.Record) []byte {
+	if r.Time.IsZero() {
+		return nil
+	}
+	end := "\n"
+	if h.json {
+		b, end = append(r.Time.AppendFormat(append(b, `{"time":"`...), time.RFC3339Nano), '"'), "}\n"
+	} else {
+		b = appendMilliseconds(append(b, "time="...), r.Time)
+	}
+	b = h.appendText(h.appendKey(b, slog.LevelKey), r.Level.String())
+	if b = h.appendAttr(b, slog.String(slog.MessageKey, r.Message)); b == nil {
+		return nil
+	}
+	b = append(b, h.attrs...)
+	for a := range r.Attrs {
+		if b = h.appendAttr(b, a); b == nil {
+			return nil
+		}
+	}
+	return append(b, end...)
+}
+
+// appendMilliseconds appends a time in RFC 3339 with three decimals. Package time has a fast path only for
+// RFC3339Nano, which drops trailing zeros, so this adds a fourth decimal and removes it again.
+func appendMilliseconds(b []byte, t time.Time) []byte {
+	fourth := len(b) + len("2006-01-02T15:04:05.000")
+	b = t.Truncate(time.Millisecond).Add(time.Millisecond/10).AppendFormat(b, time.RFC3339Nano)
+	return append(b[:fourth], b[fourth+1:]...)
+}
+
+// appendAttr returns nil unless the attribute is simple.
+func (h *logHandler) appendAttr(b []byte, a slog.Attr) []byte {
+	if a.Key == "" || classOf(a.Key) != bare {
+		return nil
+	}
+	switch a.Value.Kind() {
+	case slog.KindInt64:
+		return strconv.AppendInt(h.appendKey(b, a.Key), a.Value.Int64(), 10)
+	case slog.KindString:
+		return h.appendText(h.appendKey(b, a.Key), sparkconf.Redact(sparkconf.DefaultRedaction, a.Value.String()))
+	default:
+		return nil
+	}
+}
+
+func (h *logHandler) appendKey(b []byte, key string) []byte {
+	if h.json {
+		return append(append(append(b, `,"`...), key...), `":`...)
+	}
+	return append(append(append(b, ' '), key...), '=')
+}
+
+// appendText returns nil if the text may need escaping.
+func (h *logHandler) appendText(b []byte, text string) []byte {
+	switch class := classOf(text); {
+	case class&escaped != 0:
+		return nil
+	case h.json || class == quoted || text == "":
+		return append(append(append(b, '"'), text...), '"')
+	}
+	return append(b, text...)
+}
+
+// The ways in which the text format writes a text.
+const (
+	bare = iota
+	quoted
+	escaped
+)
+
+var byteClasses = func() (classes [256]uint8) {
+	for c := range classes {
+		switch {
+		case c < ' ' || c > '~' || c == '"' || c == '\\':
+			classes[c] = escaped
+		case c == ' ' || c == '=':
+			classes[c] = quoted
+		}
+	}
+	return classes
+}()
+
+// classOf returns the union of the classes of a text's bytes.
+func classOf(text string) (class uint8) {
+	for i := range len(text) {
+		class |= byteClasses[text[i]]
+	}
+	return class
 }

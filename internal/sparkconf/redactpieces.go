@@ -1,5 +1,7 @@
 package sparkconf
 
+import "sync"
+
 // Pieces is a Bloom filter of a text's substrings of length RepeatedLength.
 type Pieces [1 << 10]uint64
 
@@ -10,14 +12,29 @@ func nextPiece(piece *uint64, c byte) (word, bit uint64) {
 	return hash / 64, 1 << (hash % 64)
 }
 
-// Add adds the substrings of a text.
-func (p *Pieces) Add(text string) {
+// idlePieces has empty filters. Clearing a new one would cost more than using it.
+var idlePieces = sync.Pool{New: func() any { return new(Pieces) }}
+
+// PiecesOf returns the filter for a text. The caller must pass that text to Release.
+func PiecesOf(text string) *Pieces {
+	p := idlePieces.Get().(*Pieces)
 	var piece uint64
 	for i := range len(text) {
 		if word, bit := nextPiece(&piece, text[i]); i >= RepeatedLength-1 {
 			p[word] |= bit
 		}
 	}
+	return p
+}
+
+// Release ends the use of the filter for a text.
+func (p *Pieces) Release(text string) {
+	var piece uint64
+	for i := range len(text) {
+		word, _ := nextPiece(&piece, text[i])
+		p[word] = 0
+	}
+	idlePieces.Put(p)
 }
 
 // MayRepeat reports whether the text that the pieces are from may repeat a secret in source.
