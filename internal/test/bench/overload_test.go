@@ -17,7 +17,7 @@ import (
 func TestRealLibraryOverload(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-overload")
-	rows := [][]any{{"call", "callers", "killed", "per second", "elections", "it has caught up after the load, s",
+	rows := [][]any{{"call", "callers", "killed", "per second", "elections", "wait for the killed node after the load, s",
 		"peak memory, MiB: the sender", "the killed node"}}
 	for _, c := range []struct {
 		sender  string
