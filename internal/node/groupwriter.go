@@ -48,7 +48,8 @@ func (w *groupWriter) Write(line []byte) (int, error) {
 		g = &writeGroup{lines: append(w.spare, line...)}
 		g.written.Add(1)
 		before, burst := w.newest, time.Since(w.wrote) < burstGap
-		w.open, w.newest, w.spare = g, g, nil
+		w.open, w.newest = g, g
+		w.spare = nil
 		w.mu.Unlock()
 		if burst {
 			runtime.Gosched() // let the goroutines that are ready add their lines

@@ -31,7 +31,8 @@ func TestLogLinesAreThoseOfSlog(t *testing.T) {
 		case 1:
 			return strings.Repeat("x", random.IntN(700))
 		}
-		texts := []string{"", "n1", "POST /v1/a/{id}", "a=b", "<a&b>", "password=hunter2", "http://a:b@c/d", "[::1]:5", "né", "time", "msg", "level"}
+		texts := []string{"", "n1", "POST /v1/a/{id}", "a=b", "<a&b>", "password=hunter2", "http://a:b@c/d", "[::1]:5", "né",
+			"time", "msg", "level"}
 		return texts[random.IntN(len(texts))]
 	}
 	attrs := func() (all []slog.Attr) {

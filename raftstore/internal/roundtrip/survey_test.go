@@ -176,7 +176,8 @@ func TestALargePartIsNotComparedTwice(t *testing.T) {
 		N    int `json:",string"`
 		Jobs []job
 	}
-	for _, state := range []any{&quoted{Jobs: make([]job, 2*largeValue)}, &with[heap]{heap{[]*job{{Name: strings.Repeat("a", largestPart)}}}}} {
+	long := heap{[]*job{{Name: strings.Repeat("a", largestPart)}}}
+	for _, state := range []any{&quoted{Jobs: make([]job, 2*largeValue)}, &with[heap]{long}} {
 		if _, ok := surveyState(reflect.ValueOf(state)); ok {
 			t.Errorf("the survey has compared all of a %T", state)
 		}

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -61,7 +62,7 @@ func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
 	in := bufio.NewReaderSize(from, 64<<10)
 	opening := m.opening()
 	start, err := in.Peek(len(opening))
-	if err != nil && err != io.EOF {
+	if err != nil && !errors.Is(err, io.EOF) {
 		return s, nil, err
 	}
 	if string(start) != opening || !m.states.Streams() {
