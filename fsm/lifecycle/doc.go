@@ -9,8 +9,9 @@
 //
 // # Guards and callbacks
 //
-// [Bind] and [MustBind] combine a Table with [Hooks]: guards that can refuse an event, and
-// callbacks for leaving and entering states. [Machine.Fire] has looplab/fsm run them on a record.
+// [Bind] and [MustBind] combine a Table with [Hooks]: guards that can refuse an event, actions
+// for events, and callbacks for leaving and entering states. [Machine.Fire] has looplab/fsm run them on
+// a record, and [Machine.Accepted] lists the events that a record accepts now.
 //
 // # Changing a lifecycle
 //

@@ -34,6 +34,10 @@ type Hooks[S, E comparable, R, A any] struct {
 	// Enter callbacks run once the record has its new state. They may fire events on any
 	// record, including this one.
 	Enter map[S]func(*R, A)
+
+	// Actions run for an event, between Leave and Enter, and also if it leads back to the same
+	// state. The record has its new state. They may fire events on other records, but not on this one.
+	Actions map[E]func(*R, A)
 }
 
 // Machine is a [Table] with [Hooks]; see [Bind]. Like a Table, it has no current state and
@@ -56,6 +60,7 @@ func Bind[S, E comparable, R, A any](table *Table[S, E], hooks Hooks[S, E, R, A]
 		unknownKeys("Guards", "event", hooks.Guards, table.events),
 		unknownKeys("Leave", "state", hooks.Leave, table.states),
 		unknownKeys("Enter", "state", hooks.Enter, table.states),
+		unknownKeys("Actions", "event", hooks.Actions, table.events),
 	)
 	if hooks.State == nil {
 		mistakes = append(mistakes, "Hooks.State is required")
@@ -64,6 +69,7 @@ func Bind[S, E comparable, R, A any](table *Table[S, E], hooks Hooks[S, E, R, A]
 		return nil, fmt.Errorf("fsm: lifecycle %q: %s", table.name, strings.Join(mistakes, "\n"))
 	}
 	hooks.Guards, hooks.Leave, hooks.Enter = maps.Clone(hooks.Guards), maps.Clone(hooks.Leave), maps.Clone(hooks.Enter)
+	hooks.Actions = maps.Clone(hooks.Actions)
 	return &Machine[S, E, R, A]{table: table, hooks: hooks}, nil
 }
 
@@ -89,8 +95,8 @@ func unknownKeys[K comparable, F any](field, kind string, hooks map[K]F, known [
 }
 
 // Fire applies event to record. It runs the event's guard, then the Leave callback of the old
-// state, stores the new state, and runs its Enter callback. If the event leads back to the
-// same state, only the guard runs.
+// state, stores the new state, and runs the event's action and the new state's Enter callback.
+// If the event leads back to the same state, only the guard and the action run.
 //
 // The error is an *IllegalTransition or the guard's own. In both cases, no callback has run
 // and the record is unchanged.
@@ -106,6 +112,15 @@ func (m *Machine[S, E, R, A]) Fire(record *R, event E, arg A) error {
 	err = r.run(a, record, arg)
 	m.idle.Put(r) // not deferred: a hook that panics leaves the FSM in the middle of a transition
 	return err
+}
+
+// Accepted returns the events that Fire would accept for record now, in the order of [Table.Events].
+// It runs their guards with arg, and changes nothing. To ignore the guards, use [Table.EventsFrom].
+func (m *Machine[S, E, R, A]) Accepted(record *R, arg A) []E {
+	return slices.DeleteFunc(m.table.EventsFrom(*m.hooks.State(record)), func(event E) bool {
+		guard := m.hooks.Guards[event]
+		return guard != nil && guard(*record, arg) != nil
+	})
 }
 
 // runner is a looplab.FSM with the transition that it is running.
@@ -125,6 +140,11 @@ func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 	for i, a := range t.arrows {
 		events[i] = looplab.EventDesc{Name: strconv.Itoa(a.on), Src: []string{strconv.Itoa(a.from)}, Dst: strconv.Itoa(a.to)}
 	}
+	act := func() {
+		if action := m.hooks.Actions[t.events[r.arrow.on]]; action != nil {
+			action(r.record, r.arg)
+		}
+	}
 	r.fsm = looplab.NewFSM("0", events, looplab.Callbacks{
 		"before_event": func(_ context.Context, e *looplab.Event) {
 			if guard := m.hooks.Guards[t.events[r.arrow.on]]; guard != nil {
@@ -141,8 +161,14 @@ func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 		"enter_state": func(context.Context, *looplab.Event) {
 			state := t.states[r.arrow.to]
 			*m.hooks.State(r.record) = state
+			act()
 			if enter := m.hooks.Enter[state]; enter != nil {
 				enter(r.record, r.arg)
+			}
+		},
+		"after_event": func(context.Context, *looplab.Event) {
+			if r.arrow.from == r.arrow.to { // looplab/fsm has not called enter_state
+				act()
 			}
 		},
 	})

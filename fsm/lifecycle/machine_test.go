@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -198,6 +199,39 @@ func TestHooksAndRefusalsAreTheSameAfterTheLeaderCrashes(t *testing.T) {
 		var got room
 		if err := n.Inside().Read(c.Ctx(), func(r *room) { got = *r }); err != nil || got != want {
 			t.Errorf("node %d has %+v (%v), want %+v", i, got, err, want)
+		}
+	}
+}
+
+func TestAnActionRunsBetweenTheCallbacksAndForTheSameState(t *testing.T) {
+	hooks := tracing(doorTable)
+	act := func(r *room, _ error) { r.Trace += fmt.Sprintf("!(%s)", r.Door) }
+	hooks.Actions = map[action]func(*room, error){"open": act, "close": act}
+	m := lifecycle.MustBind(doorTable, hooks)
+	wantFire(t, m, "closed", "open", room{"open", "-closed(closed)!(open)+open(open)"})
+	wantFire(t, m, "closed", "close", room{"closed", "!(closed)"})
+
+	r := room{Door: "closed"}
+	if err := m.Fire(&r, "close", errLocked); !errors.Is(err, errLocked) || r.Trace != "" {
+		t.Errorf("a refused event gives %+v (%v), want no action", r, err)
+	}
+	hooks.Actions["paint"] = act
+	if _, err := lifecycle.Bind(doorTable, hooks); err == nil || !strings.Contains(err.Error(), `Hooks.Actions has the event "paint"`) {
+		t.Errorf("an action for an unknown event gives the error %v, want one that names it", err)
+	}
+}
+
+func TestAcceptedListsExactlyWhatFireAccepts(t *testing.T) {
+	hooks := tracing(doorTable)
+	delete(hooks.Guards, "close")
+	m := lifecycle.MustBind(doorTable, hooks)
+	for _, state := range append(doorTable.States(), "unknown") {
+		for _, arg := range []error{nil, errLocked} {
+			want := slices.DeleteFunc(doorTable.Events(), func(e action) bool { return m.Fire(&room{Door: state}, e, arg) != nil })
+			r := room{Door: state}
+			if got := m.Accepted(&r, arg); !slices.Equal(got, want) || r != (room{Door: state}) {
+				t.Errorf("in %q with %v: got %q and the record %+v, want %q and no change", state, arg, got, r, want)
+			}
 		}
 	}
 }

@@ -72,6 +72,14 @@ func (t *Table[S, E]) States() []S { return slices.Clone(t.states) }
 // Events returns all events in the order of the transitions, each once.
 func (t *Table[S, E]) Events() []E { return slices.Clone(t.events) }
 
+// EventsFrom returns the events that have a transition from state, in the order of Events.
+func (t *Table[S, E]) EventsFrom(state S) []E {
+	return slices.DeleteFunc(t.Events(), func(event E) bool {
+		_, ok := t.lookup(state, event)
+		return !ok
+	})
+}
+
 // Next returns the state after event. If the table has no such transition, it
 // returns state unchanged and an *IllegalTransition.
 func (t *Table[S, E]) Next(state S, event E) (S, error) {
@@ -83,13 +91,18 @@ func (t *Table[S, E]) Next(state S, event E) (S, error) {
 }
 
 func (t *Table[S, E]) find(state S, event E) (arrow, error) {
-	key := step[S, E]{state, event}
-	if !t.mayHoldInterface || equalsItself(key) {
-		if a, ok := t.next[key]; ok {
-			return a, nil
-		}
+	if a, ok := t.lookup(state, event); ok {
+		return a, nil
 	}
 	return arrow{}, &IllegalTransition{Lifecycle: t.name, State: fmt.Sprint(state), Event: fmt.Sprint(event)}
+}
+
+func (t *Table[S, E]) lookup(state S, event E) (a arrow, ok bool) {
+	key := step[S, E]{state, event}
+	if !t.mayHoldInterface || equalsItself(key) {
+		a, ok = t.next[key]
+	}
+	return a, ok
 }
 
 // equalsItself is false for NaN, and for an interface that holds a slice, a map
