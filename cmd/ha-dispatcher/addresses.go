@@ -1,13 +1,12 @@
 package main
 
 import (
-	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/address"
 )
 
 // bareHost returns --host without the brackets of an IPv6 address.
@@ -28,7 +27,7 @@ func bareHost(text string) (string, error) {
 // publicHost returns the host name to advertise: the given one, or else the host that the node listens on, or
 // the machine's own name if that is a wildcard address.
 func publicHost(given, host string) (string, error) {
-	if given == "" && !isUnspecified(host) {
+	if given == "" && !address.IsUnspecified(host) {
 		return host, nil
 	}
 	if given == "" {
@@ -46,11 +45,6 @@ func publicHost(given, host string) (string, error) {
 		return "", usageError("public host %s: must be a name or an address without a port", given)
 	}
 	return given, nil
-}
-
-func isUnspecified(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsUnspecified()
 }
 
 func parseNetworks(flag string, texts []string) ([]netip.Prefix, error) {
@@ -76,12 +70,6 @@ func checkPort(flag string, port int) error {
 // a cluster.
 const joinLater = "none"
 
-func hasPort(address string) bool {
-	_, port, err := net.SplitHostPort(address)
-	_, portErr := strconv.ParseUint(port, 10, 16)
-	return err == nil && portErr == nil
-}
-
 func parsePeers(text string) ([]node.Peer, error) {
 	var out []node.Peer
 	if text == joinLater {
@@ -89,7 +77,7 @@ func parsePeers(text string) ([]node.Peer, error) {
 	}
 	for _, item := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		parts := strings.Split(strings.TrimSpace(item), "=")
-		if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || !hasPort(parts[1]) {
+		if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || !address.HasPort(parts[1]) {
 			return nil, usageError("--peers %q: must be id=host:port[=restaddr]", item)
 		}
 		p := node.Peer{ID: parts[0], Raft: parts[1]}

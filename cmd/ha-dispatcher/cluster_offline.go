@@ -1,23 +1,20 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-const keyFileFlag = "encryption-key-file"
+const keyFileFlag = nodeadmin.KeyFileFlag
 
 // registerKeyFile adds the key file flag, for commands that read a node's data.
 func registerKeyFile(c *cobra.Command, file *string) {
@@ -26,19 +23,11 @@ func registerKeyFile(c *cobra.Command, file *string) {
 	neverAValue(c.Flags(), "--"+keyFileFlag)
 }
 
-// withKeyAdvice adds a hint to an error about a missing key.
-func withKeyAdvice(err error) error {
-	if !errors.As(err, new(*raftstore.KeyError)) {
-		return err
-	}
-	return fmt.Errorf("%w\nNothing has changed. Use --%s with a file that has this key", err, keyFileFlag)
-}
-
 // inspectOffline prints the data of a stopped node.
 func inspectOffline(dataDir, keyFile string, asJSON bool) error {
 	info, err := raftstore.Inspect(dataDir, keyFile)
 	if err != nil {
-		return withKeyAdvice(err)
+		return nodeadmin.WithKeyAdvice(err)
 	}
 	if asJSON {
 		return printJSON(os.Stdout, info)
@@ -70,22 +59,10 @@ func exportOffline(dataDir, keyFile, file string) error {
 	if err := refuseNewerData(dataDir, keyFile); err != nil {
 		return err
 	}
-	return withKeyAdvice(writeBackup(file, func(f *os.File) error {
+	err := nodeadmin.WriteBackup(file, func(f *os.File) error {
 		return raftstore.ExportSnapshot(dataDir, keyFile, node.MachineName, node.EmptyMachine(), f)
-	}))
-}
-
-// keepOwner changes the owner of the files that root wrote in a data directory to the directory's owner, which
-// is the node's user.
-func keepOwner(dir string) error {
-	st, err := os.Stat(dir)
-	if err != nil || os.Geteuid() != 0 {
-		return err
-	}
-	owner := st.Sys().(*syscall.Stat_t)
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
 	})
+	return withExitCode(nodeadmin.WithKeyAdvice(err))
 }
 
 func newRepair() *cobra.Command {
@@ -103,7 +80,7 @@ that the other nodes have a leader, because they must have everything that this 
 			if err := raftstore.Repair(dataDir, id); err != nil {
 				return err
 			}
-			if err := keepOwner(dataDir); err != nil {
+			if err := nodeadmin.KeepOwner(dataDir); err != nil {
 				return err
 			}
 			fmt.Printf("%s is empty: start node %s, and it will copy its data from the others\n", dataDir, id)
@@ -143,9 +120,9 @@ were never acknowledged may take effect.`,
 				return err
 			}
 			if err := raftstore.RecoverPeers(dataDir, keyFile, node.EmptyMachine(), members); err != nil {
-				return withKeyAdvice(err)
+				return nodeadmin.WithKeyAdvice(err)
 			}
-			if err := keepOwner(dataDir); err != nil {
+			if err := nodeadmin.KeepOwner(dataDir); err != nil {
 				return err
 			}
 			fmt.Printf("%s: the members are now %s\n", dataDir, strings.ReplaceAll(peers, ",", ", "))

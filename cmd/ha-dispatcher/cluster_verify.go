@@ -1,19 +1,17 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func newVerify() *cobra.Command {
@@ -43,36 +41,25 @@ compared, because they are down, are catching up or run another release.`
 }
 
 func printVerification(w io.Writer, v *api.Verification) {
-	fmt.Fprintln(w, "ID\tINDEX\tCHECKSUM\tRESULT")
+	nodeadmin.PrintVerification(w, verificationOf(v))
+}
+
+func verificationOf(v *api.Verification) raftstore.Verification {
+	out := raftstore.Verification{Index: v.Index}
 	for _, n := range v.Nodes {
-		result := "ok"
-		switch {
-		case n.Differs:
-			result = "differs"
-		case n.Skipped != "":
-			result = "skipped: " + plain(n.Skipped)
-		case len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, func(o api.NodeChecksum) bool { return o.ID != n.ID && o.Checksum != "" }):
-			result = "nothing to compare with"
-		}
-		fmt.Fprintf(w, "%s\t%d\t%.16s\t%s\n", n.ID, v.Index, cmp.Or(n.Checksum, "-"), result)
+		out.Members = append(out.Members, raftstore.MemberChecksum{ID: n.ID, Checksum: n.Checksum, Skipped: plain(n.Skipped), Differs: n.Differs})
 	}
+	return out
 }
 
 // verificationError returns nil if all nodes agree.
 func verificationError(v *api.Verification) error {
-	var differ, skipped []string
-	for _, n := range v.Nodes {
-		if n.Differs {
-			differ = append(differ, n.ID)
-		} else if n.Skipped != "" {
-			skipped = append(skipped, n.ID)
-		}
-	}
+	differs, err := nodeadmin.CheckVerification(verificationOf(v), wording.RepairDifference)
 	switch {
-	case len(differ) > 0:
-		return &exitError{exitFailed, fmt.Errorf("the state differs on %s; %s", strings.Join(differ, ", "), wording.RepairDifference)}
-	case len(skipped) > 0:
-		return &exitError{exitUnavailable, fmt.Errorf("%s could not be compared; try again when all nodes are healthy and run the same release", strings.Join(skipped, ", "))}
+	case differs:
+		return &exitError{exitFailed, err}
+	case err != nil:
+		return &exitError{exitUnavailable, err}
 	}
 	return nil
 }

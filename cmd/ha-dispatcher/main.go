@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/configfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 )
 
 // Exit codes, for scripts.
@@ -82,6 +83,14 @@ func (e *exitError) Unwrap() error { return e.err }
 
 func usageError(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
+}
+
+// withExitCode gives an error of package nodeadmin its exit code.
+func withExitCode(err error) error {
+	if errors.As(err, new(nodeadmin.UsageError)) {
+		return &exitError{exitUsage, err}
+	}
+	return err
 }
 
 // joinErrors returns all errors as one, with the exit code of the first that has one.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -55,7 +56,7 @@ here, and the secret is sent over plain HTTP, so use a network that you trust:
 			case !rest.IsLoopback(f.host) && opts.Credentials == nil:
 				return usageError("--host %s: must be a loopback address, because anyone who can reach this Mesos can run commands here; "+
 					"for any other address, use --credentials", f.host)
-			case f.host == "" || isUnspecified(f.host):
+			case f.host == "" || address.IsUnspecified(f.host):
 				return usageError("--host %q: must be the address at which the nodes reach this machine", f.host)
 			}
 			if f.verbose {

@@ -18,8 +18,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -188,7 +190,7 @@ func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 func (f *serveFlags) remedy(err error) error {
 	var damaged *raftstore.DamagedError
 	if !errors.As(err, &damaged) {
-		return withKeyAdvice(err)
+		return nodeadmin.WithKeyAdvice(err)
 	}
 	return fmt.Errorf("%w\nWhile the other nodes have a leader, run 'ha-dispatcher cluster repair --offline %s --node-id %s' "+
 		"and start this node again: it will copy the data of the others", err, f.dataDir, f.nodeID)
@@ -289,14 +291,14 @@ func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
 		}
 		cfg.RaftAddr = net.JoinHostPort(host, strconv.Itoa(port))
 	}
-	if raftHost, port, err := net.SplitHostPort(cfg.RaftAddr); err == nil && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && isUnspecified(raftHost) && port != "0" {
+	raftHost, port, addrErr := net.SplitHostPort(cfg.RaftAddr)
+	if addrErr == nil && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
 		cfg.RaftAdvertise = net.JoinHostPort(cfg.PublicHost, port) // nobody can connect to 0.0.0.0
 	}
 	if len(cfg.Peers) == 0 && f.peers != joinLater {
 		cfg.Peers = []node.Peer{{ID: f.nodeID, Raft: cmp.Or(cfg.RaftAdvertise, cfg.RaftAddr)}}
 	}
-	raftHost, _, err := net.SplitHostPort(cfg.RaftAddr)
-	elsewhere := err == nil && !rest.IsLoopback(raftHost)
+	elsewhere := addrErr == nil && !rest.IsLoopback(raftHost)
 	if elsewhere && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
 		return usageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
 	}

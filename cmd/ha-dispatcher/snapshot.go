@@ -13,9 +13,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/upload"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -47,7 +47,7 @@ leader runs with --encryption-key-file. It replaces an earlier backup, but no ot
 				if withFiles {
 					save = cl.SaveSnapshotWithFiles
 				}
-				return writeBackup(args[0], func(f *os.File) error { return save(c.Context(), f) })
+				return withExitCode(nodeadmin.WriteBackup(args[0], func(f *os.File) error { return save(c.Context(), f) }))
 			})
 		},
 	}
@@ -60,39 +60,6 @@ leader runs with --encryption-key-file. It replaces an earlier backup, but no ot
 	return c
 }
 
-// writeBackup is durable.Write for a backup. It refuses to replace a file with other content.
-func writeBackup(path string, write func(*os.File) error) error {
-	st, err := os.Stat(path)
-	switch {
-	case err != nil: // a new file, or durable.Write reports it
-	case !st.Mode().IsRegular(): // a pipe or a device must be written to, not replaced
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		return errors.Join(write(f), f.Close())
-	case st.Size() > 0:
-		if err := checkIsBackup(path); err != nil {
-			return err
-		}
-	}
-	return durable.Write(path, 0o600, write)
-}
-
-// checkIsBackup returns an error unless a file starts like a backup, which may be encrypted or damaged.
-func checkIsBackup(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("cannot tell whether the existing file is a backup: %w; choose another name, or remove the file", err)
-	}
-	defer f.Close()
-	meta, err := raftstore.ReadArchive(io.LimitReader(f, 128<<10), io.Discard, "", "")
-	if meta == (raftstore.ArchiveMeta{}) && !errors.As(err, new(*raftstore.KeyError)) {
-		return usageError("%s exists and is not a backup; choose another name, or remove the file", path)
-	}
-	return nil
-}
-
 func newSnapshotInspect() *cobra.Command {
 	asJSON, keyFile := false, ""
 	c := &cobra.Command{
@@ -103,7 +70,7 @@ func newSnapshotInspect() *cobra.Command {
 			a, err := inspectArchive(args[0], keyFile)
 			switch {
 			case err != nil:
-				return withKeyAdvice(err)
+				return nodeadmin.WithKeyAdvice(err)
 			case asJSON:
 				return printJSON(os.Stdout, a)
 			}
@@ -138,7 +105,7 @@ does not have the key, add --encryption-key-file.`,
 			case keyFile == "" && errors.As(err, new(*raftstore.KeyError)):
 				fmt.Fprintf(os.Stderr, "%s is encrypted; use --%s to see what it contains\n", args[0], keyFileFlag)
 			default:
-				return withKeyAdvice(err)
+				return nodeadmin.WithKeyAdvice(err)
 			}
 			if !yes {
 				return usageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -21,7 +22,7 @@ func TestABackupReplacesOnlyABackup(t *testing.T) {
 		if replaced {
 			want = "new"
 		}
-		err := writeBackup(path, content([]byte("new")))
+		err := nodeadmin.WriteBackup(path, content([]byte("new")))
 		if got, _ := os.ReadFile(path); (err == nil) != replaced || string(got) != want {
 			t.Errorf("writing over %q: got %q, %v, want %q (success: %t)", old, got, err, want, replaced)
 		}
@@ -40,7 +41,7 @@ func TestABackupIsWrittenIntoAPipe(t *testing.T) {
 	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	must(t, err)
 	defer r.Close()
-	must(t, writeBackup(path, content([]byte("new"))))
+	must(t, nodeadmin.WriteBackup(path, content([]byte("new"))))
 	if got, err := io.ReadAll(r); string(got) != "new" {
 		t.Errorf("read %q, %v, want %q", got, err, "new")
 	}

@@ -23,9 +23,7 @@ func TestTLSCreateRefusesBadInputAndWritesNothing(t *testing.T) {
 		{"ca.pem", "n1=h1", "only one of ca.pem and ca.key"},
 	} {
 		dir := t.TempDir()
-		if _, err := openCA(dir); err != nil {
-			t.Fatal(err)
-		}
+		must(t, createCertificates(dir, nil, time.Hour)) // only the CA
 		if c.lost != "" {
 			must(t, os.Remove(filepath.Join(dir, c.lost)))
 		}

@@ -2,8 +2,6 @@ package rest
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -12,69 +10,39 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/tokenfile"
 )
 
 // authenticator decides whether a request is allowed, and identifies the user.
 type authenticator struct {
 	cfg      Config
-	log      *slog.Logger
 	required bool
-
-	mu     sync.Mutex
-	file   filewatch.Files
-	tokens []token
+	tokens   *tokenfile.Tokens // nil without a file
 }
 
-// token is stored as a hash, so that comparisons take the same time for any
-// length, and a core dump doesn't reveal it.
-type token struct {
-	name string
-	hash [sha256.Size]byte
-}
-
-func newAuthenticator(cfg Config, log *slog.Logger) (*authenticator, error) {
-	a := &authenticator{cfg: cfg, log: log, required: cfg.authenticates()}
+func newAuthenticator(cfg Config, log *slog.Logger) (a *authenticator, err error) {
+	a = &authenticator{cfg: cfg, required: cfg.authenticates()}
 	if cfg.Auth.TokenFile == "" {
 		return a, nil
 	}
-	a.file.Paths = []string{cfg.Auth.TokenFile}
-	return a, a.refresh()
-}
-
-// refresh reads the tokens if their file has changed. After an error, the old tokens stay.
-func (a *authenticator) refresh() error {
-	_, err := a.file.Reload(a.use)
-	if unreadable := new(fs.PathError); errors.As(err, &unreadable) {
-		return fmt.Errorf("rest: token file: %w", err)
+	if a.tokens, err = tokenfile.Load(cfg.Auth.TokenFile, log); err != nil {
+		return a, fmt.Errorf("rest: %w", err)
 	}
-	return err
+	return a, nil
 }
 
 // TokenFileError returns why the server cannot use the current content of AuthConfig.TokenFile, or nil. Until
 // the file is corrected, the old tokens stay valid.
 func (s *Server) TokenFileError() error {
-	s.auth.current()
-	s.auth.mu.Lock()
-	defer s.auth.mu.Unlock()
-	return s.auth.file.Err()
-}
-
-func (a *authenticator) use(raw [][]byte) error {
-	tokens, err := parseTokens(a.cfg.Auth.TokenFile, raw[0])
-	if err != nil {
+	err := s.auth.tokens.Err()
+	if err == nil || errors.As(err, new(*fs.PathError)) {
 		return err
 	}
-	if a.tokens != nil {
-		a.log.Info("tokens reloaded", "count", len(tokens))
-	}
-	a.tokens = tokens
-	return nil
+	return fmt.Errorf("rest: %w", err)
 }
 
 // caller is who has sent a request, according to its credentials.
@@ -182,7 +150,7 @@ func (a *authenticator) identify(x *exchange) (caller, *failure) {
 		secret = bearer(x.r)
 	}
 	if secret != "" {
-		if user, ok := a.find(secret, name); ok {
+		if user, ok := a.tokens.Find(secret, name); ok {
 			return caller{user, fsm.RoleOperate, "token " + user}, nil
 		}
 		if c, f := x.callerByToken(name, secret); f != nil || c.role != "" {
@@ -221,32 +189,6 @@ func (c AuthConfig) callerByCertificate(name string) caller {
 		return caller{}
 	}
 	return caller{name, role, "certificate"}
-}
-
-// find compares secret with all tokens in constant time. If a name is given, it
-// must match the token's.
-func (a *authenticator) find(secret, name string) (user string, ok bool) {
-	hash := sha256.Sum256([]byte(secret))
-	for _, t := range a.current() {
-		match := subtle.ConstantTimeCompare(hash[:], t.hash[:]) == 1
-		if match && (name == "" || name == t.name) {
-			user, ok = t.name, true
-		}
-	}
-	return user, ok
-}
-
-// current returns the tokens that are valid now.
-func (a *authenticator) current() []token {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.file.Paths) == 0 {
-		return nil
-	}
-	if err := a.refresh(); err != nil {
-		a.log.Error("cannot use the changed token file; keeping the old tokens", "err", err)
-	}
-	return a.tokens
 }
 
 func sourceOf(remote string) netip.Addr {

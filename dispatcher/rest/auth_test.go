@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
 )
 
 const (
@@ -120,7 +119,7 @@ func TestTokensAreReadAgainWhenTheFileChanges(t *testing.T) {
 		t.Errorf("status %d for a token that was taken away", got)
 	}
 	must(t, os.WriteFile(cfg.Auth.TokenFile, []byte("broken"), 0o600))
-	s.auth.file = filewatch.Files{Paths: s.auth.file.Paths} // reads it at once
+	eventually(t, "the broken file is noticed", func() bool { return s.TokenFileError() != nil })
 	if got := submit(bobsToken); got != 200 {
 		t.Errorf("status %d after the file was broken; the tokens must stay", got)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/address"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
@@ -205,7 +206,4 @@ func (c Config) validateBind() error {
 }
 
 // IsLoopback reports whether a host is reachable only from this machine.
-func IsLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
-}
+func IsLoopback(host string) bool { return address.IsLoopback(host) }

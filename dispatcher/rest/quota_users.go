@@ -19,8 +19,8 @@ func (a *authenticator) unknownUsers(v *fsm.View, c *api.QuotaChange) (warnings 
 		names = append(names, *c.AllowedUsers...)
 	}
 	known, userOfToken := map[string]bool{}, map[string]string{}
-	for _, t := range a.current() {
-		known[t.name] = true
+	for _, name := range a.tokens.Names() {
+		known[name] = true
 	}
 	v.Tokens(func(t *fsm.Token) bool {
 		known[cmp.Or(t.User, t.Name)], userOfToken[t.Name] = true, t.User

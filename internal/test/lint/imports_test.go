@@ -29,6 +29,8 @@ var layers = map[string][]string{
 	"fsm/replica":                 {"fsm", "raftstore"},
 	"raftstore":                   {},
 	"raftstore/storetest":         {"raftstore", "raftstore/internal/fingerprint", "raftstore/internal/typed", "internal/util/certs", "internal/util/port"},
+	"raftstore/operator":          {"raftstore", "internal/cli/nodeadmin"},
+	"internal/cli/nodeadmin":      {"raftstore"},
 	"mesosutil":                   {},
 	"shuffle":                     {"internal/sparkconf"},
 	"internal/spark/classdata":    {"mesosutil"},
@@ -57,6 +59,8 @@ var layers = map[string][]string{
 	"internal/util/certs":         {}, // everyone may use it
 	"internal/util/filewatch":     {}, // everyone may use it
 	"internal/util/textfile":      {}, // likewise
+	"internal/util/tokenfile":     {}, // likewise
+	"internal/util/address":       {}, // likewise
 	"internal/util/units":         {}, // likewise
 	"internal/state/commandset":   {}, // likewise
 	"internal/state/outcome":      {}, // likewise
@@ -86,6 +90,15 @@ var layers = map[string][]string{
 	"dispatcher/node/nodetest":    slices.Concat(wholeNode, testMesos, []string{"internal/test/mesosproxy"}),
 	"internal/testcluster": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle",
 		"internal/test/mesosproxy", "internal/mesos/agents", "internal/state/deadlock", "internal/state/guarantee", "internal/backup", "internal/spark/bootstrap", "internal/upload", "internal/spark/classdata", "internal/spark/container", "internal/framework", "internal/state/propose", "internal/state/query", "internal/util/wording", "internal/spark/secret", "internal/sparkconf", "internal/node", "internal/mesos/localmesos", "internal/util/certs", "internal/util/port", "internal/zookeeper/zkmaster", "internal/zookeeper/zkconn"},
+}
+
+// forAll are the small packages that every tree may use.
+var forAll = []string{
+	"internal/state/commandset", "internal/state/outcome", "internal/state/frameworkid", "internal/state/claim",
+	"internal/state/specwire", "internal/state/embedded", "internal/state/sidecar", "internal/upload/ref", "internal/util/certs",
+	"internal/util/filewatch", "internal/util/textfile", "internal/util/units", "internal/util/period", "internal/util/boltcheck",
+	"internal/util/durable", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls",
+	"internal/util/tokenfile", "internal/util/address",
 }
 
 // What the public fronts of internal packages wrap.
@@ -156,7 +169,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 			if Within(p.Short(), "cmd") && Within(short, "internal/test", "internal/testcluster") {
 				t.Errorf("%s depends on %s, which does not ship", p.Short(), short)
 			}
-			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, append(allowed, tree, "internal/state/commandset", "internal/state/outcome", "internal/state/frameworkid", "internal/state/claim", "internal/state/specwire", "internal/state/embedded", "internal/state/sidecar", "internal/upload/ref", "internal/util/certs", "internal/util/filewatch", "internal/util/textfile", "internal/util/units", "internal/util/period", "internal/util/boltcheck", "internal/util/durable", "internal/util/retry", "internal/mesos/mesossize", "internal/mesos/mesostls")...) {
+			if tree, allowed, known := layerOf(p.Short()); known && !Within(short, slices.Concat(allowed, forAll, []string{tree})...) {
 				t.Errorf("%s depends on %s: %s may use only %q from this module", p.Short(), short, tree, allowed)
 			}
 		}
