@@ -87,7 +87,7 @@ type Config struct {
 	// MachineName is recorded in snapshot archives, so that a different machine
 	// refuses them. Optional.
 	MachineName string
-	// Conversions let Replicate read the commands and states of your program's earlier releases.
+	// Conversions let Replicate read the states, commands and results of your program's earlier releases.
 	Conversions []Conversion
 	// Init prepares the state of a Replicated and rebuilds its caches; see InitWith. Optional.
 	Init Initializer
@@ -144,8 +144,8 @@ type Config struct {
 	// DisableCrashDetector leaves failover to the timers alone.
 	DisableCrashDetector bool
 
-	// Clock is compared with those of the other nodes, for Member.ClockAhead, and advances the
-	// log time of a Replicated. It is used for nothing else. Default time.Now.
+	// Clock is compared with those of the other nodes, for Member.ClockAhead. For a Replicated, it advances the
+	// log time, and gives Dated commands their time. It is used for nothing else. Default time.Now.
 	Clock      func() time.Time
 	Logger     *slog.Logger          // default slog.Default()
 	Registerer prometheus.Registerer // nil disables metrics

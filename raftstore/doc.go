@@ -1,15 +1,33 @@
 // Package raftstore replicates a deterministic state machine over a few nodes. Whatever one
 // node has acknowledged survives the loss of any minority of them.
 //
-// # Overview
+// # Start here
 //
-// [Replicate] is the simplest way to use it: it replicates a Go value, which commands of your own type
-// change. It stores both as JSON, waits for leaders, and executes each command exactly once. It
-// reports whatever JSON would lose. [Timed] gives commands the time, and [Convert] and [Dropped] let
-// your types change. Services can also use [Timers], [Replicated.DoWithKey], [Replicated.DoAll],
-// [Replicated.Watch] and [InitWith].
+// Most programs need only these ten names:
 //
-// For everything else, you write a [Machine]: Apply changes your state by one log entry,
+//   - [Replicate] starts a node. Its state is a Go value, which a function of yours changes, one command at a time.
+//   - [Config] names the node, its directory and its peers.
+//   - [Replicated.Do] executes a command exactly once, on any node.
+//   - [Replicated.Read] reads the latest state.
+//   - [Register] gives each kind of command its own function and types.
+//   - [Replicated.DoWithKey] lets your own clients repeat a request safely.
+//   - [Timed] gives a command the time.
+//   - [Timers] execute a command later.
+//   - [Convert] reads what earlier releases of your program have stored.
+//   - [CommandError] is an error from your function, as opposed to one from the cluster.
+//
+// Replicate stores states, commands and results as JSON, and reports whatever JSON would lose. Package operator
+// adds flags, HTTP routes and a command line for production. Package storetest runs a cluster inside a test, and
+// injects faults. The manual is docs/library.md in the repository.
+//
+// # When you need more
+//
+// [Replicated.DoAll] sends many commands, [Replicated.Watch] follows them, and [Replicated.Wait] waits for a state.
+// [InitWith] prepares a state, [Dated] gives a command the wall-clock time, and [Dropped] retires a field.
+//
+// # Your own machine
+//
+// For another encoding than JSON, write a [Machine]: Apply changes your state by one log entry,
 // Snapshot captures the state, and Restore replaces it. [Open] starts one node of the
 // cluster. Then, on any node:
 //
@@ -29,7 +47,7 @@
 //
 // [ErrNotLeader], [ErrNoLeader], [ErrTooLarge] and [ErrClosed] without [ErrOutcomeUnknown]
 // mean that the command was not executed and never will be. [ErrOutcomeUnknown] means that
-// it may have been executed, or still may be. To retry safely, give every command a request
+// it may have been executed, or still may be. To retry Propose safely, give every command a request
 // id, ignore duplicates in Apply, and call Propose through [Retry].
 //
 // # Failover
@@ -38,8 +56,4 @@
 // killed, the followers notice at once, because its connections break and its port refuses
 // new ones, and they elect a new leader without waiting for a timeout. If the leader stops
 // responding, the timeouts of the [Profile] apply. internal/liveness/DESIGN.md explains why this is safe.
-//
-// # Tests
-//
-// Package storetest runs a cluster of your machine inside a test and injects faults.
 package raftstore

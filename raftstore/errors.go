@@ -82,8 +82,8 @@ var (
 	// it; the text names that part. Not executed.
 	ErrDataLoss = errs.ErrDataLoss
 
-	// ErrResultLost: the command was executed, but its result can't be stored as JSON or is no longer kept, or
-	// it set a timer too early; the text says which.
+	// ErrResultLost: the command was executed, but its result can't be stored as JSON, is no longer kept or
+	// doesn't fit this release's type, or it set a timer too early; the text says which.
 	// ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
 	// was not executed.
 	ErrResultLost = errors.New("raftstore: the command was executed, but its result is lost")

@@ -74,12 +74,12 @@ func AppendOffline(dir, command string, n int) error {
 	if err != nil {
 		return err
 	}
-	defer o.close()
+	defer o.Close()
 	entries := make([]*raft.Log, n)
 	for i := range entries {
 		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}
 	}
-	return o.files.Log.StoreLogs(entries)
+	return o.Files.Log.StoreLogs(entries)
 }
 
 // HeartbeatTimeout returns raft's current setting.

@@ -76,6 +76,9 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 			return 0
 		}),
 	}
+	if s.applier.typed != nil {
+		all = append(all, s.applier.typed.collectors(name)...)
+	}
 	for i, c := range all {
 		if err := cfg.Registerer.Register(c); err != nil {
 			unregisterAll(cfg.Registerer, all[:i])

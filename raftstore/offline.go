@@ -1,14 +1,12 @@
 package raftstore
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -30,44 +28,11 @@ type Info struct {
 }
 
 // offline is the open data directory of a stopped node.
-type offline struct {
-	dir   *storage.Dir
-	files *storage.LogFiles
-	snaps *storage.SnapshotStore
-}
+type offline struct{ *storage.Stopped }
 
 func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error) {
-	logger = cmp.Or(logger, slog.Default())
-	keys, err := crypt.ReadKeys(keyFile)
-	if err != nil {
-		return nil, err
-	}
-	d, err := storage.OpenDir(dataDir, "", keys)
-	if err != nil {
-		return nil, err
-	}
-	o := &offline{dir: d}
-	if o.files, err = d.OpenLogFiles(cmp.Or(d.Info().Log, storage.WAL), logger); err != nil {
-		d.Close()
-		return nil, err
-	}
-	if o.snaps, err = d.OpenSnapshots(storage.Config{Logger: logger, SnapshotRetain: 2}); err != nil {
-		o.close()
-		return nil, err
-	}
-	return o, nil
-}
-
-func (o *offline) close() {
-	o.files.Close()
-	o.dir.Close()
-}
-
-// logIsReplaced reports whether the node would empty its log when it starts. Errors are left to the readers, which
-// may not need the damaged entry.
-func (o *offline) logIsReplaced() bool {
-	replaced, _ := storage.IsReplaced(o.files.Log, o.snaps)
-	return replaced
+	stopped, err := storage.OpenStopped(dataDir, keyFile, logger)
+	return &offline{stopped}, err
 }
 
 // Inspect reads the data directory of a stopped node. keyFile is its
@@ -78,19 +43,19 @@ func Inspect(dataDir, keyFile string) (_ Info, err error) {
 	if err != nil {
 		return Info{}, err
 	}
-	defer o.close()
+	defer o.Close()
 	return o.inspect()
 }
 
 func (o *offline) inspect() (info Info, err error) {
-	info = Info{NodeID: o.dir.Info().NodeID, Cluster: o.dir.Info().Cluster, Version: o.dir.Info().Version}
-	if info.FirstIndex, err = o.files.Log.FirstIndex(); err != nil {
+	info = Info{NodeID: o.Dir.Info().NodeID, Cluster: o.Dir.Info().Cluster, Version: o.Dir.Info().Version}
+	if info.FirstIndex, err = o.Files.Log.FirstIndex(); err != nil {
 		return info, err
 	}
-	if info.LastIndex, err = o.files.Log.LastIndex(); err != nil {
+	if info.LastIndex, err = o.Files.Log.LastIndex(); err != nil {
 		return info, err
 	}
-	if o.logIsReplaced() {
+	if o.LogIsReplaced() {
 		info.FirstIndex, info.LastIndex = 0, 0
 	}
 	if err := o.fillSnapshot(&info); err != nil {
@@ -98,7 +63,7 @@ func (o *offline) inspect() (info Info, err error) {
 	}
 	if info.LastTerm = info.SnapshotTerm; info.LastIndex > 0 {
 		var last raft.Log
-		if err := o.files.Log.GetLog(info.LastIndex, &last); err != nil {
+		if err := o.Files.Log.GetLog(info.LastIndex, &last); err != nil {
 			return info, fmt.Errorf("raftstore: log entry %d: %w", info.LastIndex, err)
 		}
 		info.LastTerm = last.Term
@@ -108,7 +73,7 @@ func (o *offline) inspect() (info Info, err error) {
 }
 
 func (o *offline) fillSnapshot(info *Info) error {
-	list, err := o.snaps.List()
+	list, err := o.Snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err
 	}
@@ -123,7 +88,7 @@ func (o *offline) fillSnapshot(info *Info) error {
 func (o *offline) fillMembers(info *Info) error {
 	for i := info.LastIndex; i > 0 && i >= info.FirstIndex && i > info.SnapshotIndex; i-- {
 		var l raft.Log
-		if err := o.files.Log.GetLog(i, &l); err != nil {
+		if err := o.Files.Log.GetLog(i, &l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogConfiguration {
@@ -151,8 +116,8 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 	if err != nil {
 		return err
 	}
-	defer o.close()
-	out, err := o.dir.Keys.Writer(w)
+	defer o.Close()
+	out, err := o.Dir.Keys.Writer(w)
 	if err != nil {
 		return err
 	}
@@ -164,7 +129,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	f := newApplier(m, Hooks{}, func() {})
-	f.log = o.files.Log
+	f.log = o.Files.Log
 	meta, err := o.replay(f)
 	if err != nil {
 		return err
@@ -198,12 +163,12 @@ func writeCounted(w io.Writer, out ArchiveMeta, first Snapshot, again func() (Sn
 
 // replay applies the newest snapshot and the whole log to f.
 func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
-	list, err := o.snaps.List()
+	list, err := o.Snapshots.List()
 	if err != nil {
 		return meta, err
 	}
 	if len(list) > 0 {
-		m, rc, err := o.snaps.Open(list[0].ID)
+		m, rc, err := o.Snapshots.Open(list[0].ID)
 		if err != nil {
 			return meta, fmt.Errorf("raftstore: open snapshot: %w", err)
 		}
@@ -212,13 +177,13 @@ func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 		}
 		meta.Index, meta.Term = m.Index, m.Term
 	}
-	last, err := o.files.Log.LastIndex()
-	if err != nil || o.logIsReplaced() {
+	last, err := o.Files.Log.LastIndex()
+	if err != nil || o.LogIsReplaced() {
 		return meta, err
 	}
 	for i := meta.Index + 1; i <= last; i++ {
 		var l raft.Log
-		if err := o.files.Log.GetLog(i, &l); err != nil {
+		if err := o.Files.Log.GetLog(i, &l); err != nil {
 			return meta, fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogCommand {

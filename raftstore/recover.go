@@ -51,18 +51,18 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err != nil {
 		return err
 	}
-	defer o.close()
-	cfg := Config{NodeID: o.dir.Info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
+	defer o.Close()
+	cfg := Config{NodeID: o.Dir.Info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return err
 	}
-	if err := o.dir.UseFormat3Since(format3Since(m)); err != nil {
+	if err := o.Dir.UseFormat3Since(format3Since(m)); err != nil {
 		return err
 	}
-	if err := o.files.Check(); err != nil {
+	if err := o.Files.Check(); err != nil {
 		return err
 	}
-	if err := storage.DropReplaced(o.files.Log, o.snaps); err != nil {
+	if err := storage.DropReplaced(o.Files.Log, o.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	repeated, err := o.recoveredWith(peers)
@@ -70,12 +70,12 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	if len(peers) > 1 {
-		if err := o.files.Votes.SkipTerms(recoveryTerms); err != nil {
+		if err := o.Files.Votes.SkipTerms(recoveryTerms); err != nil {
 			return fmt.Errorf("raftstore: recover: %w", err)
 		}
 	}
 	f := newApplier(m, Hooks{}, func() {})
-	f.log = o.files.Log
+	f.log = o.Files.Log
 	id := ""
 	f.onMetadata = func(c *format.Metadata) {
 		next := *c
@@ -87,11 +87,11 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.files.Log, o.files.Votes, o.snaps, trans, configuration(peers))
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.Files.Log, o.Files.Votes, o.Snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.snapshotCause(err)))
 	}
-	return o.dir.Update(func(m *storage.NodeInfo) {
+	return o.Dir.Update(func(m *storage.NodeInfo) {
 		m.Cluster = id
 		m.Join()
 	})

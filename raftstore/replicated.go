@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +60,8 @@ type replicated struct {
 //   - A node whose types can't hold a stored command or state stops; see Store.Failed. Convert
 //     and Dropped are for types that change between releases.
 //
-// For a state of more than a few megabytes, set Config.BackgroundSnapshots.
+// To give each kind of command its own types, pass Kinds.Apply. For a state of more than a few megabytes, set
+// Config.BackgroundSnapshots.
 func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (R, error)) (*Replicated[S, C, R], error) {
 	if apply == nil {
 		return nil, errors.New("raftstore: Replicate needs an apply function")
@@ -72,11 +74,8 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 }
 
 func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (*replicated, error) {
-	if err := checkTypes(program.State, program.Command, program.Result, cfg.Conversions); err != nil {
-		return nil, err
-	}
 	program, err := completeProgram(cfg, program, timers)
-	if err != nil {
+	if err = cmp.Or(checkTypes(program, cfg.Conversions), err); err != nil {
 		return nil, err
 	}
 	if program.Timers != nil && cfg.Version < firstFeatureVersion {
@@ -96,18 +95,26 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	if program.Timers != nil {
 		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.fireTimers) }) // only fails when the node stops
 	}
+	if len(program.Kinds) > 0 {
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.recordKinds) }) // likewise
+	}
 	return r, nil
 }
 
-func checkTypes(state, command, result reflect.Type, conversions []Conversion) error {
-	for _, t := range []reflect.Type{state, command, result} {
+func checkTypes(p typed.Program, conversions []Conversion) error {
+	types := []reflect.Type{p.State, p.Command, p.Result}
+	for _, k := range p.Kinds {
+		types = append(types, k.Args, k.Result)
+	}
+	for _, t := range types {
 		if field := roundtrip.Unexported(t); field != "" {
 			return fmt.Errorf("raftstore: %s would be lost, because JSON omits it: export the field, or tag it `json:\"-\"` if it is only a cache", field)
 		}
 	}
 	for i, c := range conversions {
-		if c.initOf == nil && c.embedded == nil && c.typed.To != state && c.typed.To != command {
-			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v", i, c.typed.To, state, command)
+		if c.initOf == nil && c.embedded == nil && !slices.Contains(types, c.typed.To) {
+			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v, "+
+				"or the type of a result or of a kind's arguments", i, c.typed.To, p.State, p.Command)
 		}
 	}
 	return nil
@@ -153,9 +160,9 @@ func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcom
 	r.inner.execute(ctx, &request{
 		count:   len(commands),
 		command: func(i int) any { return &commands[i] },
-		deliver: func(i int, result []byte, err error) {
+		deliver: func(i int, answer typed.Answer, err error) {
 			o := &outcomes[i]
-			o.Err = r.inner.decodeResult(result, err, &o.Result)
+			o.Err = r.inner.decodeResult(&commands[i], answer, err, &o.Result)
 			failures.note(i, o.Err)
 		},
 	})

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,6 +41,8 @@ func errorOf(a typed.Answer) error {
 		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
 	case a.Reused:
 		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
+	case a.Uncompared:
+		return errs.Unknown(errors.New(a.Lost + "; nothing was executed now, so read the state to find out what the first command was"))
 	case a.Lost != "":
 		return lostResult(a.Lost)
 	case a.Error != nil && a.Causes != nil:
@@ -53,11 +54,11 @@ func errorOf(a typed.Answer) error {
 }
 
 // decodeResult decodes the result of a command into a zero value, unless the command has failed.
-func (r *replicated) decodeResult(data []byte, failure error, into any) error {
-	if failure != nil || r.machine.Results.DecodeSimple(data, into) {
+func (r *replicated) decodeResult(command any, a typed.Answer, failure error, into any) error {
+	if failure != nil {
 		return failure
 	}
-	if err := json.Unmarshal(data, into); err != nil {
+	if err := r.machine.DecodeResult(command, a, into); err != nil {
 		return lostResult(err.Error())
 	}
 	return nil

@@ -15,11 +15,12 @@ const maxKeyBytes = 256
 // request through any node. A repetition returns the first result or *CommandError. A key is 1 to 256 bytes of UTF-8.
 // All callers share the keys, so prefix them with the user if they come from several.
 //
-// A different command with the same key returns ErrInvalidKey. If an upgrade has changed the command type, its name or
-// Config.Version in between, the two cannot be compared, and it counts as a repetition.
+// A different command with the same key returns ErrInvalidKey. To tell that after an upgrade has changed the command's type,
+// the nodes keep the latest 32 MiB of commands with their keys. For an older one, the call then returns ErrOutcomeUnknown.
+// Release 0.5.0 of this package kept none, so for its keys, a command of another type counts as a repetition.
 //
-// A key is forgotten after Config.KeyRetention or Config.MaxKeys. If the keys' results exceed 64 MiB, a repetition of
-// the oldest ones returns ErrResultLost.
+// A key is forgotten after Config.KeyRetention. If there are more than Config.MaxKeys, the oldest is dropped earlier,
+// and the node logs a warning. If the keys' results exceed 64 MiB, a repetition of the oldest ones returns ErrResultLost.
 //
 // The release that starts to use keys must raise Config.Version, to at least 2.
 //

@@ -10,6 +10,7 @@ import (
 	"math"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/embedded"
@@ -43,14 +44,7 @@ func InitWith[S any](init func(*S)) Initializer {
 // completeProgram adds the optional parts of a program. timers is the type of Timers for its commands. If it finds a
 // mistake, it leaves that part out.
 func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Program, error) {
-	timed, timeErr := usesTimed(p.Command)
-	if timed {
-		p.SetTime = setLogTime
-	}
-	var timersErr, initErr error
-	if p.Timers, timersErr = findTimers(p.State, timers); p.Timers != nil && !timed {
-		timersErr = fmt.Errorf("raftstore: the state has Timers, so %v must embed raftstore.Timed", p.Command)
-	}
+	var initErr, commandErr, timersErr error
 	for _, c := range append([]Conversion{cfg.Init}, cfg.Conversions...) {
 		if machine, ok := c.embedded.(embedded.Machine); ok {
 			p.Embedded = machine
@@ -61,7 +55,15 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 			initErr = fmt.Errorf("raftstore: Config.Init must be the only initializer, and come from InitWith with a func(*%v)", p.State)
 		}
 	}
-	return p, cmp.Or(timeErr, timersErr, initErr)
+	if p.Command == reflect.TypeFor[Command]() {
+		commandErr = findKinds(&p)
+	} else {
+		p.SetTime, commandErr = useTimes(&p, p.Command)
+	}
+	if p.Timers, timersErr = findTimers(p.State, timers); p.Timers != nil && !p.LogTime {
+		timersErr = fmt.Errorf("raftstore: the state has Timers, so %v must embed raftstore.Timed", p.Command)
+	}
+	return p, cmp.Or(commandErr, timersErr, initErr, checkCommandsIn(p))
 }
 
 // replicatedMachine is the Machine of a Replicated.
@@ -73,6 +75,8 @@ type replicatedMachine struct {
 	halt       func(error) // stops the node, which calls Apply no more
 	store      *Store      // nil offline and in a copy
 	advised    sync.Once
+	watchers   atomic.Int64 // calls of Watch
+	outrun     atomic.Int64 // how many of them have ended with ErrTooFarBehind
 }
 
 var _ interface {
@@ -86,7 +90,7 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	m := &replicatedMachine{program: program, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}}
 	m.halt = func(err error) { panic(err) }
 	inner := typed.Config{
-		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock,
+		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
 	}
 	for _, c := range cfg.Conversions {

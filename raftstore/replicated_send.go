@@ -15,8 +15,10 @@ type request struct {
 	count   int
 	command func(i int) any // returns a pointer
 	key     *typed.Key
-	// deliver gets the encoded result or the error of each command, in order.
-	deliver func(i int, result []byte, err error)
+	// deliver gets the answer or the error of each command, in order.
+	deliver func(i int, answer typed.Answer, err error)
+	// refusedKinds has the reasons why commands of these kinds cannot be sent.
+	refusedKinds map[string]error
 }
 
 // chunk has consecutive commands of a request, which go into the same log entry if the leader allows that.
@@ -37,7 +39,9 @@ func (r *replicated) do(ctx context.Context, command, result any, key *typed.Key
 	r.execute(ctx, &request{
 		count: 1, key: key,
 		command: func(int) any { return command },
-		deliver: func(_ int, encoded []byte, failure error) { err = r.decodeResult(encoded, failure, result) },
+		deliver: func(_ int, answer typed.Answer, failure error) {
+			err = r.decodeResult(command, answer, failure, result)
+		},
 	})
 	return err
 }
@@ -47,11 +51,14 @@ func (r *replicated) execute(ctx context.Context, q *request) {
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
+	if len(r.machine.program.Kinds) > 0 {
+		r.checkKinds(ctx, q)
+	}
 	p := progress{request: q, renewed: -1, chunkSize: firstChunk}
 	for p.next < q.count {
 		err := r.executeChunk(ctx, &p)
 		for err != nil && p.next < q.count {
-			p.settle(nil, err)
+			p.fail(err)
 		}
 	}
 }
@@ -83,10 +90,12 @@ func (p *progress) resize(answers [][]byte) {
 }
 
 // settle delivers the outcome of the next command.
-func (p *progress) settle(result []byte, err error) {
-	p.deliver(p.next, result, err)
+func (p *progress) settle(a typed.Answer, err error) {
+	p.deliver(p.next, a, err)
 	p.next++
 }
+
+func (p *progress) fail(err error) { p.settle(typed.Answer{}, err) }
 
 // errRenew means that this node was too far behind to prove that a command is new. Now it knows a later index.
 var errRenew = errors.New("the command needs a new entry")
@@ -114,7 +123,7 @@ func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 		return nil
 	}
 	if err == nil && c.rejected != nil {
-		p.settle(nil, c.rejected)
+		p.fail(c.rejected)
 	}
 	return err
 }
@@ -127,7 +136,7 @@ func (r *replicated) fill(c *chunk, p *progress) {
 	c.entries = make([][]byte, 0, size)
 	for i := range size {
 		head.Number = c.numbers.First + uint64(i)
-		entry, err := r.encode(head, p.command(p.next+i), p.key)
+		entry, err := r.encode(head, p.command(p.next+i), p.request)
 		if err != nil {
 			c.rejected = err
 			return
@@ -144,18 +153,26 @@ func (r *replicated) fill(c *chunk, p *progress) {
 	}
 }
 
-func (r *replicated) encode(head typed.EntryHead, command any, key *typed.Key) (entry []byte, err error) {
-	data, err := r.machine.Commands.EncodeMessage(command)
+func (r *replicated) encode(head typed.EntryHead, command any, q *request) (entry []byte, err error) {
+	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
+		return nil, q.refusedKinds[c.Kind()]
+	}
+	data, notes, err := r.machine.Commands.Encode(command)
 	if err != nil {
 		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
-	notes := r.machine.Commands.Notes(command)
-	if key != nil {
-		entry = key.EncodeEntry(head, notes, data)
+	if q.key != nil {
+		entry = q.key.EncodeEntry(head, notes, data)
 	} else {
 		entry = typed.EncodeEntry(head, notes, data)
 	}
-	return entry, r.checkSize(entry)
+	if err := r.checkSize(entry); err != nil {
+		return nil, err
+	}
+	if typed.IsTooDeep(entry) {
+		return nil, fmt.Errorf("%w: the command is nested too deeply to be read again", ErrDataLoss)
+	}
+	return entry, nil
 }
 
 // send settles at least the first entry of a chunk, unless it returns an error.
@@ -173,12 +190,12 @@ func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 	for _, data := range answers {
 		a, err := r.decodeAnswer(ctx, data)
 		if err != nil {
-			p.settle(nil, r.explain(ctx, err))
+			p.fail(r.explain(ctx, err))
 		} else if a.Forgotten && c.uncertain == 0 && p.renewed != p.next {
 			p.renewed = p.next
 			return errRenew // the later entries cannot prove it either, so none of them was executed
 		} else {
-			p.settle(a.Result, errorOf(a))
+			p.settle(a, errorOf(a))
 		}
 		c.dropFirst()
 	}
@@ -206,7 +223,7 @@ func (r *replicated) attempt(ctx context.Context, c *chunk) ([][]byte, error) {
 func (r *replicated) giveUp(ctx context.Context, c *chunk, p *progress, err, last error) error {
 	refused := errors.Is(last, ErrDataLoss) || errors.Is(last, ErrTooLarge) || errors.Is(last, ErrTooOld)
 	if c.uncertain == 0 && refused && (c.oneByOne || len(c.entries) == 1) { // the leader objects to this command alone
-		p.settle(nil, r.explain(ctx, err))
+		p.fail(r.explain(ctx, err))
 		c.dropFirst()
 		return nil
 	}
@@ -218,7 +235,7 @@ func (r *replicated) giveUp(ctx context.Context, c *chunk, p *progress, err, las
 	}
 	err = r.explain(ctx, err)
 	for range c.uncertain {
-		p.settle(nil, err)
+		p.fail(err)
 	}
 	return r.explain(ctx, errNotSent)
 }

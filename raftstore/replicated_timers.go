@@ -13,7 +13,7 @@ import (
 )
 
 // Timers lets apply ask for commands at later times. Give the state an exported field of this type, where C is the
-// command type, which must embed Timed:
+// command type. That must embed Timed, or be Command:
 //
 //	type shop struct {
 //		Orders map[string]order

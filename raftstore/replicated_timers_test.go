@@ -104,7 +104,7 @@ func TestTimersAndKeysWaitForTheLastMemberButNotForLaterUpgrades(t *testing.T) {
 		c.Nodes[2].Crash()
 		upgrade(4, c.Nodes[0])
 		try("later", nil, nil)
-		wantKeyed(t, c.Nodes[0].Inside(), "first", "as the next release writes it", 1, nil)
+		wantKeyed(t, c.Nodes[0].Inside(), "first", "first key", 1, nil)
 		wantOrder(t, c.Nodes[1].Inside(), "first key", "first timer", "later key", "later timer")
 	})
 }

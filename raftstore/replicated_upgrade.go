@@ -33,13 +33,17 @@ type Conversion struct {
 	embedded any             // the argument of Embed
 }
 
-// Convert returns a conversion for Config.Conversions. New is the state or command type of the
-// Replicated, and Old is what that type was in an earlier release.
+// Convert returns a conversion for Config.Conversions. New is the state, command or result type of the
+// Replicated, or a kind's type of arguments or results. Old is what that type was in an earlier release.
 //
 // The conversion is used for stored data that has exactly the fields of Old, and not those of New. It
 // is also used if New can't hold the data, but Old can. Data that fits both types alike is read as
 // New, so a field whose meaning changes needs a new name. convert must be deterministic, and apply
 // must do with the new command what it did with the old.
+//
+// Results are converted if they were stored for a key, or come from a leader that runs an earlier release. Without a
+// conversion, a result may have more or fewer fields than the caller's type. If it has a value in an unknown field
+// and also lacks a field, the call returns ErrResultLost.
 func Convert[Old, New any](convert func(Old) New) Conversion {
 	return Conversion{typed: typed.Convert(convert)}
 }

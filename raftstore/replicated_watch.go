@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -23,8 +24,8 @@ type Executed[C, R any] struct {
 	Err     error
 }
 
-// Watchable is implemented by command or result types whose watchers select topics. A command has its own topics and
-// those of its result. To support watches on prefixes, return each prefix as a topic.
+// Watchable is implemented by command, argument or result types whose watchers select topics. A command has its own
+// topics and those of its result. To support watches on prefixes, return each prefix as a topic.
 type Watchable interface {
 	WatchTopics() []string
 }
@@ -46,6 +47,8 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 			yield(Change[C, R]{Index: after}, err)
 			return
 		}
+		r.inner.machine.watchers.Add(1)
+		defer r.inner.machine.watchers.Add(-1)
 		serving, cancel := r.inner.whileServing(ctx)
 		defer cancel()
 		for index := after; ; {
@@ -62,7 +65,7 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 }
 
 func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []string) error {
-	if len(topics) > 0 && !isWatchable(r.machine.program.Command) && !isWatchable(r.machine.program.Result) {
+	if len(topics) > 0 && !hasTopics(r.machine.program) {
 		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
 	}
 	if after <= r.AppliedIndex() {
@@ -75,6 +78,11 @@ func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []stri
 	return err
 }
 
+func hasTopics(p typed.Program) bool {
+	kindHasTopics := func(k *typed.Kind) bool { return isWatchable(k.Args) || isWatchable(k.Result) }
+	return isWatchable(p.Command) || isWatchable(p.Result) || slices.ContainsFunc(p.Kinds, kindHasTopics)
+}
+
 func isWatchable(t reflect.Type) bool {
 	watchable := reflect.TypeFor[Watchable]()
 	return t.Implements(watchable) || reflect.PointerTo(t).Implements(watchable)
@@ -82,6 +90,9 @@ func isWatchable(t reflect.Type) bool {
 
 func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topics []string) (Change[C, R], error) {
 	entry, err := r.inner.feed.Next(ctx, after, topics)
+	if errors.Is(err, ErrTooFarBehind) {
+		r.inner.machine.outrun.Add(1)
+	}
 	change := Change[C, R]{Index: entry.Index}
 	for _, c := range entry.Commands {
 		if !c.Concerns(topics) {
@@ -92,7 +103,7 @@ func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topi
 			return change, fmt.Errorf("%w: a command at log index %d cannot be decoded: %w", ErrDataLoss, entry.Index, err)
 		}
 		e := Executed[C, R]{Command: *command.(*C)}
-		e.Err = r.inner.decodeResult(c.Result, c.Err, &e.Result)
+		e.Err = r.inner.decodeResult(command, typed.Answer{Shape: c.Shape, Result: c.Result}, c.Err, &e.Result)
 		change.Commands = append(change.Commands, e)
 	}
 	return change, err

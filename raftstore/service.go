@@ -115,6 +115,7 @@ func (s *Store) hello(to string) liveness.Hello {
 	}
 	if s.applier.typed != nil {
 		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
+		h.Kinds = s.applier.typed.KindHashes()
 	}
 	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
 	return h

@@ -30,8 +30,10 @@ type Entry struct {
 // Command is an executed command. It is encoded, so that each watcher gets a copy that shares nothing with the state.
 type Command struct {
 	Data, Result []byte
+	Shape        string // of the result
 	Err          error
-	Time         time.Time
+	Time         time.Time // log time
+	WallTime     time.Time
 	Topics       []string
 }
 

@@ -41,6 +41,7 @@ type Hello struct {
 	LogTimeMs int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
 	Features  []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
 	Embedded  uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
+	Kinds     []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
 	Batches   bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
 }
 

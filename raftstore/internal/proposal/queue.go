@@ -15,8 +15,8 @@ const (
 	MaxBytes    = 1 << 20
 	// Overhead is the most that a command grows on its way into a log entry.
 	Overhead = LengthSize + MaxStamp
-	// MaxStamp is how many bytes a raftstore.Stamper may add.
-	MaxStamp = 64
+	// MaxStamp is how many bytes a stamp may add. That of a Replicated needs more than a raftstore.Stamper is promised.
+	MaxStamp = 96
 )
 
 // Prepare copies the commands of a batch, and returns the function that sends the copy. It runs while the queue is locked.

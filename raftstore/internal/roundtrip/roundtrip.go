@@ -44,6 +44,7 @@ type Notes struct {
 type Codec struct {
 	typ     reflect.Type
 	shape   string
+	version uint32
 	plain   bool           // see isPlain
 	rules   jsonv2.Options // nil unless the type is ordinary
 	streams bool
@@ -54,7 +55,7 @@ type Codec struct {
 
 // NewCodec returns the codec for a type in one version of a program.
 func NewCodec(t reflect.Type, version uint32) Codec {
-	c := Codec{typ: t, shape: shapeOf(t, version), warn: func(error) {}}
+	c := Codec{typ: t, shape: shapeOf(t, version), version: version, warn: func(error) {}}
 	c.plain = isPlain(t, map[reflect.Type]bool{})
 	c.simple = simpleOf(t)
 	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
@@ -84,6 +85,24 @@ func (c Codec) WithWarning(warn func(field string)) Codec {
 
 // Shape returns what the codec writes to Notes.Shape.
 func (c Codec) Shape() string { return c.shape }
+
+// Covering returns a codec whose shape also changes with a description of the types that its values hold in encoded form.
+func (c Codec) Covering(types string) Codec {
+	c.shape = shapeFrom(c.shape, types)
+	return c
+}
+
+// HadShape reports whether the codec's type has that shape in this version, or in one of the 10,000 before it.
+func (c Codec) HadShape(shape string) bool {
+	const searched = 10_000
+	description := descriptionOf(c.typ)
+	for back := range min(c.version, searched) + 1 {
+		if shapeFrom(c.version-back, description) == shape {
+			return true
+		}
+	}
+	return false
+}
 
 // Notes returns the notes for a message.
 func (c Codec) Notes(v any) Notes {

@@ -70,7 +70,11 @@ func (c Codec) writeAndCompare(to io.Writer, original reflect.Value) (Notes, err
 	if err := w.encode(original); err != nil {
 		return Notes{}, err
 	}
-	copied, err := c.unmarshal(w.kept.Take(), c.shape)
+	data := w.kept.Take()
+	if NestedDeeper(data, deepestState) {
+		return Notes{}, tooDeep(data)
+	}
+	copied, err := c.unmarshal(data, c.shape)
 	if err != nil {
 		return Notes{}, locate(original.Elem(), err)
 	}

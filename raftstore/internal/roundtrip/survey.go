@@ -1,7 +1,6 @@
 package roundtrip
 
 import (
-	"bytes"
 	"encoding/json"
 	"maps"
 	"reflect"
@@ -13,7 +12,6 @@ import (
 
 const (
 	deepestSurvey = 500     // a deeper state may have a cycle
-	deepestJSON   = 10_000  // encoding/json reads nothing deeper
 	largestPart   = 1 << 20 // in bytes; comparing a larger part alone saves little, and may have to be repeated
 )
 
@@ -161,7 +159,7 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	}
 	data, err := json.Marshal(encoded.Interface())
 	decoded := reflect.New(v.Type())
-	if err != nil || len(data) > largestPart || json.Unmarshal(data, decoded.Interface()) != nil || isTooDeep(data, s.depth) {
+	if err != nil || len(data) > largestPart || NestedDeeper(data, deepestState-s.depth) || json.Unmarshal(data, decoded.Interface()) != nil {
 		return false
 	}
 	found, err := compareStates(v.Addr(), decoded, 0)
@@ -176,14 +174,6 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	s.spans = appendMerged(s.spans, found.spans) // the copy has the same overlaps among them
 	maps.Copy(s.empty, found.empty)
 	return true
-}
-
-// isTooDeep reports whether a valid document would be unreadable within that many levels of another.
-func isTooDeep(data []byte, levels int) bool {
-	if levels+len(data)/2 <= deepestJSON {
-		return false
-	}
-	return !json.Valid(slices.Concat(bytes.Repeat([]byte("["), levels), data, bytes.Repeat([]byte("]"), levels)))
 }
 
 // appendMerged appends sorted spans, and joins those that overlap.

@@ -185,7 +185,7 @@ func TestALargePartIsNotComparedTwice(t *testing.T) {
 }
 
 func TestAPartThatIsOnlyReadableAloneIsRefused(t *testing.T) {
-	deep := json.RawMessage(strings.Repeat("[", deepestJSON-1) + strings.Repeat("]", deepestJSON-1))
+	deep := json.RawMessage(strings.Repeat("[", MaxDepth-1) + strings.Repeat("]", MaxDepth-1))
 	if _, _, err := codecFor[with[[]json.RawMessage]](1).EncodeState(&with[[]json.RawMessage]{[]json.RawMessage{deep}}); err == nil {
 		t.Error("the state was written, but cannot be read")
 	}

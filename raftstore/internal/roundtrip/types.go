@@ -252,11 +252,18 @@ func isReference(k reflect.Kind) bool {
 
 // shapeOf returns a hash that changes if the type might read a document differently. The version
 // stands in for what reflection cannot see: the code of the type's methods.
-func shapeOf(t reflect.Type, version uint32) string {
+func shapeOf(t reflect.Type, version uint32) string { return shapeFrom(version, descriptionOf(t)) }
+
+func shapeFrom(prefix any, description string) string {
 	h := fnv.New64a()
-	fmt.Fprint(h, version)
-	describe(h, t, map[reflect.Type]int{})
+	fmt.Fprintf(h, "%v%s", prefix, description)
 	return fmt.Sprintf("%012x", h.Sum64()>>16)
+}
+
+func descriptionOf(t reflect.Type) string {
+	var b strings.Builder
+	describe(&b, t, map[reflect.Type]int{})
+	return b.String()
 }
 
 func describe(w io.Writer, t reflect.Type, seen map[reflect.Type]int) {

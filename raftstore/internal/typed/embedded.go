@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -59,7 +58,7 @@ func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed 
 }
 
 // executeEmbedded returns the error of the program's apply function. A result that cannot be encoded is none.
-func (m *Machine) executeEmbedded(index uint64, command any, now time.Time) error {
+func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
 	if a := m.execute(index, m.entryOf(command), command, now, nil); a.refused {
 		return errors.New(*a.Error)
 	}
@@ -68,7 +67,7 @@ func (m *Machine) executeEmbedded(index uint64, command any, now time.Time) erro
 
 // entryOf encodes a command that has no log entry of its own, for watchers and tests.
 func (m *Machine) entryOf(command any) []byte {
-	data, _ := m.Commands.EncodeMessage(command) // snapshots and watchers report a loss
+	data, _, _ := m.Commands.Encode(command) // snapshots and watchers report a loss
 	return EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
 }
 

@@ -24,6 +24,7 @@ type EntryHead struct {
 // stamp is what the leader adds to an entry.
 type stamp struct {
 	TimeMs int64 `json:"time"`             // the log time
+	WallMs int64 `json:"wall,omitempty"`   // the leader's clock
 	Timers bool  `json:"timers,omitempty"` // all members have FeatureTimers
 	Init   bool  `json:"init,omitempty"`   // the program has an init function
 	// EmbeddedVersion is the command set of the embedded machine that all members know. Only its entries have it.
@@ -39,6 +40,10 @@ type logEntry struct {
 	key      *Key
 	fire     bool
 	embedded []byte
+	kinds    []string
+
+	// body has the entry's last members, the notes and the command, as appendBody writes them. It is only set with a key.
+	body []byte
 }
 
 // rawEntry is an entry whose command may have been encoded from another release's type.
@@ -48,6 +53,10 @@ type rawEntry struct {
 	Zero    []string        `json:"zero"`
 	Set     []string        `json:"set"`
 	Binary  []string        `json:"binary"`
+}
+
+func (e *rawEntry) notes() roundtrip.Notes {
+	return roundtrip.Notes{Shape: e.Shape, Zero: e.Zero, Set: e.Set, Binary: e.Binary}
 }
 
 // EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
@@ -64,10 +73,14 @@ func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) [
 	b = strconv.AppendUint(append(b, `","number":`...), h.Number, 10)
 	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
 	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
+	return append(appendBody(b, notes, command), '}')
+}
+
+func appendBody(b []byte, notes roundtrip.Notes, command []byte) []byte {
 	b = appendNames(b, `,"zero":`, notes.Zero)
 	b = appendNames(b, `,"set":`, notes.Set)
 	b = appendNames(b, `,"binary":`, notes.Binary)
-	return append(append(append(b, `,"command":`...), command...), '}')
+	return append(append(b, `,"command":`...), command...)
 }
 
 func appendNames(b []byte, member string, names []string) []byte {

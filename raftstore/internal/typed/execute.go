@@ -1,9 +1,10 @@
 package typed
 
 import (
+	"cmp"
+	"fmt"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
@@ -19,7 +20,7 @@ type current struct {
 }
 
 // execute calls the program's apply function. entry is the encoded command, and timer is the one that it is from, if any.
-func (m *Machine) execute(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) Answer {
+func (m *Machine) execute(index uint64, entry []byte, command any, now Times, timer *dueTimer) Answer {
 	if m.cfg.Inspect != nil {
 		return m.inspect(index, entry, command, now, timer)
 	}
@@ -28,44 +29,42 @@ func (m *Machine) execute(index uint64, entry []byte, command any, now time.Time
 }
 
 // run executes a command, and also returns what apply has returned.
-func (m *Machine) run(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) (Answer, any, error) {
+func (m *Machine) run(index uint64, entry []byte, command any, now Times, timer *dueTimer) (Answer, any, error) {
 	if timer != nil {
 		m.program.Timers(m.value).remove(timer.name)
 	}
-	if m.program.SetTime != nil {
-		m.program.SetTime(command, now)
-	}
-	topics := topicsOf(command)
+	m.program.setTime(command, now)
+	topics := topicsOf(m.Commands.argument(command))
 	var result any
 	var err error
 	dropped := false
-	if apply := func() { result, err = m.callApply(index, command) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
+	if apply := func() { result, err = m.callApply(index, command, timer) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
 		apply()
 	} else {
 		dropped = m.withoutTimers(apply)
 	}
-	answer, sum := m.answer(result, err)
+	answer, value := m.answer(command, result, err)
+	sum := fingerprint.Sum(value)
 	if dropped {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", index)
 		answer.Lost = timersTooEarly
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		if err == nil {
-			topics = append(topics, topicsOf(result)...)
-		}
-		m.current.commands = append(m.current.commands, feed.Command{Data: entry, Result: answer.Result, Err: m.cfg.ErrorOf(answer), Time: now, Topics: topics})
+		m.current.commands = append(m.current.commands, feed.Command{
+			Data: entry, Result: answer.Result, Shape: answer.Shape, Err: m.cfg.ErrorOf(answer),
+			Time: now.Log, WallTime: now.Wall, Topics: append(topics, topicsOf(value)...),
+		})
 	}
 	m.readers.wake()
 	return answer, result, err
 }
 
-func (m *Machine) callApply(index uint64, command any) (any, error) {
+func (m *Machine) callApply(index uint64, command any, timer *dueTimer) (any, error) {
 	returned := false
 	defer func() {
 		if !returned {
-			m.cfg.Logger.Error("raftstore: apply panicked; it will do so on every node and at every start, "+
-				"until a release of the program handles this command, for example by returning an error", "index", index)
+			m.explainPanic(index, timer)
 		}
 	}()
 	result, err := m.program.apply(m.value, command)
@@ -73,18 +72,25 @@ func (m *Machine) callApply(index uint64, command any) (any, error) {
 	return result, err
 }
 
-// answer encodes what apply has returned. All errors have the same checksum, because their texts may differ.
-func (m *Machine) answer(result any, err error) (answer Answer, sum uint64) {
+func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
+	log := m.cfg.Logger.With("index", index)
+	see := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+	if timer != nil { // its command is not in the log
+		log = log.With("timer", timer.name)
+		see = fmt.Sprintf("state -data-dir %s -before %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
+	}
+	log.Error("raftstore: apply panicked; it will do so on every node and at every start, " +
+		"until a release of the program handles this command, for example by returning an error. " +
+		"To see the command, run this with the program's command line from package raftstore/operator: " + see)
+}
+
+// answer encodes what apply has returned, and returns the value to compare between nodes. That is nil for all errors,
+// because their texts may differ.
+func (m *Machine) answer(command, result any, err error) (answer Answer, value any) {
 	if err != nil {
-		return refusal(err), 0
+		return refusal(err), nil
 	}
-	if answer.Result, err = m.Results.EncodeMessage(result); err != nil {
-		answer.Lost = ValidText(err.Error())
-	}
-	if answer.Result == nil {
-		answer.Error = new(answer.Lost) // for nodes that don't know Lost
-	}
-	return answer, fingerprint.Sum(result)
+	return m.Commands.answer(command, result)
 }
 
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
@@ -110,8 +116,8 @@ func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
 // CommandOf decodes a command of the feed.
 func (m *Machine) CommandOf(c feed.Command) (any, error) {
 	entry, err := m.decode(c.Data)
-	if err == nil && m.program.SetTime != nil {
-		m.program.SetTime(entry.Command, c.Time)
+	if err == nil {
+		m.program.setTime(entry.Command, Times{c.Time, c.WallTime})
 	}
 	return entry.Command, err
 }
@@ -121,6 +127,9 @@ type Watchable interface{ WatchTopics() []string }
 
 // topicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
 func topicsOf(v any) []string {
+	if v == nil {
+		return nil
+	}
 	if w, ok := v.(Watchable); ok {
 		return slices.Clone(w.WatchTopics())
 	}

@@ -20,13 +20,15 @@ const (
 // so such a node stops instead of diverging.
 const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
 
-// envelope is the rest of such an entry. It fires timers, has a command with a key, or has one for the embedded machine.
+// envelope is the rest of such an entry. It fires timers, records kinds, has a command with a key, or has one for
+// the embedded machine.
 type envelope struct {
 	stamp
 	Fire     bool            `json:"fire"`
 	Key      *Key            `json:"key"`
 	Entry    json.RawMessage `json:"entry"`
 	Embedded []byte          `json:"embedded"`
+	Kinds    []string        `json:"kinds"`
 }
 
 func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }

@@ -39,6 +39,9 @@ func (m *Machine) earliestTimer() dueTimer {
 }
 
 func (m *Machine) setAlarm() {
+	if m.program.Timers != nil {
+		m.Stats.Timers.Store(int64(m.program.Timers(m.value).count()))
+	}
 	atMs := m.earliestTimer().atMs
 	if m.alarm.atMs.Swap(atMs) != atMs || atMs <= m.TimeMs {
 		select {
@@ -49,12 +52,13 @@ func (m *Machine) setAlarm() {
 }
 
 // fire executes the timers that are due.
-func (m *Machine) fire(index uint64, now time.Time) {
+func (m *Machine) fire(index uint64, now Times) {
 	for range maxFired {
 		due := m.earliestTimer()
 		if due.atMs > m.TimeMs {
 			break
 		}
+		m.Stats.FiredTimers.Add(1)
 		command := m.program.Timers(m.value).command(due.name)
 		entry := m.entryOf(command)
 		if stored, err := m.decode(entry); err == nil { // as it would be after a restart

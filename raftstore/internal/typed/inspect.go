@@ -27,6 +27,7 @@ type Call struct {
 type Release struct {
 	version     uint32
 	types       [3]reflect.Type
+	commands    string // their shape, which covers all kinds
 	apply       uintptr
 	conversions int
 }
@@ -47,12 +48,12 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine) inspect(index uint64, entry []byte, command any, now time.Time, timer *dueTimer) Answer {
+func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, timer *dueTimer) Answer {
 	answer := refusal(errors.New("apply panicked"))
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(Call{
-		Release: Release{m.cfg.Version, types, m.program.applyID, len(m.cfg.Conversions)},
-		Index:   index, Entry: entry, Now: now, State: m.value, Reload: m.reload,
+		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions)},
+		Index:   index, Entry: entry, Now: now.Log, State: m.value, Reload: m.reload,
 		Apply: func() (result any, err error) {
 			answer, result, err = m.run(index, entry, command, now, timer)
 			return reflect.ValueOf(result).Elem().Interface(), err
@@ -62,12 +63,15 @@ func (m *Machine) inspect(index uint64, entry []byte, command any, now time.Time
 }
 
 func (m *Machine) reload() (any, error) {
+	if err := m.checkTimers(); err != nil {
+		return nil, err
+	}
 	var b roundtrip.Buffer
 	notes, err := m.states.WriteState(&b, m.value)
 	if err != nil {
 		return nil, err
 	}
-	value, err := m.states.read(b.Take(), notes)
+	value, err := m.readState(b.Take(), notes)
 	if err != nil {
 		return nil, err
 	}

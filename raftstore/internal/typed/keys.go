@@ -1,22 +1,21 @@
 package typed
 
 import (
+	"bytes"
+	"encoding/json"
 	"reflect"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// maxKeyedBytes limits the answers that are kept for keys. Beyond it, the oldest are dropped, but not their keys:
-// error texts may differ between nodes, so their size must not decide what is executed.
-const maxKeyedBytes = 64 << 20
-
 // Key is a caller's idempotency key. The limits travel with it, so that all nodes apply the same ones.
 type Key struct {
 	Text        string `json:"text"`
 	Command     uint64 `json:"command"` // its checksum
-	Shape       string `json:"shape"`   // of the command; checksums of different shapes cannot be compared
+	Shape       string `json:"shape"`   // of the command
 	RetentionMs int64  `json:"retention"`
 	MaxKeys     int    `json:"max"`
 }
@@ -33,80 +32,66 @@ func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []b
 	return append(b, '}')
 }
 
-// usedKey is a key whose command was executed.
-type usedKey struct {
-	Text    string  `json:"text"`
-	Command uint64  `json:"command"`
-	Shape   string  `json:"shape"`
-	TimeMs  int64   `json:"time"`
-	Answer  *Answer `json:"answer"` // nil once it is dropped
-}
-
-// keyTable remembers the keys.
-type keyTable struct {
-	Keys []*usedKey `json:"keys,omitempty"` // oldest first
-
-	byText  map[string]*usedKey // nil until it is needed
-	bytes   int                 // of the answers
-	dropped int                 // this many of the oldest keys are known to have no answer
-}
-
-// withKey returns the answer for a key, and calls execute if the key is new.
-func (t *keyTable) withKey(k *Key, nowMs int64, execute func() Answer) Answer {
-	if t.byText == nil {
-		t.byText = make(map[string]*usedKey, len(t.Keys))
-		for _, used := range t.Keys {
-			t.index(used)
-		}
-	}
-	for len(t.Keys) > 0 && nowMs-t.Keys[0].TimeMs > k.RetentionMs {
-		t.forgetOldest()
-	}
-	switch used := t.byText[k.Text]; {
-	case used == nil:
-	case used.Shape == k.Shape && used.Command != k.Command:
-		return Answer{Reused: true}
-	case used.Answer == nil:
-		return Answer{Lost: "the results for later keys have displaced it"}
-	default:
-		return *used.Answer
+// withKey returns the answer for an entry with a key, and calls execute if the key is new.
+func (m *Machine) withKey(c logEntry, execute func() Answer) Answer {
+	defer m.countKeys()
+	m.expireKeys(m.TimeMs - c.key.RetentionMs)
+	if used := m.findKey(c.key.Text); used != nil {
+		return m.repeat(used, c)
 	}
 	answer := execute()
-	used := &usedKey{k.Text, k.Command, k.Shape, nowMs, &answer}
-	t.Keys = append(t.Keys, used)
-	t.index(used)
-	for len(t.Keys) > k.MaxKeys {
-		t.forgetOldest()
+	m.addKey(&usedKey{
+		Text: c.key.Text, Command: c.key.Command, Shape: c.key.Shape, TimeMs: m.TimeMs,
+		Answer: new(answer.forSnapshot()), Body: bytes.Clone(c.body),
+	})
+	for len(m.Keys) > c.key.MaxKeys {
+		m.noteDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
+		m.forgetOldestKey()
 	}
-	for ; t.bytes > maxKeyedBytes; t.dropped++ {
-		t.bytes -= t.Keys[t.dropped].Answer.size()
-		t.Keys[t.dropped].Answer = nil
-	}
+	m.displace()
 	return answer
 }
 
-func (t *keyTable) index(used *usedKey) {
-	t.byText[used.Text] = used
-	t.bytes += used.Answer.size()
+// repeat answers a command whose key has been used. It executes nothing, so releases need not agree on the answer.
+func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
+	switch same, known := m.isSameCommand(used, c); {
+	case !known:
+		return Answer{Uncompared: true, Lost: "the key was used before an upgrade, for a command that can no longer be compared with this one"}
+	case !same:
+		return Answer{Reused: true}
+	case used.Answer == nil:
+		return Answer{Lost: "the results for later keys have displaced it"}
+	}
+	return used.Answer.fromSnapshot()
 }
 
-func (t *keyTable) forgetOldest() {
-	delete(t.byText, t.Keys[0].Text)
-	t.bytes -= t.Keys[0].Answer.size()
-	t.Keys[0] = nil
-	t.Keys, t.dropped = t.Keys[1:], max(0, t.dropped-1)
+// isSameCommand reports whether an entry repeats the command that a key was used for, and whether that can be told.
+func (m *Machine) isSameCommand(used *usedKey, c logEntry) (same, known bool) {
+	switch {
+	case used.Command == c.key.Command:
+		return true, true
+	case used.Shape == c.key.Shape:
+		return false, true
+	case used.Body != nil:
+		return m.equalsStored(used, c.Command)
+	case m.Commands.hadShape(used.Shape) && m.Commands.hadShape(c.key.Shape):
+		return false, true
+	}
+	// Releases up to 0.5.0 kept no commands, and promised to take this for a repetition.
+	return true, !used.Displaced
 }
 
-func (a *Answer) size() int {
-	if a == nil {
-		return 0
+// equalsStored compares a command with that of a key, in this release's types.
+func (m *Machine) equalsStored(used *usedKey, command any) (same, known bool) {
+	raw := rawEntry{EntryHead: EntryHead{Shape: used.Shape}}
+	if json.Unmarshal(slices.Concat([]byte(`{"writer":""`), used.Body, []byte("}")), &raw) != nil {
+		return false, false
 	}
-	n := len(a.Result) + len(a.Lost)
-	if a.Error != nil {
-		n += len(*a.Error)
+	first, err := m.Commands.read(raw.Command, raw.notes())
+	if err != nil {
+		return false, false
 	}
-	for _, cause := range a.Causes {
-		n += len(cause)
-	}
-	return n
+	a, _, errA := m.Commands.Encode(first)
+	b, _, errB := m.Commands.Encode(command)
+	return bytes.Equal(a, b), errA == nil && errB == nil
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Machine holds the state of a raftstore.Replicated. It has no type parameters, because each instantiation would take
@@ -23,9 +22,9 @@ import (
 type Machine struct {
 	program  Program
 	states   *format
-	Commands *format
-	Results  roundtrip.Codec
+	Commands Commands
 	cfg      Config
+	Stats    Stats
 
 	mu    stateLock
 	value any
@@ -46,6 +45,9 @@ type Config struct {
 	Conversions []Conversion
 	Logger      *slog.Logger
 	Clock       Clock
+	WallClock   func() time.Time
+	// DataDir is for the advice after a panic.
+	DataDir string
 	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
 	Feed    *feed.Feed
 	ErrorOf func(Answer) error
@@ -66,10 +68,16 @@ type Clock interface {
 // NewMachine returns an empty machine.
 func NewMachine(cfg Config, program Program) *Machine {
 	m := &Machine{
-		program: program, cfg: cfg,
-		states: newFormat(program.State, "state", cfg), Commands: newFormat(program.Command, "command", cfg),
-		Results: newCodec(program.Result, "result", cfg),
-		mu:      newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
+		program: program, cfg: cfg, states: newFormat(program.State, "state", cfg),
+		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
+	}
+	if len(program.Kinds) == 0 {
+		m.Commands = uniform{newFormat(program.Command, "command", cfg), newResultFormat(program.Result, cfg)}
+	} else {
+		m.Commands = newByKind(program, cfg)
+	}
+	if len(program.Kinds) > 0 && program.Timers != nil {
+		m.states.Codec = m.states.Covering(m.Commands.Shape())
 	}
 	m.install(m.initialized(m.states.New()), bookkeeping{})
 	m.current = current{}
@@ -85,7 +93,6 @@ func (m *Machine) Empty(clock Clock) *Machine {
 	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, program)
 	second.states = m.states
 	second.Commands = m.Commands
-	second.Results = m.Results
 	return second
 }
 
@@ -107,6 +114,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.advance(m.TimeMs)
 	m.setAlarm()
+	m.countKeys()
 	m.readers.wake()
 }
 
@@ -141,31 +149,36 @@ func (m *Machine) parse(data []byte) (c logEntry, err error) {
 		switch {
 		case e.Embedded != nil:
 			c.embedded, err = e.Embedded, m.checkEmbedded(e.EmbeddedVersion)
+		case e.Kinds != nil:
+			c.kinds = e.Kinds
 		case !e.Fire:
-			c, err = m.parse(e.Entry)
+			c, err = m.parseCommand(e.Entry, e.Key != nil)
 		case m.program.Timers == nil:
 			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
 		}
 		c.stamp, c.key, c.fire = e.stamp, e.Key, e.Fire
 		return c, err
 	}
+	return m.parseCommand(data, false)
+}
+
+func (m *Machine) parseCommand(data []byte, hasKey bool) (c logEntry, err error) {
 	var raw rawEntry
 	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
 		return c, errNotACommand
 	}
-	if raw.Shape == m.Commands.Shape() {
-		if command, ok := m.Commands.DecodeMember(raw.Command); ok || raw.Command == nil {
-			return logEntry{EntryHead: raw.EntryHead, Command: command}, nil
-		}
-	}
-	command, err := m.Commands.read(raw.Command, roundtrip.Notes{Shape: raw.Shape, Zero: raw.Zero, Set: raw.Set, Binary: raw.Binary})
+	command, err := m.Commands.read(raw.Command, raw.notes())
 	switch {
 	case errors.Is(err, errs.ErrDataLoss):
 		return c, err
 	case err != nil:
 		return c, errNotACommand
 	}
-	return logEntry{EntryHead: raw.EntryHead, Command: command}, nil
+	c = logEntry{EntryHead: raw.EntryHead, Command: command}
+	if hasKey {
+		c.body = appendBody(nil, raw.notes(), raw.Command)
+	}
+	return c, nil
 }
 
 // Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
@@ -198,16 +211,21 @@ func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 	switch {
 	case c.fire:
 		return Answer{}
+	case c.kinds != nil:
+		for _, name := range c.kinds {
+			m.use(FeatureOfKind(name))
+		}
+		return Answer{}
 	case c.key != nil:
 		m.use(FeatureKeys)
-		return m.once(index, c.EntryHead, func() Answer { return m.withKey(c.key, m.TimeMs, execute) })
+		return m.once(index, c.EntryHead, func() Answer { return m.withKey(c, execute) })
 	}
 	return m.once(index, c.EntryHead, execute)
 }
 
-// begin fires the timers that are due before an entry, and returns the time for its commands.
-func (m *Machine) begin(index uint64, s stamp) time.Time {
-	now := m.advance(s.TimeMs)
+// begin fires the timers that are due before an entry, and returns the times for its commands.
+func (m *Machine) begin(index uint64, s stamp) Times {
+	now := Times{Log: m.advance(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
 	if s.Timers {
 		m.use(FeatureTimers)
 		m.fire(index, now)
@@ -217,7 +235,7 @@ func (m *Machine) begin(index uint64, s stamp) time.Time {
 
 // NeedsTime reports whether the leader adds the log time to an entry.
 func (m *Machine) NeedsTime(data []byte) bool {
-	return m.program.SetTime != nil || isEnvelope(data)
+	return m.program.LogTime || isEnvelope(data)
 }
 
 // Stamp adds a stamp to an entry. timers says whether all members have them.
@@ -233,6 +251,9 @@ func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte
 	}
 	if bytes.HasPrefix(data, []byte(embeddedPrefix)) {
 		data = strconv.AppendUint(append(data, `,"commandSet":`...), uint64(embeddedVersion), 10)
+	}
+	if m.program.WallTime {
+		data = strconv.AppendInt(append(data, `,"wall":`...), m.cfg.WallClock().UnixMilli(), 10)
 	}
 	if m.NeedsTime(data) {
 		data = strconv.AppendInt(append(data, `,"time":`...), m.cfg.Clock.Now().UnixMilli(), 10)

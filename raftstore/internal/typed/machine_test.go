@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -46,7 +47,8 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 		}
 		index++
 		out, _, _ := m.Apply(index, data)
-		return strings.Replace(string(out), fmt.Sprint(`,"index":`, index), "", 1)
+		answer := regexp.MustCompile(`"shape":"\w+",`).ReplaceAllString(string(out), "")
+		return strings.Replace(answer, fmt.Sprint(`,"index":`, index), "", 1)
 	}
 	want := func(what, got, want string) {
 		t.Helper()

@@ -11,13 +11,32 @@ import (
 type Program struct {
 	State, Command, Result reflect.Type
 
-	Init     func(state any)                  // prepares an empty or restored state
-	SetTime  func(command any, now time.Time) // passes the log time to a command
-	Timers   func(state any) AnyTimers        // finds the timers in a state
+	Init     func(state any)             // prepares an empty or restored state
+	SetTime  func(command any, at Times) // passes the times to a command; each of the Kinds has its own instead
+	Timers   func(state any) AnyTimers   // finds the timers in a state
 	Embedded embedded.Machine
+	Kinds    []*Kind // empty unless commands embed a Command
+
+	LogTime, WallTime bool // which times the leader adds to entries
 
 	apply   func(state, command any) (result any, err error)
 	applyID uintptr // the address of the program's own function
+}
+
+// Times are the times of a log entry. Each is zero if the leader has not added it.
+type Times struct{ Log, Wall time.Time }
+
+// setTime passes the times to a command.
+func (p *Program) setTime(command any, at Times) {
+	if len(p.Kinds) == 0 {
+		if p.SetTime != nil {
+			p.SetTime(command, at)
+		}
+		return
+	}
+	if c := contentOf(command); c.kind != nil && c.kind.SetTime != nil {
+		c.kind.SetTime(c.arguments(), at)
+	}
 }
 
 // ProgramOf returns the program with this apply function.

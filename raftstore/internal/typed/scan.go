@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Every node reads every entry, and encoding/json would spend most of its time on the members around the command. So
@@ -27,20 +29,20 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	c.Number = s.number(`,"number":`)
 	c.Answered = s.number(`,"answered":`)
 	c.Since = s.number(`,"since":`)
-	s.skipNotes()
+	if c.key != nil {
+		c.body = s.rest
+	}
+	s.upTo(`,"command":`)
 	s.expect(`,"command":`)
-	if s.failed || c.Writer == "" || mayBeTooDeep(s.rest) {
+	if s.failed || c.Writer == "" || IsTooDeep(data) {
 		return c, false
 	}
-	c.Command, ok = m.Commands.DecodeMessage(s.rest)
+	c.Command, ok = m.Commands.decodeOwn(s.rest)
 	return c, ok
 }
 
-// mayBeTooDeep reports whether JSON's limit on nesting might allow a command, but not the entry around it.
-func mayBeTooDeep(command []byte) bool {
-	const safe = 9990
-	return len(command) > 2*safe && bytes.Count(command, []byte("["))+bytes.Count(command, []byte("{")) > safe
-}
+// IsTooDeep reports whether an entry is nested too deeply to be read.
+func IsTooDeep(entry []byte) bool { return roundtrip.NestedDeeper(entry, roundtrip.MaxDepth) }
 
 // scanner consumes an entry from both ends.
 type scanner struct {
@@ -114,11 +116,12 @@ func (s *scanner) key(shape string) *Key {
 	return &Key{Text: text, Command: command, Shape: shape, RetentionMs: int64(retention), MaxKeys: int(maxKeys)}
 }
 
-// skipNotes skips to the command. Quotes within the names of fields are escaped, so they cannot be mistaken for it.
-func (s *scanner) skipNotes() {
-	if i := bytes.Index(s.rest, []byte(`,"command":`)); i > 0 {
-		s.rest = s.rest[i:]
+// upTo reads lists of names, up to a member. Quotes within the names are escaped, so they cannot be mistaken for it.
+func (s *scanner) upTo(member string) (skipped []byte) {
+	if i := bytes.Index(s.rest, []byte(member)); i > 0 {
+		skipped, s.rest = s.rest[:i], s.rest[i:]
 	}
+	return skipped
 }
 
 // closing reads the end of an object, and the stamp before it. No JSON value ends like one of the stamp's members.
@@ -127,6 +130,7 @@ func (s *scanner) closing() (found stamp) {
 		s.failed = true
 	}
 	s.rest, found.TimeMs = cutLastNumber(s.rest, `,"time":`)
+	s.rest, found.WallMs = cutLastNumber(s.rest, `,"wall":`)
 	found.Init = s.skipLast(`,"init":true`)
 	found.Timers = s.skipLast(`,"timers":true`)
 	return found

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // tricky has members that look like those of an entry.
@@ -25,15 +27,14 @@ func machineFor[C any]() *Machine {
 // entriesFor returns the entries that a node may write for a command.
 func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string) {
 	t.Helper()
-	data, err := m.Commands.EncodeMessage(command)
+	data, notes, err := m.Commands.Encode(command)
 	if err != nil {
 		t.Fatal(err)
 	}
 	head := EntryHead{Writer: "W", Number: math.MaxUint64, Answered: 7}
-	notes := m.Commands.Notes(command)
 	k := Key{Text: key, Shape: m.Commands.Shape(), RetentionMs: 5, MaxKeys: 6}
 	for _, entry := range [][]byte{EncodeEntry(head, notes, data), k.EncodeEntry(head, notes, data)} {
-		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"timers":true,"init":true,"time":1766711509123`} {
+		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"wall":3`, `,"timers":true,"init":true,"wall":9,"time":176671`} {
 			all = append(all, string(entry[:len(entry)-1])+stamp+"}")
 		}
 	}
@@ -84,7 +85,7 @@ func TestAKeyWithEscapesIsParsed(t *testing.T) {
 func TestACommandIsTooDeepIfItsEntryIs(t *testing.T) {
 	m := machineFor[any]()
 	deepest := strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000)
-	entry := EncodeEntry(EntryHead{Writer: "W"}, m.Commands.Notes(new(any)), []byte(deepest))
+	entry := EncodeEntry(EntryHead{Writer: "W"}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(deepest))
 	if _, err := m.decode(entry); !errors.Is(err, errNotACommand) {
 		t.Errorf("decode returned the error %v, want %v", err, errNotACommand)
 	}
@@ -93,6 +94,9 @@ func TestACommandIsTooDeepIfItsEntryIs(t *testing.T) {
 func TestAnswersAreWhatEncodingJSONWrites(t *testing.T) {
 	for _, a := range []Answer{
 		{Result: []byte(`5`), Index: 7},
+		{Shape: "ab", Result: []byte(`{"a":1,"result":2,"index":3}`), Index: 7},
+		{Shape: "ab", Optional: []byte(`["a","b"]`), Result: []byte(`5`), Index: 7},
+		{Shape: "ab", Result: []byte(`"x"`), Lost: "why", Index: 7},
 		{Result: []byte(`{"a":1,"index":2}`), Index: math.MaxUint64},
 		{Result: []byte(`{"a":1,"index":2}`)},
 		{Result: []byte(`{"a":1,"lost":"x"}`), Index: 7},

@@ -22,6 +22,9 @@ func (m *Machine) Snapshot() ([]byte, error) {
 func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	if err := m.checkTimers(); err != nil {
+		return 0, err
+	}
 	w := &countingWriter{to: to}
 	s := snapshot{bookkeeping: m.bookkeeping, Embedded: m.embeddedSnapshot()}
 	err := s.write(w, m.opening(), func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
@@ -51,6 +54,9 @@ func (m *Machine) Restore(from io.Reader) error {
 	if err == nil && value == nil {
 		value, err = m.states.read(stored.Value, stored.Notes)
 	}
+	if err == nil {
+		err = m.adoptTimers(value, stored.Notes.Shape)
+	}
 	if err != nil {
 		return err
 	}
@@ -64,6 +70,15 @@ func (m *Machine) Restore(from io.Reader) error {
 	}
 	m.install(value, stored.bookkeeping)
 	return nil
+}
+
+// readState decodes the state in a snapshot of any release.
+func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
+	value, err := m.states.read(data, notes)
+	if err != nil {
+		return nil, err
+	}
+	return value, m.adoptTimers(value, notes.Shape)
 }
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
@@ -82,12 +97,15 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 		return nil, err
 	}
 	if sameCluster {
-		if _, err := m.states.read(stored.Value, stored.Notes); err != nil {
+		if _, err := m.readState(stored.Value, stored.Notes); err != nil {
 			return nil, err
 		}
 		return m.encode(stored)
 	}
 	value, err := m.states.readWhole(stored.Value, stored.Notes)
+	if err == nil {
+		err = m.adoptTimers(value, stored.Notes.Shape)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("it may be from another program: %w", err)
 	}

@@ -58,11 +58,34 @@ type AnyTimers interface {
 	command(name string) any // a pointer to a copy
 	remove(name string) bool
 	names() map[string]bool
+	count() int
+	all(yield func(name string, command any) bool)            // yields pointers to copies
+	update(change func(name string, command any) error) error // stores what change has made of each command
 }
 
 func (t *Timers[C]) earliest() (dueTimer, bool) { return t.ordered().Min() }
 func (t *Timers[C]) command(name string) any    { return new(t.Pending[name].Command) }
 func (t *Timers[C]) remove(name string) bool    { return CancelTimer(t, name) }
+
+func (t *Timers[C]) count() int { return len(t.Pending) }
+
+func (t *Timers[C]) all(yield func(name string, command any) bool) {
+	for name, timer := range t.Pending {
+		if !yield(name, &timer.Command) {
+			return
+		}
+	}
+}
+
+func (t *Timers[C]) update(change func(name string, command any) error) error {
+	for name, timer := range t.Pending {
+		if err := change(name, &timer.Command); err != nil {
+			return err
+		}
+		t.Pending[name] = timer
+	}
+	return nil
+}
 
 func (t *Timers[C]) names() map[string]bool {
 	names := make(map[string]bool, len(t.Pending))

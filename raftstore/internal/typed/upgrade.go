@@ -45,13 +45,15 @@ func conversion(codec roundtrip.Codec, convert func(old any) any) Conversion {
 
 // newCodec returns the codec for the states, commands or results of a program.
 func newCodec(t reflect.Type, what string, cfg Config) roundtrip.Codec {
-	return roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) {
-		cfg.Logger.Warn("raftstore: a type's own JSON or text methods bring a value back different; "+
-			"check that this is intended, as for a default or a cache", "in", what, "field", field)
-	})
+	return roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) { warnOfDifference(cfg.Logger, what, field) })
 }
 
-// format reads and writes the states or the commands of a program.
+func warnOfDifference(log *slog.Logger, what, field string) {
+	log.Warn("raftstore: a type's own JSON or text methods bring a value back different; "+
+		"check that this is intended, as for a default or a cache", "in", what, "field", field)
+}
+
+// format reads and writes the values of one type, and converts those of earlier releases.
 type format struct {
 	roundtrip.Codec
 	what        string

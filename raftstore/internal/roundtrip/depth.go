@@ -1,0 +1,54 @@
+package roundtrip
+
+import "bytes"
+
+// MaxDepth is how deeply objects and arrays may be nested in a document that encoding/json reads.
+const MaxDepth = 10_000
+
+// deepestState leaves room for the snapshot around a state.
+const deepestState = MaxDepth - 1
+
+// NestedDeeper reports whether a valid document has more than that many levels of objects and arrays.
+func NestedDeeper(data []byte, levels int) bool {
+	if len(data)/2 <= levels || bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) <= levels {
+		return false
+	}
+	for i, depth := 0, 0; i < len(data); i++ {
+		switch data[i] {
+		case '"':
+			i = endOfString(data, i)
+		case '{', '[':
+			depth++
+			if depth > levels {
+				return true
+			}
+		case '}', ']':
+			depth--
+		}
+	}
+	return false
+}
+
+// endOfString returns the position of the quote that closes the one at start, or the end of the data.
+func endOfString(data []byte, start int) int {
+	i := start + 1
+	for ; i < len(data) && data[i] != '"'; i++ {
+		if data[i] == '\\' {
+			i++
+		}
+	}
+	return i
+}
+
+// tooDeep returns the error for a state that is nested too deeply. It names the outermost parts that lead there.
+func tooDeep(state document) error {
+	const longestPath = 4
+	var at path
+	for c := state.parts(); len(at) < longestPath && c.object && c.next(); {
+		if NestedDeeper(c.value, deepestState-len(at)-1) {
+			at = append(at, c.name())
+			c = c.value.parts()
+		}
+	}
+	return lossAt(at, "is nested too deeply: a state may have at most %d levels, so replace or delete that value", deepestState)
+}

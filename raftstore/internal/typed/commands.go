@@ -1,0 +1,58 @@
+package typed
+
+import (
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// Commands reads and writes the commands of a program and their results. Both are passed as pointers.
+type Commands interface {
+	// Shape identifies the types of this release; see roundtrip.Notes.
+	Shape() string
+	// Encode fails if the command would lose something.
+	Encode(command any) ([]byte, roundtrip.Notes, error)
+
+	// decodeOwn decodes a command of this release's shape quickly. If it fails, read decides.
+	decodeOwn(data []byte) (command any, ok bool)
+	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
+	read(data []byte, notes roundtrip.Notes) (any, error)
+	// hadShape reports whether the same types had that shape in an earlier Config.Version.
+	hadShape(shape string) bool
+	// argument returns the value within a command that gets the time, and that has topics.
+	argument(command any) any
+	// answer encodes what apply has returned, and also returns the value within it that has topics.
+	answer(command, result any) (a Answer, value any)
+	decodeResult(command any, a Answer, into any) error
+}
+
+// uniform is the Commands of a program with one type for all its commands, and one for all results.
+type uniform struct {
+	*format
+	results *resultFormat
+}
+
+func (u uniform) Encode(command any) ([]byte, roundtrip.Notes, error) {
+	data, err := u.EncodeMessage(command)
+	if err != nil {
+		return data, roundtrip.Notes{}, err
+	}
+	return data, u.Notes(command), nil
+}
+
+func (u uniform) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(data) }
+
+func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
+	if notes.Shape == u.Shape() {
+		if command, ok := u.DecodeMember(data); ok || data == nil {
+			return command, nil
+		}
+	}
+	return u.format.read(data, notes)
+}
+
+func (u uniform) hadShape(shape string) bool { return u.HadShape(shape) }
+
+func (uniform) argument(command any) any { return command }
+
+func (u uniform) answer(_, result any) (Answer, any) { return u.results.answer(result), result }
+
+func (u uniform) decodeResult(_ any, a Answer, into any) error { return u.results.decode(a, into) }

@@ -1,0 +1,202 @@
+package typed
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// byKind is the Commands of a program with kinds. The notes of an entry are those of its arguments.
+type byKind struct {
+	// whole has the program's command type, and the conversions from the time before it had kinds.
+	whole *format
+	kinds map[string]*kindFormat
+}
+
+// kindFormat reads and writes the arguments and results of one kind.
+type kindFormat struct {
+	*Kind
+	args    *format
+	results *resultFormat
+}
+
+const (
+	kindMember = `{"commandKind":`
+	argsMember = `,"args":`
+)
+
+func newByKind(program Program, cfg Config) *byKind {
+	b := &byKind{whole: newFormat(program.Command, "command", cfg), kinds: map[string]*kindFormat{}}
+	var shapes []string
+	for _, k := range program.Kinds {
+		f := &kindFormat{Kind: k, args: newFormat(k.Args, "command "+k.Name, cfg), results: newResultFormat(k.Result, cfg)}
+		b.kinds[k.Name] = f
+		shapes = append(shapes, k.Name+":"+f.args.Shape())
+	}
+	slices.Sort(shapes)
+	b.whole.Codec = b.whole.Covering(strings.Join(shapes, " "))
+	return b
+}
+
+func (b *byKind) Shape() string { return b.whole.Shape() }
+
+func (*byKind) hadShape(string) bool { return false }
+
+// formatOf returns the format for a command that this program has created.
+func (b *byKind) formatOf(c *Command) (*kindFormat, error) {
+	f := b.kinds[c.StoredKind]
+	switch {
+	case c.kind == nil:
+		return nil, errNoKind
+	case f == nil || f.Args != c.kind.Args || f.Result != c.kind.Result:
+		return nil, fmt.Errorf("the kind %q was not registered with this node's Kinds before it started", c.StoredKind)
+	}
+	return f, c.loss
+}
+
+func (b *byKind) Encode(command any) ([]byte, roundtrip.Notes, error) {
+	c := contentOf(command)
+	if _, err := b.formatOf(c); err != nil {
+		return nil, roundtrip.Notes{}, err
+	}
+	data := make([]byte, 0, len(c.StoredKind)+len(c.StoredArgs)+32)
+	data = append(append(data, kindMember+`"`...), c.StoredKind...)
+	data = append(append(data, `"`+argsMember...), c.StoredArgs...)
+	return append(data, '}'), c.notes(b.Shape()), nil
+}
+
+// cutKind splits what Encode has written.
+func cutKind(data []byte) (name string, args []byte, ok bool) {
+	s := scanner{rest: data}
+	name = s.text(kindMember)
+	s.expect(argsMember)
+	return name, bytes.TrimSuffix(s.rest, []byte("}")), !s.failed
+}
+
+func (b *byKind) wrap(c Command) any {
+	command := b.whole.New()
+	*contentOf(command) = c
+	return command
+}
+
+func (b *byKind) decodeOwn(data []byte) (any, bool) {
+	name, encoded, ok := cutKind(data)
+	f := b.kinds[name]
+	if !ok || f == nil {
+		return nil, false
+	}
+	args, ok := f.args.DecodeMessage(encoded)
+	if !ok {
+		return nil, false
+	}
+	c := f.command(bytes.Clone(encoded), args) // apply may put it into a timer
+	c.args = args
+	return b.wrap(c), true
+}
+
+func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {
+	if notes.Shape == b.Shape() {
+		if command, ok := b.decodeOwn(data); ok {
+			return command, nil
+		}
+	}
+	name, encoded, ok := cutKind(data)
+	if !ok {
+		return b.readWithoutKind(data, notes)
+	}
+	c, err := b.readArgs(name, encoded, notes)
+	return b.wrap(c), err
+}
+
+// readArgs returns the command in this release's types.
+func (b *byKind) readArgs(name string, encoded json.RawMessage, notes roundtrip.Notes) (Command, error) {
+	f := b.kinds[name]
+	if f == nil {
+		return Command{}, unknownKind(name)
+	}
+	args, err := f.args.readWhole(encoded, notes)
+	if err != nil {
+		return Command{}, err
+	}
+	return f.NewCommand(args), nil
+}
+
+// readWithoutKind converts a command from the time before the program had kinds.
+func (b *byKind) readWithoutKind(data []byte, notes roundtrip.Notes) (any, error) {
+	command, err := b.whole.readWhole(data, notes)
+	if err == nil && contentOf(command).kind == nil {
+		err = fmt.Errorf("%w: the command has no kind; add a raftstore.Convert that turns it into a raftstore.Command", errs.ErrDataLoss)
+	}
+	return command, err
+}
+
+// adopt prepares the command of a timer that was loaded from a snapshot with that shape.
+func (b *byKind) adopt(command any, shape string, own bool) (err error) {
+	c := contentOf(command)
+	if f := b.kinds[c.StoredKind]; f != nil && (own || c.kind != nil) { // a conversion of the state may have created it
+		c.kind = f.Kind
+		return nil
+	}
+	*c, err = b.readArgs(c.StoredKind, c.StoredArgs, c.notes(shape))
+	return err
+}
+
+func (*byKind) argument(command any) any { return contentOf(command).arguments() }
+
+func (b *byKind) answer(command, result any) (Answer, any) {
+	f := b.kinds[contentOf(command).StoredKind]
+	value := reflect.ValueOf(*result.(*any))
+	if f == nil || value.IsValid() && !value.Type().AssignableTo(f.Result) {
+		lost := "apply has returned a result of another type than that of the command's kind"
+		return Answer{Lost: lost, Error: &lost}, result
+	}
+	typed := reflect.New(f.Result)
+	if value.IsValid() {
+		typed.Elem().Set(value)
+	}
+	return f.results.answer(typed.Interface()), typed.Interface()
+}
+
+func (b *byKind) decodeResult(command any, a Answer, into any) error {
+	f := b.kinds[contentOf(command).StoredKind]
+	result := f.results.New()
+	err := f.results.decode(a, result)
+	if err == nil {
+		*into.(*any) = reflect.ValueOf(result).Elem().Interface()
+	}
+	return err
+}
+
+// adoptTimers converts the commands of the timers in a state that was loaded from a snapshot with that shape.
+func (m *Machine) adoptTimers(state any, shape string) error {
+	b, ok := m.Commands.(*byKind)
+	if !ok || m.program.Timers == nil {
+		return nil
+	}
+	return m.program.Timers(state).update(func(name string, command any) error {
+		if err := b.adopt(command, shape, shape == m.states.Shape()); err != nil {
+			return fmt.Errorf("the timer %q: %w", name, err)
+		}
+		return nil
+	})
+}
+
+// checkTimers returns an error if a snapshot would lose a part of a timer's command.
+func (m *Machine) checkTimers() error {
+	b, ok := m.Commands.(*byKind)
+	if !ok || m.program.Timers == nil {
+		return nil
+	}
+	for name, command := range m.program.Timers(m.value).all {
+		if _, err := b.formatOf(contentOf(command)); err != nil {
+			return fmt.Errorf("%w: in the timer %q, %w", errs.ErrDataLoss, name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package typed
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A kind may only be sent once all members know it. Nodes tell each other their kinds when they connect. The leader
+// also records in the log which kinds all members have, so that these remain available while a member is down.
+
+// kindHashSize is the number of bytes that stand for a kind in KindHashes.
+const kindHashSize = 4
+
+func hashOfKind(name string) uint32 { return uint32(xxhash.Sum64String(name)) }
+
+// KindHashes returns the program's kinds in the compact form that nodes exchange.
+func (m *Machine) KindHashes() (hashes []byte) {
+	for _, k := range m.program.Kinds {
+		hashes = binary.BigEndian.AppendUint32(hashes, hashOfKind(k.Name))
+	}
+	return hashes
+}
+
+// HasKind reports whether a kind is among another node's KindHashes.
+func HasKind(hashes []byte, name string) bool {
+	want := hashOfKind(name)
+	for ; len(hashes) >= kindHashSize; hashes = hashes[kindHashSize:] {
+		if binary.BigEndian.Uint32(hashes) == want {
+			return true
+		}
+	}
+	return false
+}
+
+// KindsEntry returns the log entry that records that all members have these kinds.
+func KindsEntry(names []string) []byte {
+	list, _ := json.Marshal(names) // can't fail: strings
+	return slices.Concat([]byte(envelopePrefix+`"kinds":`), list, []byte("}"))
+}
+
+// FeatureOfKind returns the feature that is in use once a KindsEntry has named the kind.
+func FeatureOfKind(name string) Feature { return Feature("kind " + name) }

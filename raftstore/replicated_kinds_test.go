@@ -1,0 +1,335 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// till is a program with kinds.
+type till struct {
+	Cents  map[string]int
+	Timers raftstore.Timers[raftstore.Command]
+}
+
+type payment struct {
+	raftstore.Dated
+	To    string
+	Cents int
+}
+
+func (p payment) WatchTopics() []string { return []string{p.To} }
+
+type receipt struct {
+	Balance int
+	Booked  time.Time
+}
+
+type order struct {
+	raftstore.Timed
+	To    string
+	Cents int
+	In    time.Duration
+}
+
+func (b *till) pay(p payment) (receipt, error) {
+	if p.To == "" {
+		return receipt{}, errNoName
+	}
+	if b.Cents == nil {
+		b.Cents = map[string]int{}
+	}
+	b.Cents[p.To] += p.Cents
+	return receipt{b.Cents[p.To], p.WallTime}, nil
+}
+
+// tillRelease is the first release of the program.
+type tillRelease struct {
+	raftstore.Kinds[till]
+	pay   raftstore.Kind[till, payment, receipt]
+	order raftstore.Kind[till, order, bool]
+}
+
+func newTill() *tillRelease {
+	r := new(tillRelease)
+	r.pay = raftstore.Register(&r.Kinds, "pay", (*till).pay)
+	r.order = raftstore.Register(&r.Kinds, "order", func(b *till, o order) (bool, error) {
+		b.Timers.Set(o.To, o.Now.Add(o.In), r.pay.Command(payment{To: o.To, Cents: o.Cents}))
+		return true, nil
+	})
+	return r
+}
+
+func (r *tillRelease) cluster(t *testing.T, nodes int) *storetest.Cluster[*raftstore.Node[till]] {
+	t.Helper()
+	return storetest.Replicate(t, r.Apply, storetest.Options{Nodes: nodes, RestartFromSnapshots: true, Tune: func(cfg *raftstore.Config) {
+		cfg.Version, cfg.BackgroundSnapshots = 2, true
+	}})
+}
+
+func wantCents(t *testing.T, n *raftstore.Node[till], name string, want int) {
+	t.Helper()
+	var got int
+	if err := n.Read(t.Context(), func(b *till) { got = b.Cents[name] }); err != nil || got != want {
+		t.Fatalf("%s has %d cents, and the error is %v; want %d", name, got, err, want)
+	}
+}
+
+func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTill()
+		c := r.cluster(t, 3)
+		leader := c.Leader()
+		n := c.Others(leader)[0].Inside()
+		_, err := r.order.Do(c.Ctx(), n, order{To: "later", Cents: 5, In: time.Hour})
+		wantError(t, "the order", err, nil)
+		var wg sync.WaitGroup
+		for i := range 20 {
+			wg.Go(func() {
+				got, err := r.pay.DoWithKey(t.Context(), n, fmt.Sprint(i%10), payment{To: "a", Cents: 1})
+				if err != nil || got.Balance == 0 || got.Booked.IsZero() {
+					t.Errorf("got %+v and the error %v, want a receipt", got, err)
+				}
+			})
+		}
+		wantError(t, "a payment", n.Wait(c.Ctx(), func(b *till) bool { return b.Cents["a"] > 0 }), nil)
+		leader.Crash()
+		wg.Wait()
+		_, err = r.order.DoWithKey(c.Ctx(), n, "1", order{To: "a", Cents: 1})
+		wantError(t, "another kind under a used key", err, raftstore.ErrInvalidKey)
+
+		restartFromSnapshots(c)
+		time.Sleep(time.Hour + time.Minute)
+		wantCents(t, leader.Inside(), "a", 10)
+		wantCents(t, leader.Inside(), "later", 5)
+		c.Same()
+	})
+}
+
+func TestBatchesAndWatchersOfKinds(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTill()
+		c := r.cluster(t, 3)
+		n := c.Others(c.Leader())[0].Inside()
+		index, err := n.ReadWithIndex(c.Ctx(), func(*till) {})
+		wantError(t, "the read", err, nil)
+
+		typed, err := r.pay.DoAll(c.Ctx(), n, []payment{{To: "a", Cents: 1}, {}, {To: "b", Cents: 2}})
+		if !errors.Is(err, errNoName) || typed[0].Result.Balance != 1 || typed[1].Err == nil || typed[2].Result.Balance != 2 {
+			t.Fatalf("one kind: got %+v and the error %v", typed, err)
+		}
+		mixed, err := n.DoAll(c.Ctx(), []raftstore.Command{
+			r.order.Command(order{To: "a", Cents: 4, In: time.Second}),
+			r.pay.Command(payment{To: "\xff"}),
+			r.pay.Command(payment{To: "a", Cents: 2}),
+		})
+		if !errors.Is(err, raftstore.ErrDataLoss) || mixed[0].Result != true || mixed[2].Result.(receipt).Balance != 3 {
+			t.Fatalf("several kinds: got %+v and the error %v", mixed, err)
+		}
+
+		var seen []string
+		for change, err := range n.Watch(c.Ctx(), index, "a") {
+			wantError(t, "the watch", err, nil)
+			for _, e := range change.Commands {
+				p := e.Command.Args().(payment)
+				seen = append(seen, fmt.Sprint(e.Command.Kind(), " ", p.Cents, "=", e.Result.(receipt).Balance, " ", p.WallTime.IsZero()))
+			}
+			if len(seen) >= 3 {
+				break
+			}
+		}
+		if want := []string{"pay 1=1 false", "pay 2=3 false", "pay 4=7 false"}; !slices.Equal(seen, want) {
+			t.Errorf("watched %q, want %q", seen, want)
+		}
+	})
+}
+
+func TestAKindIsRefusedUntilAllMembersKnowIt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		first, second := newTill(), newTill()
+		empty := raftstore.Register(&second.Kinds, "empty", func(b *till, name string) (int, error) { delete(b.Cents, name); return 0, nil })
+		releases := map[string]*tillRelease{"n1": first, "n2": first, "n3": first}
+		type process = storetest.Process[*raftstore.Node[till]]
+		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (process, error) {
+			n, err := raftstore.Replicate(ctx, cfg, releases[cfg.NodeID].Apply)
+			if err != nil {
+				return process{}, err
+			}
+			return process{Inside: n, Store: n.Store}, nil
+		}, storetest.Options{Tune: atVersion2})
+		deploy := func(i int, r *tillRelease) {
+			c.Nodes[i].Stop()
+			releases[c.Nodes[i].ID] = r
+			c.Nodes[i].Start()
+		}
+		try := func(what string, want error) {
+			t.Helper()
+			_, err := empty.Do(c.Ctx(), c.Nodes[0].Inside(), "nobody")
+			wantError(t, what, err, want)
+			_, err = second.pay.Do(c.Ctx(), c.Nodes[0].Inside(), payment{To: "a", Cents: 1})
+			wantError(t, what+", an old kind", err, nil)
+		}
+		try("on an old node", raftstore.ErrTooOld)
+		deploy(0, second)
+		deploy(1, second)
+		try("with one old node", raftstore.ErrTooOld)
+		c.Nodes[2].Stop()
+		try("while that is down", raftstore.ErrTooOld)
+
+		deploy(2, second)
+		time.Sleep(5 * time.Second)
+		deploy(2, first)
+		time.Sleep(5 * time.Second)
+		try("after a rollback", raftstore.ErrTooOld)
+
+		// The others have never used the kind, and have not heard from the third node since they started.
+		deploy(2, second)
+		c.Nodes[2].Stop()
+		deploy(0, second)
+		deploy(1, second)
+		try("while an upgraded node is down", nil)
+		c.Nodes[2].Start()
+		wantCents(t, c.Nodes[2].Inside(), "a", 5)
+
+		deploy(2, first)
+		<-c.Nodes[2].Store().Failed()
+		if err := c.Nodes[2].Store().Err(); !errors.Is(err, raftstore.ErrDataLoss) || !strings.Contains(err.Error(), `kind "empty"`) {
+			t.Errorf("an old node that finds the kind in its log stops with %v, want an error that names it", err)
+		}
+		c.Nodes[2].Crash()
+	})
+}
+
+func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
+	type transfer struct {
+		Account string
+		Cents   int
+	}
+	type statement struct{ Total int }
+	conversions := []raftstore.Conversion{
+		raftstore.Convert(func(p payment) transfer { return transfer{p.To, p.Cents} }),
+		raftstore.Convert(func(r receipt) statement { return statement{r.Balance} }),
+	}
+	var next raftstore.Kinds[till]
+	pay := raftstore.Register(&next, "pay", func(b *till, p transfer) (statement, error) {
+		r, err := b.pay(payment{To: p.Account, Cents: p.Cents})
+		return statement{r.Balance}, err
+	})
+	raftstore.Register(&next, "order", func(*till, order) (bool, error) { return false, nil })
+
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTill()
+		c := r.cluster(t, 1)
+		_, err := r.pay.DoWithKey(c.Ctx(), c.Nodes[0].Inside(), "k", payment{To: "a", Cents: 1})
+		wantError(t, "the payment", err, nil)
+		_, err = r.order.Do(c.Ctx(), c.Nodes[0].Inside(), order{To: "a", Cents: 10, In: time.Hour})
+		wantError(t, "the order", err, nil)
+		restartFromSnapshots(c)
+		do(t, c.Nodes[0].Inside(), r.pay.Command(payment{To: "a", Cents: 100}))
+
+		c.Nodes[0].Crash()
+		_, err = raftstore.Replicate(t.Context(), c.Nodes[0].Config(), next.Apply)
+		if err == nil || !strings.Contains(err.Error(), `timer "a"`) {
+			t.Fatalf("without conversions: got the error %v, want one about the timer", err)
+		}
+		n := nextRelease(t, c.Nodes[0], next.Apply, conversions...)
+		if got, err := pay.DoWithKey(c.Ctx(), n, "k", transfer{"a", 1}); got.Total != 1 || err != nil {
+			t.Errorf("the repetition: got %+v and the error %v, want 1", got, err)
+		}
+		_, err = pay.DoWithKey(c.Ctx(), n, "k", transfer{"a", 2})
+		wantError(t, "another payment under its key", err, raftstore.ErrInvalidKey)
+		time.Sleep(2 * time.Hour)
+		wantCents(t, n, "a", 111)
+	})
+}
+
+func TestAProgramMovesToKinds(t *testing.T) {
+	var kinds raftstore.Kinds[listV1]
+	push := raftstore.Register(&kinds, "push", func(l *listV1, id int) (int, error) { return l.push(pushV1{id}) })
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: atVersion2})
+		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", pushV1{7})
+		wantError(t, "the old command", err, nil)
+		n := nextRelease(t, c.Nodes[0], kinds.Apply, raftstore.Convert(func(p pushV1) raftstore.Command { return push.Command(p.ID) }))
+		for key, want := range map[string]int{"k": 1, "new": 2} {
+			if got, err := push.DoWithKey(c.Ctx(), n, key, 7); got != want || err != nil {
+				t.Errorf("the key %s: got %d and the error %v, want %d", key, got, err, want)
+			}
+		}
+	})
+}
+
+func TestATimerThatCannotBeStoredStillFires(t *testing.T) {
+	type meter struct {
+		Fired  bool
+		Timers raftstore.Timers[raftstore.Command]
+	}
+	var kinds raftstore.Kinds[meter]
+	fire := raftstore.Register(&kinds, "fire", func(m *meter, f float64) (any, error) { m.Fired = math.IsNaN(f); return nil, nil })
+	set := raftstore.Register(&kinds, "set", func(m *meter, c struct{ raftstore.Timed }) (any, error) {
+		m.Timers.Set("t", c.Now.Add(time.Minute), fire.Command(math.NaN()))
+		return nil, nil
+	})
+	inVirtualTime(t, func(t *testing.T) {
+		m := meters{}
+		c, _ := unchecked(t, kinds.Apply, 1, func(cfg *raftstore.Config) { atVersion2(cfg); m.attach(cfg) })
+		n := c.Nodes[0].Inside()
+		do(t, n, set.Command(struct{ raftstore.Timed }{}))
+		wantError(t, "a snapshot with the timer", n.SaveSnapshot(c.Ctx(), io.Discard), raftstore.ErrDataLoss)
+		pending := m.sum(t, "ha_dispatcher_raftstore_timers")
+		wantError(t, "the timer", n.Wait(t.Context(), func(m *meter) bool { return m.Fired }), nil)
+		wantError(t, "a snapshot after it", n.SaveSnapshot(c.Ctx(), io.Discard), nil)
+		if fired := m.sum(t, "ha_dispatcher_raftstore_timers_fired_total"); pending != 1 || fired != 1 {
+			t.Errorf("the metrics showed %v pending timers and %v fired ones, want 1 and 1", pending, fired)
+		}
+	})
+}
+
+func replicateWith[A, R any](t *testing.T) error {
+	var kinds raftstore.Kinds[till]
+	raftstore.Register(&kinds, "k", func(*till, A) (r R, err error) { return r, nil })
+	_, err := raftstore.Replicate(t.Context(), raftstore.Config{Version: 2}, kinds.Apply)
+	return err
+}
+
+func TestMistakesWithKindsAreExplained(t *testing.T) {
+	register := func(name string) (err error) {
+		defer func() { err, _ = recover().(error) }()
+		raftstore.Register(&newTill().Kinds, name, (*till).pay)
+		return nil
+	}
+	_, noKinds := raftstore.Replicate(t.Context(), raftstore.Config{Version: 2}, new(raftstore.Kinds[till]).Apply)
+	for want, err := range map[string]error{
+		"registered twice":             register("pay"),
+		"must be 1 to 64":              register("a b"),
+		"has no kinds":                 noKinds,
+		"export the field":             replicateWith[int, struct{ hidden int }](t),
+		"would never get the log time": replicateWith[struct{ Inner order }, int](t),
+		"only the state's Timers":      replicateWith[[]raftstore.Command, int](t),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestKindsApplyCanBeCalledDirectly(t *testing.T) {
+	r, b := newTill(), new(till)
+	got, err := r.Apply(b, r.pay.Command(payment{To: "a", Cents: 3}))
+	if got != (receipt{Balance: 3}) || err != nil {
+		t.Errorf("got %+v and the error %v, want a balance of 3", got, err)
+	}
+	if _, err := r.Apply(b, raftstore.Command{}); err == nil {
+		t.Error("a command without a kind was accepted")
+	}
+}

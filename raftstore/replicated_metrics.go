@@ -1,0 +1,49 @@
+package raftstore
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// collectors returns the metrics that only a Replicated has.
+func (m *replicatedMachine) collectors(name func(n, help string) prometheus.Opts) []prometheus.Collector {
+	gauge := func(n, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(name(n, help)), value)
+	}
+	counter := func(n, help string, value func() float64) prometheus.Collector {
+		return prometheus.NewCounterFunc(prometheus.CounterOpts(name(n, help)), value)
+	}
+	of := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
+	return []prometheus.Collector{
+		gauge("keys", "Idempotency keys that the node remembers.", of(&m.Stats.Keys)),
+		gauge("oldest_key_age_seconds", "Log time since the oldest of them was first used; 0 without keys.", m.oldestKeyAge),
+		counter("keys_dropped_total", "Keys that were forgotten before their retention had ended.", of(&m.Stats.DroppedKeys)),
+		gauge("timers", "Timers that are pending.", of(&m.Stats.Timers)),
+		gauge("timers_overdue_seconds", "Log time since the earliest of them should have fired; 0 if none is due.", m.timersOverdue),
+		counter("timers_fired_total", "Timers that have fired on this node, also while it replayed its log.", of(&m.Stats.FiredTimers)),
+		gauge("watchers", "Calls of Watch that are running.", of(&m.watchers)),
+		counter("watchers_behind_total", "Calls of Watch that ended because the node no longer had their next commands.", of(&m.outrun)),
+	}
+}
+
+func (m *replicatedMachine) oldestKeyAge() float64 {
+	usedMs := m.Stats.OldestKeyMs.Load()
+	if usedMs == 0 {
+		return 0
+	}
+	return m.secondsSince(time.UnixMilli(usedMs))
+}
+
+func (m *replicatedMachine) timersOverdue() float64 {
+	at, pending, _ := m.NextTimer()
+	if !pending {
+		return 0
+	}
+	return m.secondsSince(at)
+}
+
+func (m *replicatedMachine) secondsSince(logTime time.Time) float64 {
+	return max(0, m.clock.Now().Sub(logTime).Seconds())
+}
