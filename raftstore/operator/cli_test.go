@@ -1,0 +1,186 @@
+package operator_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestTheCommandLineChangesTheMembers(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	s.online(0, "leader", "status", "-wait", "1m")
+	s.online(0, "n3", "transfer", "n3")
+	s.online(1, "no such member", "remove", "n9")
+	s.online(1, "token is missing or wrong", "status", "-token-file", writeFile(t, "wrong"))
+
+	fourth := s.Add()
+	s.online(1, "n2 is already running", "join", "n2", fourth.Addr)
+	s.online(0, "non-voter", "join", fourth.ID, fourth.Addr, "-non-voter")
+
+	s.Nodes[0].Crash()
+	s.Until("the crash to show", func() bool { return !s.Nodes[1].Store().Status().Members[0].Healthy })
+	s.online(0, fourth.ID, "join", fourth.ID, fourth.Addr)
+	s.online(1, "n1 has a problem", "status", "-wait", "1s")
+	s.online(3, "n1 could not be compared", "verify")
+	s.online(0, "n2", "remove", "n1")
+	s.online(0, `"minVersion": 1`, "status", "-json", "-wait", "1m")
+	s.online(0, "ok", "verify")
+
+	s.Nodes[2].Crash()
+	fourth.Crash()
+	s.online(3, "n2 cannot serve", "remove", "n3", "-wait", "0")
+}
+
+func TestTheCommandLineBacksUpAndRestores(t *testing.T) {
+	s := newService(t, storetest.Options{})
+	backup := filepath.Join(t.TempDir(), "backup")
+	s.online(0, "", "backup", backup)
+	s.online(2, "is not a backup", "backup", s.tokenFile)
+	s.add(10)
+	s.online(2, "add -yes", "restore", backup)
+
+	whole, _ := os.ReadFile(backup)
+	s.online(1, "truncated", "restore", "-yes", writeFile(t, string(whole[:len(whole)-1])))
+	if got := s.add(0); got != 11 {
+		t.Fatalf("after refused restores, the sum is %d, want 11", got)
+	}
+	s.Leader().Crash()
+	s.online(0, "restored", "restore", "-yes", backup)
+	if got := s.add(0); got != 1 {
+		t.Errorf("after the restore, the sum is %d, want 1", got)
+	}
+}
+
+func TestAChangeWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	var changes logbuffer.Buffer
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/cluster/status" {
+			fmt.Fprint(w, "{}")
+			return
+		}
+		fmt.Fprint(&changes, r.Method, " ")
+		if r.Method == http.MethodGet {
+			fmt.Fprint(w, "half an archive")
+			w.(http.Flusher).Flush()
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	defer server.Close()
+	cli, backup := &operator.CLI{}, filepath.Join(t.TempDir(), "backup")
+	flags := []string{"-server", server.URL, "-token-file", writeFile(t, token)}
+	run(t, cli, 4, "may have been executed", append([]string{"remove", "n1"}, flags...)...)
+	run(t, cli, 1, "unexpected EOF", append([]string{"backup", backup}, flags...)...)
+	if _, err := os.Stat(backup); !errors.Is(err, os.ErrNotExist) || changes.String() != "DELETE GET " {
+		t.Errorf("the requests were %q, and the backup's error is %v; want one of each, and no file", &changes, err)
+	}
+}
+
+func TestAStoppedNodeShowsTheCommandThatMadeApplyPanic(t *testing.T) {
+	t.Parallel()
+	dir, keys := filepath.Join(t.TempDir(), "n1"), writeFile(t, strings.Repeat("A", 43)+"=")
+	n, err := raftstore.Replicate(t.Context(), raftstore.Config{
+		NodeID: "n1", DataDir: dir, Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}}, Version: 2,
+		EncryptionKeyFile: keys, Transport: &raftstore.MemNetwork{}, Logger: slog.New(slog.DiscardHandler),
+	}, add)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = n.DoAll(t.Context(), []int{1, 2})
+	_, keyErr := n.DoWithKey(t.Context(), "poison", 13)
+	if err != nil || keyErr != nil {
+		t.Fatal(err, keyErr)
+	}
+	index := fmt.Sprint(n.AppliedIndex())
+	buggy := operator.NewCLI("sum cluster", raftstore.Config{}, func(sum *int, n int) (int, error) { return add(sum, n+0/(n-13)) })
+	offline := func(code int, want string, args ...string) string {
+		t.Helper()
+		return run(t, buggy, code, want, append(args, "-data-dir", dir, "-encryption-key-file", keys)...)
+	}
+	offline(1, "stop the node first", "log")
+	n.Crash()
+
+	if all := offline(0, "", "log"); strings.Count(all, "\n") != 3 {
+		t.Errorf("the log has the lines\n%s\nwant three", all)
+	}
+	var line struct {
+		Key     string
+		Command int
+	}
+	if err := json.Unmarshal([]byte(offline(0, "", "log", "-index", index)), &line); err != nil || line.Key != "poison" || line.Command != 13 {
+		t.Errorf("entry %s is %+v, %v; want the command 13 with its key", index, line, err)
+	}
+	offline(1, "divide by zero; to see the state that it finds, add -before "+index, "state")
+	if state := offline(0, "", "state", "-before", index); state != "3\n" {
+		t.Errorf("the state before it is %q, want 3", state)
+	}
+	offline(1, "but not 999", "log", "-index", "999")
+	run(t, buggy, 1, "Use --encryption-key-file", "log", "-data-dir", dir)
+}
+
+func TestASurvivorIsBackedUpAndRecovered(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	s.add(4)
+	s.Applied()
+	for _, n := range s.Nodes {
+		n.Crash()
+	}
+	n, backup := s.Nodes[1], filepath.Join(t.TempDir(), "backup")
+	cli := operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	run(t, cli, 0, "", "backup", backup, "-data-dir", n.Dir)
+	recovery := []string{"recover", "-data-dir", n.Dir, "-peers", n.ID + "=" + n.Addr}
+	run(t, cli, 2, "add -yes", recovery...)
+	run(t, cli, 0, "the members are now", append(recovery, "-yes")...)
+	n.Start()
+	if got := s.add(1); got != 6 {
+		t.Fatalf("after the recovery, the sum is %d, want 6", got)
+	}
+	archive, _ := os.ReadFile(backup)
+	s.Try("the restore", func(ctx context.Context) error { return n.Store().RestoreSnapshot(ctx, bytes.NewReader(archive)) })
+	if got := s.add(0); got != 5 {
+		t.Errorf("the backup has the sum %d, want 5", got)
+	}
+}
+
+func TestWrongUsageIsExplained(t *testing.T) {
+	t.Parallel()
+	cli, tokens := operator.NewCLI("sum cluster", raftstore.Config{}, add), writeFile(t, token)
+	for args, want := range map[string]string{
+		"":                 "name a command",
+		"-server x status": "comes before its flags",
+		"status -nope":     "see 'sum cluster status -h'",
+		"status":           "-server is required",
+		"remove":           "usage: sum cluster remove [flags] ID",
+		"join n4":          "ID HOST:PORT",
+		"transfer n1 n2":   "usage:",
+		"verify -server h:1 -token-file " + tokens:        "is not the URL",
+		"verify -server http://h:1 -token-file " + tokens: "in plain text",
+		"backup f -server x -data-dir y":                  "but not both",
+		"log":                                             "-data-dir is required",
+		"state":                                           "-data-dir is required",
+		"recover -data-dir d -peers n1":                   "must be id=host:port",
+		"certs n1=h:1":                                    "ports are not part of it",
+	} {
+		run(t, cli, 2, want, strings.Fields(args)...)
+	}
+	run(t, cli, 0, "-non-voter", "help", "join")
+	missing := filepath.Join(t.TempDir(), "missing")
+	run(t, cli, 1, missing, "log", "-data-dir", missing)
+	if _, err := os.Stat(missing); err == nil {
+		t.Error("log has created the directory")
+	}
+}

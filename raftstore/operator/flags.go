@@ -1,0 +1,174 @@
+package operator
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// Flags are the command-line flags of a node.
+type Flags struct {
+	nodeID, dataDir         string
+	raftAddr, raftAdvertise string
+	peers, join, profile    string
+	httpAddr, tokenFile     string
+	tls                     raftstore.TLSConfig
+	keyFile                 string
+	insecure                bool
+
+	config *raftstore.Config // what Config has returned
+}
+
+// NewFlags defines the flags of a node in set. Parse that, and then call Config.
+func NewFlags(set *flag.FlagSet) *Flags {
+	f := new(Flags)
+	set.StringVar(&f.nodeID, "node-id", "", "`name` of this node, which must never change")
+	set.StringVar(&f.dataDir, "data-dir", "", "`directory` for this node's log and snapshots")
+	set.StringVar(&f.raftAddr, "raft-addr", "", "`host:port` to listen on for the other nodes (default: this node's entry in -peers)")
+	set.StringVar(&f.raftAdvertise, "raft-advertise", "", "`host:port` that the other nodes connect to, if it is not -raft-addr")
+	set.StringVar(&f.peers, "peers", "", "all nodes of a new cluster, the same on each node: `id=host:port,...`")
+	set.StringVar(&f.join, "join", "", "`URLs` of running members, separated by commas, through which a new node joins their cluster")
+	set.StringVar(&f.profile, "profile", "", "timeouts for detecting failed nodes, the same on all nodes: `lan` (default) or wan")
+	set.StringVar(&f.httpAddr, "http-addr", "127.0.0.1:8301", "`host:port` to listen on for clients and operators")
+	set.StringVar(&f.tokenFile, "token-file", "", "`file` with the operators' tokens, one name:token per line; -join sends the first")
+	set.StringVar(&f.tls.CertFile, "tls-cert", "", "`file` with this node's certificate, for both ports")
+	set.StringVar(&f.tls.KeyFile, "tls-key", "", "`file` with the private key for -tls-cert")
+	set.StringVar(&f.tls.CAFile, "tls-ca", "", "`file` with the CA of the nodes' certificates")
+	set.StringVar(&f.keyFile, nodeadmin.KeyFileFlag, "", "`file` with keys for the log, snapshots and backups, one per line")
+	set.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without TLS")
+	return f
+}
+
+// Config returns the configuration for raftstore.Replicate or raftstore.Open: base, with what the flags say.
+// base has the program's own settings, such as Version and Conversions. Unless it has a Registerer, it gets a new
+// registry. The error lists everything that is wrong with the flags.
+func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
+	cfg := base
+	cfg.NodeID = cmp.Or(f.nodeID, cfg.NodeID)
+	cfg.DataDir = cmp.Or(f.dataDir, cfg.DataDir)
+	cfg.EncryptionKeyFile = cmp.Or(f.keyFile, cfg.EncryptionKeyFile)
+	cfg.JoinHelp = cmp.Or(cfg.JoinHelp, "to rejoin, empty its -data-dir, and start it with -join instead of -peers")
+	if cfg.Registerer == nil {
+		cfg.Registerer = prometheus.NewRegistry()
+	}
+	wrong := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
+	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg))
+	err := errors.Join(wrong...)
+	if err == nil {
+		err = cmp.Or(f.checkExposure(cfg), cfg.Check())
+	}
+	if err != nil {
+		return raftstore.Config{}, err
+	}
+	f.config = &cfg
+	return cfg, nil
+}
+
+func required(name, value string) error {
+	if value == "" {
+		return nodeadmin.Usagef("-%s is required", name)
+	}
+	return nil
+}
+
+func (f *Flags) setProfile(cfg *raftstore.Config) (err error) {
+	if f.profile != "" {
+		cfg.Profile, err = raftstore.ParseProfile(f.profile)
+	}
+	return err
+}
+
+func (f *Flags) setTLS(cfg *raftstore.Config) error {
+	switch {
+	case f.tls == raftstore.TLSConfig{}:
+	case f.tls.CertFile == "" || f.tls.KeyFile == "" || f.tls.CAFile == "":
+		return errors.New("-tls-cert, -tls-key and -tls-ca must be set together")
+	default:
+		cfg.TLS = new(f.tls)
+	}
+	return nil
+}
+
+func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
+	if f.peers != "" {
+		if cfg.Peers, err = parsePeers(f.peers); err != nil {
+			return err
+		}
+	}
+	if f.join != "" && len(cfg.Peers) > 0 {
+		return errors.New("-peers founds a new cluster, and -join enters a running one; use only one of them")
+	}
+	listed := ""
+	if i := slices.IndexFunc(cfg.Peers, func(p raftstore.Peer) bool { return p.ID == cfg.NodeID }); i >= 0 {
+		listed = cfg.Peers[i].Addr
+	} else if len(cfg.Peers) > 0 && cfg.NodeID != "" {
+		return fmt.Errorf("-peers does not list this node, %s; to add it to a running cluster, use -join instead", cfg.NodeID)
+	}
+	cfg.BindAddr = cmp.Or(f.raftAddr, cfg.BindAddr, listed, f.raftAdvertise, cfg.AdvertiseAddr)
+	cfg.AdvertiseAddr = cmp.Or(f.raftAdvertise, cfg.AdvertiseAddr, listed, cfg.BindAddr)
+	switch {
+	case cfg.BindAddr == "":
+		return errors.New("-peers is required for a new cluster, and -raft-addr with -join for a new member")
+	case !address.HasPort(cfg.BindAddr):
+		return fmt.Errorf("-raft-addr %s: must be host:port", cfg.BindAddr)
+	case !isReachable(cfg.AdvertiseAddr):
+		return fmt.Errorf("the other nodes cannot connect to %s; set -raft-advertise to this node's host:port", cfg.AdvertiseAddr)
+	}
+	return nil
+}
+
+func parsePeers(text string) (peers []raftstore.Peer, err error) {
+	for item := range strings.SplitSeq(text, ",") {
+		id, addr, _ := strings.Cut(strings.TrimSpace(item), "=")
+		if id == "" || !isReachable(addr) {
+			return nil, nodeadmin.Usagef("-peers %q: must be id=host:port, with an address that the other nodes can connect to", item)
+		}
+		peers = append(peers, raftstore.Peer{ID: id, Addr: addr})
+	}
+	return peers, nil
+}
+
+// isReachable reports whether an address names one host and one port.
+func isReachable(addr string) bool {
+	host, port, _ := net.SplitHostPort(addr)
+	return address.HasPort(addr) && host != "" && port != "0" && !address.IsUnspecified(host)
+}
+
+// checkAccess checks the flags for the HTTP port and for -join, so that a mistake shows before the node starts.
+func (f *Flags) checkAccess(cfg raftstore.Config) error {
+	if !address.HasPort(f.httpAddr) {
+		return fmt.Errorf("-http-addr %s: must be host:port", f.httpAddr)
+	}
+	if f.tokenFile != "" {
+		if _, err := tokenfile.Load(f.tokenFile, slog.Default()); err != nil {
+			return err
+		}
+	}
+	if f.join == "" {
+		return nil
+	}
+	_, err := f.joiner(cfg)
+	return err
+}
+
+func (f *Flags) checkExposure(cfg raftstore.Config) error {
+	for _, addr := range []string{cfg.BindAddr, f.httpAddr} {
+		if host, _, _ := net.SplitHostPort(addr); cfg.TLS == nil && !f.insecure && !address.IsLoopback(host) {
+			return fmt.Errorf("other machines can reach %s, and without TLS they could read and change the state; "+
+				"use -tls-cert, -tls-key and -tls-ca, or -insecure", addr)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package operator_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func serve(h http.Handler, route, authorization, body string) *httptest.ResponseRecorder {
+	method, path, _ := strings.Cut(route, " ")
+	r := httptest.NewRequest(method, path, strings.NewReader(body))
+	r.Header.Set("Authorization", authorization)
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w
+}
+
+func TestOnlyReadinessIsServedWithoutAToken(t *testing.T) {
+	s := newService(t, storetest.Options{})
+	n := s.Leader()
+	withoutFile, err := operator.NewHandler(n.Store(), operator.HandlerConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, route := range []string{
+		"GET /cluster/status", "GET /cluster/members", "POST /cluster/members", "DELETE /cluster/members/n2", "POST /cluster/leader",
+		"POST /cluster/verify", "GET /cluster/backup", "HEAD /cluster/backup", "POST /cluster/restore", "GET /metrics", "GET /cluster/unknown",
+	} {
+		for _, authorization := range []string{"", "Bearer ", "Bearer wrong", "Basic " + token, token} {
+			if w := serve(s.handler(n), route, authorization, "{}"); w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), n.ID) {
+				t.Errorf("%s with %q: got %d %s, want 401", route, authorization, w.Code, w.Body)
+			}
+		}
+		if w := serve(withoutFile, route, "Bearer "+token, "{}"); w.Code != http.StatusUnauthorized {
+			t.Errorf("%s without a token file: got %d, want 401", route, w.Code)
+		}
+	}
+	if got := len(n.Store().Status().Members); got != 3 {
+		t.Errorf("there are %d members, want 3", got)
+	}
+
+	s.Until("readiness", func() bool { return serve(withoutFile, "GET /readyz", "", "").Code == http.StatusOK })
+	for _, other := range s.Others(n) {
+		other.Crash()
+	}
+	if w := serve(withoutFile, "GET /readyz", "", ""); w.Code != http.StatusServiceUnavailable || w.Body.String() != "not ready\n" {
+		t.Errorf("without a majority: got %d %q, want 503 without a reason", w.Code, w.Body)
+	}
+}
+
+func TestMalformedChangesAreRefused(t *testing.T) {
+	s := newService(t, storetest.Options{Nodes: 1})
+	for body, want := range map[string]string{
+		`{"id": "n4"}`:                                "needs an id",
+		`{"id": "n4", "address": "0.0.0.0:1"}`:        "needs an id",
+		`{"id": "n4", "addr": "h:1"}`:                 "unknown field",
+		`{"id": "` + strings.Repeat("n", 5000) + `"}`: "at most 4096 bytes",
+	} {
+		w := serve(s.handler(s.Nodes[0]), "POST /cluster/members", "Bearer "+token, body)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%.40s: got %d %s, want 400 and %q", body, w.Code, w.Body, want)
+		}
+	}
+}
+
+func TestEachErrorHasAStatusAndAnOutcome(t *testing.T) {
+	both := func(a, b error) error { return fmt.Errorf("%w: %w", a, b) }
+	for _, c := range []struct {
+		err     error
+		status  int
+		outcome string
+	}{
+		{&raftstore.CommandError{Text: raftstore.ErrOutcomeUnknown.Error()}, 422, "executed"},
+		{both(raftstore.ErrResultLost, raftstore.ErrOutcomeUnknown), 500, "executed"},
+		{both(raftstore.ErrOutcomeUnknown, context.DeadlineExceeded), 504, "unknown"},
+		{both(raftstore.ErrOutcomeUnknown, raftstore.ErrClosed), 504, "unknown"},
+		{both(raftstore.ErrNoLeader, context.DeadlineExceeded), 503, "not executed"},
+		{both(raftstore.ErrClosed, raftstore.ErrDataLoss), 503, "not executed"},
+		{raftstore.ErrRemoved, 503, "not executed"},
+		{raftstore.ErrTooOld, 503, "not executed"},
+		{context.Canceled, 503, "not executed"},
+		{raftstore.ErrInvalidKey, 400, "not executed"},
+		{raftstore.ErrDataLoss, 400, "not executed"},
+		{raftstore.ErrTooLarge, 413, "not executed"},
+		{raftstore.ErrTooFarBehind, 410, "not executed"},
+		{errors.New("something else"), 500, "unknown"},
+	} {
+		w := httptest.NewRecorder()
+		operator.Respond(w, 1, c.err)
+		if operator.HTTPStatus(c.err) != c.status || w.Code != c.status || !strings.Contains(w.Body.String(), `"outcome":"`+c.outcome+`"`) {
+			t.Errorf("%v: got %d %s, want %d and %s", c.err, w.Code, w.Body, c.status, c.outcome)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package operator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// HTTPStatus returns the status code for an error of Do, DoWithKey, Read, Wait or Watch.
+//
+//	200  no error
+//	422  *CommandError: executed, and apply has returned the error
+//	400  ErrInvalidKey, ErrDataLoss: not executed, and a repetition would fail too
+//	413  ErrTooLarge: likewise
+//	410  ErrTooFarBehind: the watcher must read the state again
+//	503  ErrNoLeader, ErrClosed, ErrRemoved, ErrTooOld, or the context has ended: not executed; try again, also on another node
+//	504  ErrOutcomeUnknown: maybe executed; only a repetition with the same key is safe
+//	500  ErrResultLost: executed; or an error that is not from package raftstore
+func HTTPStatus(err error) int {
+	status, _ := classify(err)
+	return status
+}
+
+// What a failure says about its command.
+const (
+	executed    = "executed"
+	notExecuted = "not executed"
+	unknown     = "unknown"
+)
+
+func classify(err error) (status int, outcome string) {
+	switch {
+	case err == nil:
+		return http.StatusOK, executed
+	case errors.As(err, new(*raftstore.CommandError)): // first, because it matches other errors by their text
+		return http.StatusUnprocessableEntity, executed
+	case errors.Is(err, raftstore.ErrResultLost):
+		return http.StatusInternalServerError, executed
+	case errors.Is(err, raftstore.ErrOutcomeUnknown):
+		return http.StatusGatewayTimeout, unknown
+	case isUnavailable(err), isAny(err, raftstore.ErrTooOld, context.DeadlineExceeded, context.Canceled):
+		return http.StatusServiceUnavailable, notExecuted
+	case isAny(err, raftstore.ErrInvalidKey, raftstore.ErrDataLoss):
+		return http.StatusBadRequest, notExecuted
+	case errors.Is(err, raftstore.ErrTooLarge):
+		return http.StatusRequestEntityTooLarge, notExecuted
+	case errors.Is(err, raftstore.ErrTooFarBehind):
+		return http.StatusGone, notExecuted
+	}
+	return http.StatusInternalServerError, unknown
+}
+
+// isUnavailable reports whether another node, or this one later, may do what this one could not.
+func isUnavailable(err error) bool {
+	return isAny(err, raftstore.ErrNoLeader, raftstore.ErrNotLeader, raftstore.ErrClosed, raftstore.ErrRemoved, raftstore.ErrNotAdmitted)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// Respond writes a result as JSON. If err is not nil, it writes the HTTPStatus of that instead, with a body such as
+//
+//	{"error": "insufficient funds", "outcome": "executed"}
+//
+// The outcome is "executed", "not executed" or "unknown". The text of err may name nodes and their addresses.
+func Respond(w http.ResponseWriter, result any, err error) {
+	if err != nil {
+		status, outcome := classify(err)
+		writeJSON(w, status, failure{err.Error(), outcome})
+		return
+	}
+	writeJSON(w, http.StatusOK, result)
+}
+
+// failure is the body of a response that reports an error.
+type failure struct {
+	Error   string `json:"error"`
+	Outcome string `json:"outcome"`
+}
+
+func writeJSON(w http.ResponseWriter, status int, body any) {
+	data, err := json.Marshal(body)
+	if err != nil {
+		writeJSON(w, http.StatusInternalServerError, failure{"the result cannot be written as JSON: " + err.Error(), executed})
+		return
+	}
+	if status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(append(data, '\n')) // the client may have gone
+}

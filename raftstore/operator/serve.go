@@ -1,0 +1,154 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// drainLimit is how long requests may take to end when a node stops.
+const drainLimit = 5 * time.Second
+
+var errNoConfig = errors.New("operator: call Flags.Config first")
+
+// Serve listens on -http-addr, with TLS if the node has a certificate. It serves the routes of NewHandler, and passes all
+// other requests to api, which may be nil and does its own authentication. Meanwhile, it calls Join.
+//
+// Serve returns nil when ctx ends or the process gets SIGINT or SIGTERM, and an error if the node fails or cannot
+// join. Running requests get five seconds to end. Close the node afterward, so that it hands leadership over.
+func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handler) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	server, err := f.server(node, api)
+	if err != nil {
+		return err
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", f.httpAddr)
+	if err != nil {
+		return fmt.Errorf("operator: -http-addr: %w", err)
+	}
+	if server.TLSConfig != nil {
+		listener = tls.NewListener(listener, server.TLSConfig)
+	}
+	f.logger().Info("operator: serving", "http", listener.Addr().String(), "tls", server.TLSConfig != nil, "raft", f.config.AdvertiseAddr)
+	failed := make(chan error, 2)
+	go func() { failed <- server.Serve(listener) }()
+	go func() {
+		if err := f.Join(ctx, node); err != nil && ctx.Err() == nil {
+			failed <- err
+		}
+	}()
+	select {
+	case <-ctx.Done():
+	case <-node.Failed():
+		err = node.Err()
+	case err = <-failed:
+	}
+	stop() // so that a second signal ends the process at once
+	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
+	defer cancel()
+	if server.Shutdown(draining) != nil {
+		_ = server.Close() // it only reports errors of the listener, which is closed already
+	}
+	return err
+}
+
+func (f *Flags) server(node *raftstore.Store, api http.Handler) (*http.Server, error) {
+	handler, err := f.Handler(node)
+	if err != nil {
+		return nil, err
+	}
+	routes := http.NewServeMux()
+	for _, prefix := range prefixes {
+		routes.Handle(prefix, handler)
+	}
+	if api != nil {
+		routes.Handle("/", api)
+	}
+	server := &http.Server{
+		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(f.logger().Handler(), slog.LevelWarn),
+	}
+	if files := f.config.TLS; files != nil {
+		pair, err := filewatch.LoadKeyPair(files.CertFile, files.KeyFile, f.logger())
+		if err != nil {
+			return nil, fmt.Errorf("operator: -tls-cert: %w", err)
+		}
+		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: pair.GetCertificate}
+	}
+	return server, nil
+}
+
+func (f *Flags) logger() *slog.Logger {
+	return cmp.Or(f.config.Logger, slog.Default()).With("node", f.config.NodeID)
+}
+
+// Handler returns NewHandler with the settings of the flags, for a program that has its own HTTP server instead of
+// Serve. Mount it at "/readyz", "/metrics" and "/cluster/".
+func (f *Flags) Handler(node *raftstore.Store) (http.Handler, error) {
+	if f.config == nil {
+		return nil, errNoConfig
+	}
+	metrics, _ := f.config.Registerer.(prometheus.Gatherer)
+	return NewHandler(node, HandlerConfig{TokenFile: f.tokenFile, Metrics: metrics, Logger: f.logger()})
+}
+
+// Join asks the members in -join to add the node to their cluster, and returns when it has a vote. It keeps trying while
+// they are unavailable, and fails if one of them refuses. It does nothing if the node already has a cluster's data, so
+// -join can stay among its flags, and a node that was removed doesn't come back by itself.
+func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
+	switch {
+	case f.config == nil:
+		return errNoConfig
+	case node.Status().Cluster != "" || len(f.config.Peers) > 0:
+		return nil
+	case f.join == "":
+		f.logger().Warn("operator: this node has no data and neither -peers nor -join, so it waits for a member to add it")
+		return nil
+	}
+	c, err := f.joiner(*f.config)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	for {
+		err := c.call(ctx, jsonRequest(http.MethodPost, "/cluster/members", memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}))
+		if err == nil {
+			f.logger().Info("operator: joined the cluster")
+			return nil
+		}
+		if exitCode(err) == exitFailed {
+			return fmt.Errorf("operator: cannot join: %w", err)
+		}
+		f.logger().Warn("operator: cannot join yet; trying again", "error", err)
+		if !retry.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (f *Flags) joiner(cfg raftstore.Config) (*client, error) {
+	if f.tokenFile == "" {
+		return nil, errors.New("-join needs -token-file, whose first token the members must accept")
+	}
+	access := access{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, wait: 10 * time.Second}
+	if cfg.TLS != nil {
+		access.caFile = cfg.TLS.CAFile
+	}
+	return access.client()
+}

@@ -1,0 +1,208 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"os"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+var verbs = []verb{
+	{"status", "", "Show the members and their problems", 0, 0, (*session).status},
+	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, (*session).join},
+	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*session).remove},
+	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*session).transfer},
+	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
+	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
+	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
+	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
+	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
+	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
+	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
+}
+
+// action runs a verb with its arguments.
+type action = func(ctx context.Context, args []string) error
+
+// online defines the flags for reaching the cluster. wait is the default of -wait.
+func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context, c *client, args []string) error) action {
+	var a access
+	set.StringVar(&a.servers, "server", "", "`URLs` of one or more nodes, separated by commas")
+	set.StringVar(&a.tokenFile, "token-file", "", "`file` with a token of the nodes; if it has several, the first is used")
+	set.StringVar(&a.caFile, "tls-ca", "", "`file` with the CA of the nodes' certificates (default: those of the system)")
+	set.BoolVar(&a.insecure, "insecure", false, "allow plain HTTP to other machines")
+	set.DurationVar(&a.wait, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
+	return func(ctx context.Context, args []string) error {
+		if err := cmp.Or(required("server", a.servers), required("token-file", a.tokenFile)); err != nil {
+			return err
+		}
+		c, err := a.client()
+		if err != nil {
+			return err
+		}
+		defer c.close()
+		return run(ctx, c, args)
+	}
+}
+
+// defaultWait outlasts an election.
+const defaultWait = 15 * time.Second
+
+func (s *session) status(set *flag.FlagSet) action {
+	asJSON := set.Bool("json", false, "print JSON")
+	return online(set, 0, func(ctx context.Context, c *client, _ []string) error {
+		var st *status
+		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
+		problem := c.patiently(ctx, mayPass, func() (err error) {
+			if st, _, err = c.status(ctx); err != nil {
+				return err
+			}
+			return st.check()
+		})
+		if st == nil {
+			return problem
+		}
+		return cmp.Or(s.show(*asJSON, st, st.print), problem)
+	})
+}
+
+// change defines a verb that sends a request and then prints the members.
+func (s *session) change(set *flag.FlagSet, newRequest func(args []string) request) action {
+	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+		var st status
+		q := newRequest(args)
+		q.read = func(r io.Reader) error {
+			_ = into(&st)(r) // the change was made, whether or not the rest of the answer arrives
+			return nil
+		}
+		if err := c.call(ctx, q); err != nil {
+			return err
+		}
+		return printTable(s.out, st.print)
+	})
+}
+
+func (s *session) join(set *flag.FlagSet) action {
+	nonVoter := set.Bool("non-voter", false, "replicate the state to the node, but give it no vote")
+	return s.change(set, func(args []string) request {
+		return jsonRequest(http.MethodPost, "/cluster/members", memberChange{ID: args[0], Address: args[1], NonVoter: *nonVoter})
+	})
+}
+
+func (s *session) remove(set *flag.FlagSet) action {
+	return s.change(set, func(args []string) request {
+		return request{method: http.MethodDelete, path: "/cluster/members/" + url.PathEscape(args[0])}
+	})
+}
+
+func (s *session) transfer(set *flag.FlagSet) action {
+	return s.change(set, func(args []string) request {
+		return jsonRequest(http.MethodPost, "/cluster/leader", memberChange{ID: cmp.Or(args...)})
+	})
+}
+
+const repairAdvice = "fix the program, and then restore a backup from a node that you trust"
+
+func (s *session) verify(set *flag.FlagSet) action {
+	asJSON := set.Bool("json", false, "print JSON")
+	return online(set, defaultWait, func(ctx context.Context, c *client, _ []string) error {
+		var v raftstore.Verification
+		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", read: into(&v)}); err != nil {
+			return err
+		}
+		if err := s.show(*asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, v) }); err != nil {
+			return err
+		}
+		differs, err := nodeadmin.CheckVerification(v, repairAdvice)
+		if err != nil && !differs {
+			return exitError{exitUnavailable, err}
+		}
+		return err
+	})
+}
+
+func (s *session) backup(set *flag.FlagSet) action {
+	node := stoppedFlags(set)
+	fromCluster := online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+		return nodeadmin.WriteBackup(args[0], func(f *os.File) error {
+			save := func(archive io.Reader) error {
+				_, err := io.Copy(f, archive)
+				return err
+			}
+			return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup", read: save})
+		})
+	})
+	return func(ctx context.Context, args []string) error {
+		switch {
+		case node.dataDir == "":
+			return fromCluster(ctx, args)
+		case set.Lookup("server").Value.String() != "":
+			return nodeadmin.Usagef("use -server for a running cluster or -data-dir for a stopped node, but not both")
+		}
+		return s.withMachine(node, func(_ raftstore.Info, m raftstore.Machine) error {
+			return nodeadmin.WriteBackup(args[0], func(f *os.File) error {
+				return raftstore.ExportSnapshot(node.dataDir, node.keyFile, s.MachineName, m, f)
+			})
+		})
+	}
+}
+
+func (s *session) restore(set *flag.FlagSet) action {
+	yes := set.Bool("yes", false, "confirm that you want to replace the state")
+	keyFile := set.String(nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
+	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+		f, err := os.Open(args[0])
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if !*yes {
+			return nodeadmin.Usagef("this replaces the state of the whole cluster, and forgets every command and key since the backup; " +
+				"add -yes to continue")
+		}
+		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/restore", body: archiveIn(f, *keyFile)}); err != nil {
+			return err
+		}
+		fmt.Fprintln(s.out, "restored")
+		return nil
+	})
+}
+
+// archiveIn returns a function that reads an archive from its start, decrypted if there is a key file.
+func archiveIn(f *os.File, keyFile string) func() (io.Reader, error) {
+	return func() (io.Reader, error) {
+		if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
+			return nil, cmp.Or(err, nodeadmin.Usagef("%s is not a regular file", f.Name()))
+		}
+		archive := io.NewSectionReader(f, 0, math.MaxInt64)
+		if keyFile == "" {
+			return archive, nil
+		}
+		return raftstore.DecryptArchive(archive, keyFile)
+	}
+}
+
+func (s *session) certs(set *flag.FlagSet) action {
+	dir := set.String("dir", "certs", "`directory` for the files; keep its ca.key secret, and do not copy it to the nodes")
+	days := set.Int("days", 365, "`number` of days until the nodes' certificates expire")
+	return func(_ context.Context, args []string) error {
+		valid, err := nodeadmin.Validity(*days)
+		if err = cmp.Or(required("dir", *dir), err); err != nil {
+			return err
+		}
+		if err := nodeadmin.CreateCertificates(s.out, *dir, args, valid); err != nil {
+			return err
+		}
+		fmt.Fprintln(s.out, "\nCopy the files of each node to its host, for -tls-key node.key -tls-cert node.pem -tls-ca ca.pem.")
+		return nil
+	}
+}
