@@ -98,7 +98,8 @@ type command = typed.Command
 // Kind returns the name of the command's kind.
 func (c Command) Kind() string { return c.StoredKind }
 
-// Args returns the arguments, in the type that the kind was registered with.
+// Args returns the arguments, in the type that the kind was registered with. Inside a conversion of the state, it
+// returns nil: copy the timers' commands as they are, and they are converted afterward.
 func (c Command) Args() any { return typed.ArgsOf(&c.command) }
 
 // findKinds completes a program whose commands have the type Command.
@@ -113,6 +114,40 @@ func findKinds(p *typed.Program) error {
 		err = cmp.Or(err, timeErr)
 	}
 	return err
+}
+
+// checkKindConversions returns an error if a conversion could be applied to a kind that it is not meant for.
+func checkKindConversions(p typed.Program, conversions []Conversion) error {
+	unnamed := map[reflect.Type]int{}
+	for i, c := range conversions {
+		var withArgs, withResult []string
+		for _, k := range p.Kinds {
+			if k.Args == c.typed.To {
+				withArgs = append(withArgs, k.Name)
+			}
+			if k.Result == c.typed.To {
+				withResult = append(withResult, k.Name)
+			}
+		}
+		for _, name := range c.typed.Kinds {
+			if !slices.Contains(withArgs, name) && !slices.Contains(withResult, name) {
+				return fmt.Errorf("raftstore: Conversions[%d] is for the kind %q, but there is none that takes or returns %v", i, name, c.typed.To)
+			}
+		}
+		if len(c.typed.Kinds) > 0 {
+			continue
+		}
+		unnamed[c.typed.To]++
+		sharing := withArgs
+		if len(withArgs) < 2 && unnamed[c.typed.To] > 1 {
+			sharing = withResult
+		}
+		if len(sharing) > 1 || c.typed.Kinds != nil {
+			return fmt.Errorf("raftstore: Conversions[%d] returns %v, which the kinds %q share; name those that it is for with ForKinds",
+				i, c.typed.To, sharing)
+		}
+	}
+	return nil
 }
 
 // checkCommandsIn returns an error if a program keeps a Command where it would not be converted after an upgrade.

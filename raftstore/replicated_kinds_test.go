@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -331,5 +332,58 @@ func TestKindsApplyCanBeCalledDirectly(t *testing.T) {
 	}
 	if _, err := r.Apply(b, raftstore.Command{}); err == nil {
 		t.Error("a command without a kind was accepted")
+	}
+}
+
+func TestAConversionIsOnlyAppliedToItsKinds(t *testing.T) {
+	type amount struct{ Cents int }
+	type change struct{ By int }
+	var old, next raftstore.Kinds[int]
+	credit := raftstore.Register(&old, "credit", func(sum *int, a amount) (int, error) { *sum += a.Cents; return *sum, nil })
+	debit := raftstore.Register(&old, "debit", func(sum *int, a amount) (int, error) { *sum -= a.Cents; return *sum, nil })
+	apply := func(sum *int, c change) (int, error) { *sum += c.By; return *sum, nil }
+	raftstore.Register(&next, "credit", apply)
+	nextDebit := raftstore.Register(&next, "debit", apply)
+	up := raftstore.Convert(func(a amount) change { return change{a.Cents} })
+	down := raftstore.Convert(func(a amount) change { return change{-a.Cents} })
+
+	for want, c := range map[string]raftstore.Conversion{"name those that it is for": up, `for the kind "typo"`: up.ForKinds("typo")} {
+		_, err := raftstore.Replicate(t.Context(), raftstore.Config{Conversions: []raftstore.Conversion{c}}, next.Apply)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, old.Apply, storetest.Options{Nodes: 1})
+		do(t, c.Nodes[0].Inside(), credit.Command(amount{100}))
+		do(t, c.Nodes[0].Inside(), debit.Command(amount{30}))
+		n := nextRelease(t, c.Nodes[0], next.Apply, up.ForKinds("credit"), down.ForKinds("debit"))
+		if got, err := nextDebit.Do(c.Ctx(), n, change{}); got != 70 || err != nil {
+			t.Errorf("after the upgrade, the sum is %d and the error %v, want 70", got, err)
+		}
+	})
+}
+
+func TestTheArgumentsOfTimersAreCompared(t *testing.T) {
+	var calls atomic.Int64
+	r := newTill()
+	leak := raftstore.Register(&r.Kinds, "leak", func(b *till, o order) (bool, error) {
+		b.Timers.Set("t", o.Now.Add(time.Hour), r.pay.Command(payment{Cents: int(calls.Add(1))}))
+		return true, nil
+	})
+	inVirtualTime(t, func(t *testing.T) {
+		c, _ := unchecked(t, r.Apply, 3, atVersion2)
+		do(t, c.Leader().Inside(), leak.Command(order{}))
+		if v, err := c.Leader().Store().Verify(c.Ctx()); err != nil || !v.Members[0].Differs {
+			t.Errorf("got %+v and the error %v, want a difference", v, err)
+		}
+	})
+}
+
+func TestUnusualArgumentsArrive(t *testing.T) {
+	var kinds raftstore.Kinds[int]
+	echo := raftstore.Register(&kinds, "echo", func(_ *int, a struct{ time.Time }) (int64, error) { return a.Unix(), nil })
+	if got, err := kinds.Apply(nil, echo.Command(struct{ time.Time }{time.Unix(5, 0).UTC()})); got != int64(5) || err != nil {
+		t.Errorf("got %v and the error %v, want 5", got, err)
 	}
 }

@@ -63,7 +63,7 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 	if p.Timers, timersErr = findTimers(p.State, timers); p.Timers != nil && !p.LogTime {
 		timersErr = fmt.Errorf("raftstore: the state has Timers, so %v must embed raftstore.Timed", p.Command)
 	}
-	return p, cmp.Or(commandErr, timersErr, initErr, checkCommandsIn(p))
+	return p, cmp.Or(commandErr, timersErr, initErr, checkCommandsIn(p), checkKindConversions(p, cfg.Conversions))
 }
 
 // replicatedMachine is the Machine of a Replicated.

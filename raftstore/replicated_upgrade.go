@@ -48,6 +48,14 @@ func Convert[Old, New any](convert func(Old) New) Conversion {
 	return Conversion{typed: typed.Convert(convert)}
 }
 
+// ForKinds returns a conversion that only applies to the kinds with these names. Stored data doesn't say which Go type it
+// was written from. So a conversion to a type of arguments that several kinds share must name its kinds, and so must
+// each of several conversions to a type of result that they share.
+func (c Conversion) ForKinds(names ...string) Conversion {
+	c.typed.Kinds = append([]string{}, names...)
+	return c
+}
+
 // firstFeatureVersion is the lowest Config.Version with timers and keys. A lower one has never been raised, so it
 // would not keep out the nodes that lack them.
 const firstFeatureVersion = 2

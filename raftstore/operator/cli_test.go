@@ -29,6 +29,9 @@ func TestTheCommandLineChangesTheMembers(t *testing.T) {
 
 	fourth := s.Add()
 	s.online(1, "n2 is already running", "join", "n2", fourth.Addr)
+	s.online(1, "the member n2 has the address", "join", "n9", s.Nodes[1].Addr)
+	s.online(0, "non-voter", "join", "n3", s.Nodes[2].Addr, "-non-voter")
+	s.online(0, "n3", "join", "n3", s.Nodes[2].Addr)
 	s.online(0, "non-voter", "join", fourth.ID, fourth.Addr, "-non-voter")
 
 	s.Nodes[0].Crash()
@@ -70,13 +73,13 @@ func TestAChangeWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 	var changes logbuffer.Buffer
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/cluster/status" {
-			fmt.Fprint(w, "{}")
+			fmt.Fprint(w, `{"node": "n1", "role": "leader"}`)
 			return
 		}
 		fmt.Fprint(&changes, r.Method, " ")
 		if r.Method == http.MethodGet {
-			fmt.Fprint(w, "half an archive")
-			w.(http.Flusher).Flush()
+			fmt.Fprint(w, strings.Repeat("half an archive, from a proxy that hides the cut", 5000))
+			return
 		}
 		panic(http.ErrAbortHandler)
 	}))
@@ -84,7 +87,7 @@ func TestAChangeWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 	cli, backup := &operator.CLI{}, filepath.Join(t.TempDir(), "backup")
 	flags := []string{"-server", server.URL, "-token-file", writeFile(t, token)}
 	run(t, cli, 4, "may have been executed", append([]string{"remove", "n1"}, flags...)...)
-	run(t, cli, 1, "unexpected EOF", append([]string{"backup", backup}, flags...)...)
+	run(t, cli, 1, "was cut off", append([]string{"backup", backup}, flags...)...)
 	if _, err := os.Stat(backup); !errors.Is(err, os.ErrNotExist) || changes.String() != "DELETE GET " {
 		t.Errorf("the requests were %q, and the backup's error is %v; want one of each, and no file", &changes, err)
 	}
@@ -182,5 +185,18 @@ func TestWrongUsageIsExplained(t *testing.T) {
 	run(t, cli, 1, missing, "log", "-data-dir", missing)
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("log has created the directory")
+	}
+}
+
+func TestServersThatAreNotOneClusterAreRefused(t *testing.T) {
+	t.Parallel()
+	answering := func(body string) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	a, b := answering(`{"node": "n1", "role": "leader", "cluster": "A"}`), answering(`{"node": "n2", "role": "leader", "cluster": "B"}`)
+	for servers, want := range map[string]string{a + "," + b: "different clusters", answering(`{"ok": true}`): "not as a node does"} {
+		run(t, &operator.CLI{}, 1, want, "remove", "n3", "-server", servers, "-token-file", writeFile(t, token))
 	}
 }

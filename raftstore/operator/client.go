@@ -14,6 +14,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +23,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/tokenfile"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // access says how to reach the handlers of a cluster.
@@ -97,6 +97,7 @@ func (c *client) close() { c.http.CloseIdleConnections() }
 // request is a call of a route.
 type request struct {
 	method, path string
+	readOnly     bool
 	body         func() (io.Reader, error) // called for each attempt; nil without a body
 	read         func(io.Reader) error     // gets the body of a successful response; may be nil
 }
@@ -110,45 +111,76 @@ func into(v any) func(io.Reader) error {
 	return func(r io.Reader) error { return json.NewDecoder(r).Decode(v) }
 }
 
-// status returns the view of the first node that can serve. If none can, it returns that of one that answers.
-func (c *client) status(ctx context.Context) (best *status, server string, err error) {
+// answer is a server's answer to a request for its status.
+type answer struct {
+	server string
+	status *status
+	err    error
+}
+
+// othersLimit is how long the other servers may take once one has said that it can serve.
+const othersLimit = time.Second
+
+// askAll returns the servers' answers, in their order.
+func (c *client) askAll(ctx context.Context) []answer {
+	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	defer cancel()
+	hurry := sync.OnceFunc(func() { time.AfterFunc(othersLimit, cancel) })
+	answers := make([]answer, len(c.servers))
+	var asking sync.WaitGroup
+	for i, server := range c.servers {
+		asking.Go(func() {
+			st := new(status)
+			err := c.send(ctx, server, request{method: http.MethodGet, path: "/cluster/status", readOnly: true, read: into(st)})
+			if err == nil && (st.Node == "" || st.Role == "") {
+				err = fmt.Errorf("%s answers, but not as a node does; check its address", server)
+			}
+			if err == nil && st.NotReady == "" {
+				hurry()
+			}
+			answers[i] = answer{server, st, err}
+		})
+	}
+	asking.Wait()
+	return answers
+}
+
+// choose returns the answer of the first server among those that are best suited. It may not be able to serve.
+func (c *client) choose(ctx context.Context) (best answer, err error) {
 	var failures []error
-	for _, candidate := range c.servers {
-		st := new(status)
-		limited, cancel := context.WithTimeout(ctx, answerLimit)
-		err := c.send(limited, candidate, request{method: http.MethodGet, path: "/cluster/status", read: into(st)})
-		cancel()
+	for _, a := range c.askAll(ctx) {
 		switch {
-		case err != nil:
-			failures = append(failures, err)
-		case st.NotReady == "":
-			return st, candidate, nil
-		case best == nil || best.Role == raftstore.Stopped || best.Cluster == "":
-			best = st
+		case a.err != nil:
+			failures = append(failures, a.err)
+		case best.status != nil && best.status.NotReady == "" && a.status.NotReady == "" && a.status.Cluster != best.status.Cluster:
+			return answer{}, fmt.Errorf("%s and %s serve as different clusters, so their states differ; "+
+				"stop the node that should not be on its own, empty its data directory, and start it with -join", best.server, a.server)
+		case best.status == nil || a.status.rank() > best.status.rank():
+			best = a
 		}
 	}
-	if best != nil {
-		return best, "", nil
+	if best.status != nil {
+		return best, nil
 	}
 	for _, err := range failures {
 		if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
-			return nil, "", err
+			return best, err
 		}
 	}
-	return nil, "", exitError{exitUnavailable, errors.Join(failures...)}
+	return best, exitError{exitUnavailable, errors.Join(failures...)}
 }
 
 // call sends a request to a node that can serve it. It repeats only a request that surely was not executed.
 func (c *client) call(ctx context.Context, q request) error {
 	return c.patiently(ctx, func(err error) bool { return exitCode(err) == exitUnavailable }, func() error {
-		st, server, err := c.status(ctx)
+		best, err := c.choose(ctx)
 		switch {
 		case err != nil:
 			return err
-		case server == "":
-			return st.check()
+		case best.status.NotReady != "":
+			return best.status.check()
 		}
-		return c.send(ctx, server, q)
+		return c.send(ctx, best.server, q)
 	})
 }
 
@@ -180,11 +212,11 @@ func (c *client) send(ctx context.Context, server string, q request) (err error)
 	r.Header.Set("Authorization", "Bearer "+c.token)
 	response, err := c.http.Do(r)
 	if err != nil {
-		return transportError(err, connected.Load() && q.method != http.MethodGet)
+		return transportError(err, connected.Load() && !q.readOnly)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return responseError(server, response, q.method != http.MethodGet)
+		return responseError(server, response, !q.readOnly)
 	}
 	if q.read == nil {
 		return nil

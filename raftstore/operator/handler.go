@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/tokenfile"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -95,6 +97,8 @@ func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 		if h.tokens == nil {
 			why = "this node accepts no tokens; start it with a token file"
 		}
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // don't wait for a stranger's body
+		w.Header().Set("Connection", "close")
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		writeJSON(w, http.StatusUnauthorized, failure{why, notExecuted})
 	}
@@ -109,7 +113,14 @@ func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) status(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, http.StatusOK, statusOf(r.Context(), h.node))
+	st := statusOf(r.Context(), h.node)
+	if err := h.tokens.Err(); err != nil {
+		st.addOwnProblem("it keeps its old tokens: " + err.Error())
+	}
+	if err := h.node.CertificatesError(); err != nil {
+		st.addOwnProblem("it keeps its old certificates: " + err.Error())
+	}
+	writeJSON(w, http.StatusOK, st)
 }
 
 func (h *handler) members(w http.ResponseWriter, _ *http.Request) {
@@ -182,13 +193,51 @@ func (h *handler) join(r *http.Request) (string, error) {
 	if err := checkReady(r.Context(), h.node); err != nil { // or the members below may be outdated
 		return c.ID, fmt.Errorf("%w: %w", raftstore.ErrNoLeader, err)
 	}
-	for _, m := range h.node.Status().Members {
-		if m.ID == c.ID && m.Addr != c.Address && m.Healthy {
-			return c.ID, fmt.Errorf("%s is already running at %s; give the new node another id. "+
-				"If %[1]s itself has moved, send this request to another member", m.ID, m.Addr)
+	if err := h.checkJoiner(c); err != nil {
+		return c.ID, err
+	}
+	// Join may report a lost leadership after it has made its change, so only a repetition tells the outcome.
+	err = raftstore.Retry(r.Context(), h.node, func() error {
+		if c.NonVoter && c.ID == h.node.LeaderID() { // a leader cannot give up its vote
+			return cmp.Or(h.node.Transfer(r.Context(), ""), raftstore.ErrNoLeader)
+		}
+		return h.node.Join(r.Context(), raftstore.Peer{ID: c.ID, Addr: c.Address}, !c.NonVoter)
+	})
+	if isUnavailable(err) {
+		return c.ID, fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, err)
+	}
+	if err == nil {
+		h.settle(r.Context(), func(st raftstore.Status) bool {
+			return slices.ContainsFunc(st.Members, func(m raftstore.Member) bool { return m.ID == c.ID && m.Healthy && m.Voter != c.NonVoter })
+		})
+	}
+	return c.ID, err
+}
+
+// checkJoiner refuses a node that would take the place of another.
+func (h *handler) checkJoiner(c memberChange) error {
+	st := h.node.Status()
+	hasMoved := c.ID == st.NodeID && c.Address == h.node.Address()
+	for _, m := range st.Members {
+		switch {
+		case m.ID == c.ID && m.Addr != c.Address && m.Healthy && !hasMoved:
+			return fmt.Errorf("%s is already running at %s; give the new node another id", m.ID, m.Addr)
+		case m.ID != c.ID && m.Addr == c.Address:
+			return fmt.Errorf("the member %s has the address %s; remove it first, or give the new node another address", m.ID, m.Addr)
 		}
 	}
-	return c.ID, h.node.Join(r.Context(), raftstore.Peer{ID: c.ID, Addr: c.Address}, !c.NonVoter)
+	return nil
+}
+
+// settle waits briefly until this node's status shows a change, so that the reply does too.
+func (h *handler) settle(ctx context.Context, shows func(raftstore.Status) bool) {
+	ctx, cancel := context.WithTimeout(ctx, readyLimit)
+	defer cancel()
+	for !shows(h.node.Status()) {
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
+	}
 }
 
 func (h *handler) remove(r *http.Request) (string, error) {
@@ -197,13 +246,12 @@ func (h *handler) remove(r *http.Request) (string, error) {
 
 func (h *handler) transfer(r *http.Request) (string, error) {
 	c, err := readChange(r)
-	if err == nil {
-		err = h.node.Transfer(r.Context(), c.ID)
+	if err != nil {
+		return "", err
 	}
-	if err == nil { // so that the reply names the new leader
-		ctx, cancel := context.WithTimeout(r.Context(), readyLimit)
-		defer cancel()
-		_ = raftstore.Retry(ctx, h.node, func() error { return checkReady(ctx, h.node) })
+	before := h.node.LeaderID()
+	if err = h.node.Transfer(r.Context(), c.ID); err == nil && c.ID != before {
+		h.settle(r.Context(), func(st raftstore.Status) bool { return st.LeaderID != "" && st.LeaderID != before })
 	}
 	return c.ID, err
 }
@@ -215,35 +263,4 @@ func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, v)
-}
-
-func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a server's timeout is meant for small responses
-	out := &archiveWriter{w: w}
-	err := h.node.SaveSnapshot(r.Context(), out)
-	h.audit(r, "", err)
-	switch {
-	case err == nil:
-	case out.begun:
-		panic(http.ErrAbortHandler) // so that the client does not mistake the archive for complete
-	default:
-		fail(w, err)
-	}
-}
-
-type archiveWriter struct {
-	w     http.ResponseWriter
-	begun bool
-}
-
-func (a *archiveWriter) Write(p []byte) (int, error) {
-	if !a.begun {
-		a.begun = true
-		a.w.Header().Set("Content-Type", "application/octet-stream")
-	}
-	return a.w.Write(p)
-}
-
-func (h *handler) restore(r *http.Request) (string, error) {
-	return "", h.node.RestoreSnapshot(r.Context(), r.Body)
 }

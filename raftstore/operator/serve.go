@@ -30,7 +30,7 @@ var errNoConfig = errors.New("operator: call Flags.Config first")
 // other requests to api, which may be nil and does its own authentication. Meanwhile, it calls Join.
 //
 // Serve returns nil when ctx ends or the process gets SIGINT or SIGTERM, and an error if the node fails or cannot
-// join. Running requests get five seconds to end. Close the node afterward, so that it hands leadership over.
+// join. Running requests get five seconds before their contexts end. Close the node afterward, so that it hands leadership over.
 func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handler) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -46,6 +46,9 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 		listener = tls.NewListener(listener, server.TLSConfig)
 	}
 	f.logger().Info("operator: serving", "http", listener.Addr().String(), "tls", server.TLSConfig != nil, "raft", f.config.AdvertiseAddr)
+	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer endRequests()
+	server.BaseContext = func(net.Listener) context.Context { return requests }
 	failed := make(chan error, 2)
 	go func() { failed <- server.Serve(listener) }()
 	go func() {
@@ -53,6 +56,7 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 			failed <- err
 		}
 	}()
+	go f.warnSoleFounder(ctx, node)
 	select {
 	case <-ctx.Done():
 	case <-node.Failed():
@@ -60,12 +64,24 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	case err = <-failed:
 	}
 	stop() // so that a second signal ends the process at once
-	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
+	defer time.AfterFunc(drainLimit, endRequests).Stop()
+	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit+time.Second) // so that they can still answer
 	defer cancel()
 	if server.Shutdown(draining) != nil {
 		_ = server.Close() // it only reports errors of the listener, which is closed already
 	}
 	return err
+}
+
+// warnSoleFounder warns once a cluster that this node has founded alone has other members.
+func (f *Flags) warnSoleFounder(ctx context.Context, node *raftstore.Store) {
+	for len(f.config.Peers) == 1 && retry.Sleep(ctx, time.Second) {
+		if len(node.Status().Members) > 1 {
+			f.logger().Warn("operator: -peers lists only this node, so with an empty data directory it would found a second cluster; " +
+				"replace -peers with -raft-addr and -join")
+			return
+		}
+	}
 }
 
 func (f *Flags) server(node *raftstore.Store, api http.Handler) (*http.Server, error) {
@@ -126,8 +142,11 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 		return err
 	}
 	defer c.close()
+	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
 	for {
-		err := c.call(ctx, jsonRequest(http.MethodPost, "/cluster/members", memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}))
+		attempt, cancel := context.WithTimeout(ctx, requestLimit)
+		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members", self))
+		cancel()
 		if err == nil {
 			f.logger().Info("operator: joined the cluster")
 			return nil

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -70,6 +72,33 @@ func membersOf(st raftstore.Status) []member {
 		members = append(members, member{m.ID, m.Addr, m.Voter, m.Healthy, m.Version, m.LastContact, m.Problem})
 	}
 	return members
+}
+
+func (s *status) addOwnProblem(problem string) {
+	if own := s.own(); own != nil {
+		own.Problem = strings.TrimPrefix(own.Problem+"; "+problem, "; ")
+	}
+}
+
+// own returns the member whose view this is, or nil if the node is none.
+func (s *status) own() *member {
+	if i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == s.Node }); i >= 0 {
+		return &s.Members[i]
+	}
+	return nil
+}
+
+// rank says how well the node is suited to serve a request. Higher is better.
+func (s *status) rank() int {
+	switch own := s.own(); {
+	case s.NotReady == "" && own != nil && own.Voter:
+		return 3
+	case s.NotReady == "":
+		return 2
+	case s.Role != raftstore.Stopped && s.Cluster != "":
+		return 1
+	}
+	return 0
 }
 
 // check returns an error with the exit code for a cluster that is not entirely well.

@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -10,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/cli/nodeadmin"
@@ -41,6 +44,7 @@ func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context,
 	set.StringVar(&a.caFile, "tls-ca", "", "`file` with the CA of the nodes' certificates (default: those of the system)")
 	set.BoolVar(&a.insecure, "insecure", false, "allow plain HTTP to other machines")
 	set.DurationVar(&a.wait, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
+	timeout := set.Duration("timeout", requestLimit, "how long the whole command may take")
 	return func(ctx context.Context, args []string) error {
 		if err := cmp.Or(required("server", a.servers), required("token-file", a.tokenFile)); err != nil {
 			return err
@@ -50,20 +54,29 @@ func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context,
 			return err
 		}
 		defer c.close()
+		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // so that it cleans up, and reports the outcome
+		defer stop()
+		ctx, cancel := context.WithTimeout(ctx, max(*timeout, a.wait))
+		defer cancel()
 		return run(ctx, c, args)
 	}
 }
 
-// defaultWait outlasts an election.
-const defaultWait = 15 * time.Second
+const (
+	// defaultWait outlasts an election.
+	defaultWait = 15 * time.Second
+	// requestLimit is enough to copy a state that fills a machine's memory.
+	requestLimit = 10 * time.Minute
+)
 
 func (s *session) status(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
 	return online(set, 0, func(ctx context.Context, c *client, _ []string) error {
 		var st *status
 		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
-		problem := c.patiently(ctx, mayPass, func() (err error) {
-			if st, _, err = c.status(ctx); err != nil {
+		problem := c.patiently(ctx, mayPass, func() error {
+			best, err := c.choose(ctx)
+			if st = best.status; err != nil {
 				return err
 			}
 			return st.check()
@@ -116,7 +129,7 @@ func (s *session) verify(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
 	return online(set, defaultWait, func(ctx context.Context, c *client, _ []string) error {
 		var v raftstore.Verification
-		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", read: into(&v)}); err != nil {
+		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", readOnly: true, read: into(&v)}); err != nil {
 			return err
 		}
 		if err := s.show(*asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, v) }); err != nil {
@@ -134,11 +147,8 @@ func (s *session) backup(set *flag.FlagSet) action {
 	node := stoppedFlags(set)
 	fromCluster := online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
 		return nodeadmin.WriteBackup(args[0], func(f *os.File) error {
-			save := func(archive io.Reader) error {
-				_, err := io.Copy(f, archive)
-				return err
-			}
-			return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup", read: save})
+			save := func(archive io.Reader) error { return copyChecked(f, archive) }
+			return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup?" + withChecksum, readOnly: true, read: save})
 		})
 	})
 	return func(ctx context.Context, args []string) error {
@@ -165,6 +175,10 @@ func (s *session) restore(set *flag.FlagSet) action {
 			return err
 		}
 		defer f.Close()
+		_, err = raftstore.ReadArchive(io.NewSectionReader(f, 0, math.MaxInt64), io.Discard, s.MachineName, *keyFile)
+		if nodesMayHaveTheKey := *keyFile == "" && errors.As(err, new(*raftstore.KeyError)); err != nil && !nodesMayHaveTheKey {
+			return fmt.Errorf("%s: %w", args[0], err)
+		}
 		if !*yes {
 			return nodeadmin.Usagef("this replaces the state of the whole cluster, and forgets every command and key since the backup; " +
 				"add -yes to continue")
@@ -180,9 +194,6 @@ func (s *session) restore(set *flag.FlagSet) action {
 // archiveIn returns a function that reads an archive from its start, decrypted if there is a key file.
 func archiveIn(f *os.File, keyFile string) func() (io.Reader, error) {
 	return func() (io.Reader, error) {
-		if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
-			return nil, cmp.Or(err, nodeadmin.Usagef("%s is not a regular file", f.Name()))
-		}
 		archive := io.NewSectionReader(f, 0, math.MaxInt64)
 		if keyFile == "" {
 			return archive, nil

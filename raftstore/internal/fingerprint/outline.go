@@ -30,6 +30,8 @@ func outline(step string, v reflect.Value) Outline {
 	switch info, kind := infoOf(v.Type()), v.Kind(); {
 	case info.class == opaque:
 		o.text = "_"
+	case info.class == encoded:
+		return outline(step, decoded(v))
 	case info.class == instant:
 		t, _ := reflect.TypeAssert[time.Time](v)
 		o.text = t.UTC().Format(time.RFC3339Nano)

@@ -66,6 +66,8 @@ func (w *walk) value(v reflect.Value) (sum uint64) {
 		if s := textOf(v); s != textOf(reflect.Zero(v.Type())) {
 			sum = w.text(s)
 		}
+	case encoded:
+		sum = w.value(decoded(v))
 	case opaque:
 	}
 	if w.depth--; w.left < 0 {

@@ -21,8 +21,30 @@ const (
 	plain   class = iota // by their parts
 	instant              // time.Time
 	text                 // by their text, which is known to be canonical
+	encoded              // by what they decode to; see Encoded
 	opaque               // not at all
 )
+
+// Encoded is embedded by raftstore.Command, which holds its arguments as JSON. They are compared in their decoded form,
+// because equal arguments may be encoded differently.
+type Encoded struct{}
+
+func (Encoded) encoded() {}
+
+type command interface {
+	encoded()
+	Kind() string
+	Args() any
+}
+
+// decoded returns what to compare for a value whose class is encoded.
+func decoded(v reflect.Value) reflect.Value {
+	c, _ := reflect.TypeAssert[command](v)
+	return reflect.ValueOf(struct {
+		Kind string
+		Args any
+	}{c.Kind(), c.Args()})
+}
 
 type typeInfo struct {
 	class  class
@@ -66,6 +88,8 @@ func classOf(t reflect.Type) class {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return instant
+	case t.Kind() == reflect.Struct && t.Implements(reflect.TypeFor[command]()):
+		return encoded
 	case t == reflect.TypeFor[big.Float](): // its text depends on its precision, which is not stored
 		return opaque
 	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):

@@ -1,6 +1,7 @@
 package roundtrip
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
@@ -9,27 +10,51 @@ import (
 	"strings"
 )
 
-// Optional returns the sorted names of the fields, anywhere in the codec's type, that JSON may leave out.
-func (c Codec) Optional() []string {
-	names := map[string]bool{}
-	collectOptional(c.typ, names, map[reflect.Type]bool{})
-	return slices.Sorted(maps.Keys(names))
+// Hints say what a document cannot show about the type that it was written from. Each is a mark, the name of a field's
+// parent field, a dot, and the field's own name. nil means that the type is unknown.
+type Hints []string
+
+// The marks.
+const (
+	mayBeAbsent = "?" // JSON leaves the field out if it is empty
+	mayLookZero = "*" // it is a pointer or an interface, so that 0 or "" is a value
+)
+
+func (h Hints) has(mark, parent, name string) bool {
+	return slices.ContainsFunc(h, func(hint string) bool { return strings.EqualFold(hint, mark+parent+"."+name) })
 }
 
-func collectOptional(t reflect.Type, names map[string]bool, seen map[reflect.Type]bool) {
-	if seen[t] || !mayHaveFields(t) || t.Kind() == reflect.Interface {
+// Hints returns those of the codec's type, sorted. They are not nil.
+func (c Codec) Hints() Hints {
+	hints := Hints{}
+	hints.collect(nesting{"", c.typ}, map[nesting]bool{})
+	slices.Sort(hints)
+	return slices.Compact(hints)
+}
+
+// nesting is a type within a field.
+type nesting struct {
+	field string
+	typ   reflect.Type
+}
+
+func (h *Hints) collect(n nesting, seen map[nesting]bool) {
+	if seen[n] || !mayHaveFields(n.typ) || n.typ.Kind() == reflect.Interface {
 		return
 	}
-	seen[t] = true
-	if t.Kind() != reflect.Struct {
-		collectOptional(t.Elem(), names, seen)
+	seen[n] = true
+	if n.typ.Kind() != reflect.Struct {
+		h.collect(nesting{n.field, n.typ.Elem()}, seen)
 		return
 	}
-	for _, f := range members(t) {
-		if mayBeLeftOut(t, f) {
-			names[f.name] = true
+	for _, f := range members(n.typ) {
+		if mayBeLeftOut(n.typ, f) {
+			*h = append(*h, mayBeAbsent+n.field+"."+f.name)
 		}
-		collectOptional(f.typ, names, seen)
+		if f.mayLookZero() && indirect(f.typ).Kind() != reflect.Struct {
+			*h = append(*h, mayLookZero+n.field+"."+f.name)
+		}
+		h.collect(nesting{f.name, f.typ}, seen)
 	}
 }
 
@@ -39,17 +64,11 @@ func mayBeLeftOut(t reflect.Type, f field) bool {
 	return f.omitEmpty || f.omitZero || slices.ContainsFunc(infoOf(t).layout, inEmbeddedPointer)
 }
 
-// Writer is what is known about the type that a document was written from.
-type Writer struct {
-	Known    bool
-	Optional []string // see Codec.Optional
-}
-
 // CheckRenamed returns an error if a document has a value that the codec's type has no field for, and also lacks
 // one of its fields. The value may then belong in that field. Either alone only shows that a field was added or removed.
-func (c Codec) CheckRenamed(data []byte, w Writer) error {
-	s := renameSearch{writer: w}
-	s.value(c.typ, parse(data))
+func (c Codec) CheckRenamed(data []byte, writer Hints) error {
+	s := renameSearch{writer: writer}
+	s.value(nesting{"", c.typ}, parse(data))
 	if s.unknown == nil || s.missing == nil {
 		return nil
 	}
@@ -57,74 +76,120 @@ func (c Codec) CheckRenamed(data []byte, w Writer) error {
 }
 
 type renameSearch struct {
-	writer               Writer
+	writer               Hints
 	at, unknown, missing path
 }
 
-func (s *renameSearch) value(t reflect.Type, stored any) {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
+func (s *renameSearch) value(n nesting, stored any) {
+	for n.typ.Kind() == reflect.Pointer {
+		n.typ = n.typ.Elem()
 	}
-	if infoOf(t).decodes {
-		return
-	}
-	switch stored := stored.(type) {
-	case map[string]any:
-		switch t.Kind() {
-		case reflect.Struct:
-			s.fields(t, stored)
-		case reflect.Map:
-			for _, key := range slices.Sorted(maps.Keys(stored)) {
-				s.part(key, t.Elem(), stored[key])
-			}
+	object, isObject := stored.(map[string]any)
+	list, isList := stored.([]any)
+	switch kind := n.typ.Kind(); {
+	case infoOf(n.typ).dropped:
+	case isObject && kind == reflect.Struct:
+		s.fields(n, object)
+	case isObject && kind == reflect.Map:
+		for _, key := range slices.Sorted(maps.Keys(object)) {
+			s.part(key, nesting{n.field, n.typ.Elem()}, object[key])
 		}
-	case []any:
-		if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
-			for i, element := range stored {
-				s.part(strconv.Itoa(i), t.Elem(), element)
-			}
+	case isList && (kind == reflect.Slice || kind == reflect.Array):
+		for i, element := range list {
+			s.part(strconv.Itoa(i), nesting{n.field, n.typ.Elem()}, element)
 		}
 	}
 }
 
-func (s *renameSearch) part(step string, t reflect.Type, stored any) {
+func (s *renameSearch) part(step string, n nesting, stored any) {
 	s.at = append(s.at, step)
-	s.value(t, stored)
+	s.value(n, stored)
 	s.at = s.at[:len(s.at)-1]
 }
 
-func (s *renameSearch) fields(t reflect.Type, stored map[string]any) {
+func (s *renameSearch) fields(n nesting, stored map[string]any) {
+	own := ownMethodsOf(n.typ, stored)
 	present := map[string]bool{}
 	hasUnknown := false
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
-		if f, ok := lookup(t, key); ok {
+		if f, ok := lookup(n.typ, key); ok {
 			present[f.name] = true
-			s.part(key, f.typ, stored[key])
-		} else if !looksZero(stored[key]) {
+			s.part(key, nesting{f.name, f.typ}, stored[key])
+		} else if s.holdsValue(n.field, key, stored[key]) && !own.know(key) {
 			hasUnknown = true
 			s.unknown = slices.Concat(s.at, path{key})
 		}
 	}
-	for _, f := range members(t) {
-		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(t, f, hasUnknown) {
+	for _, f := range members(n.typ) {
+		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(n, f, hasUnknown) && !own.provide(n.typ, f) {
 			s.missing = slices.Concat(s.at, path{f.name})
+		}
+	}
+	for name, value := range own.written { // the methods may use other names than the fields
+		_, isField := lookup(n.typ, name)
+		if _, isStored := stored[name]; !isField && !isStored && looksZero(value) {
+			s.missing = slices.Concat(s.at, path{name})
 		}
 	}
 }
 
-// wasLeftOut reports whether the writer had an absent field, and omitted it because it was empty. If the writer
-// is unknown, that is assumed of an optional field, unless an unknown value stands beside it.
-func (s *renameSearch) wasLeftOut(t reflect.Type, f field, besideUnknown bool) bool {
-	if !s.writer.Known {
-		return mayBeLeftOut(t, f) && !besideUnknown
-	}
-	return slices.ContainsFunc(s.writer.Optional, func(name string) bool { return strings.EqualFold(name, f.name) })
+// holdsValue reports whether a member may have been written from a field that was not zero.
+func (s *renameSearch) holdsValue(parent, name string, stored any) bool {
+	return !looksZero(stored) || stored != nil && s.writer.has(mayLookZero, parent, name)
 }
 
-// looksZero reports whether parsed JSON may have been written from a zero value.
-func looksZero(stored any) bool {
-	if object, ok := stored.(map[string]any); ok {
-		return !slices.ContainsFunc(slices.Collect(maps.Values(object)), func(v any) bool { return !looksZero(v) })
+// looksZero is false for an object with members, because that may be a map.
+func looksZero(stored any) bool { return new(search).isZero("", stored) }
+
+// wasLeftOut reports whether the writer had an absent field, and omitted it because it was empty. If the writer
+// is unknown, that is assumed of an optional field, unless an unknown value stands beside it.
+func (s *renameSearch) wasLeftOut(n nesting, f field, besideUnknown bool) bool {
+	if s.writer == nil {
+		return mayBeLeftOut(n.typ, f) && !besideUnknown
 	}
-	return new(search).isZero("", stored)
+	return s.writer.has(mayBeAbsent, n.field, f.name)
+}
+
+// ownMethods show what the JSON methods of a struct make of a stored object. They may compute members, read those
+// of an earlier release, and leave fields out. The zero value is for a struct without such methods.
+type ownMethods struct {
+	typ             reflect.Type
+	stored, written map[string]any
+}
+
+func ownMethodsOf(t reflect.Type, stored map[string]any) ownMethods {
+	if !infoOf(t).custom() {
+		return ownMethods{}
+	}
+	return ownMethods{t, stored, writeAgain(t, stored)}
+}
+
+func writeAgain(t reflect.Type, stored map[string]any) map[string]any {
+	v := reflect.New(t).Interface()
+	data, _ := json.Marshal(stored) // it was parsed from JSON
+	_ = json.Unmarshal(data, v)     // the caller's own attempt reports the error
+	data, _ = json.Marshal(v)
+	written, _ := parse(data).(map[string]any)
+	return written
+}
+
+// know reports whether the methods write a member, or read it.
+func (m ownMethods) know(name string) bool {
+	if _, written := m.written[name]; written || m.typ == nil {
+		return written
+	}
+	without := maps.Clone(m.stored)
+	delete(without, name)
+	return !sameTree(m.written, writeAgain(m.typ, without))
+}
+
+// provide reports whether the methods fill a field that is not stored, or never store it.
+func (m ownMethods) provide(t reflect.Type, f field) bool {
+	if m.typ == nil {
+		return false
+	}
+	if value, written := m.written[f.name]; written {
+		return !looksZero(value)
+	}
+	return !mayBeLeftOut(t, f)
 }

@@ -6,24 +6,22 @@ import (
 	"errors"
 	"reflect"
 	"strconv"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Answer is the outcome of a command.
 type Answer struct {
-	// Shape and Optional describe the type of Result; see roundtrip.Writer. Releases up to 0.5.0 set neither.
-	Shape    string          `json:"shape,omitempty"`
-	Optional json.RawMessage `json:"optional,omitempty"`
-	Result   json.RawMessage `json:"result,omitempty"`
+	// Shape and Hints describe the type of Result; see roundtrip.Hints. Releases up to 0.5.0 set neither.
+	Shape  string          `json:"shape,omitempty"`
+	Hints  json.RawMessage `json:"hints,omitempty"`
+	Result json.RawMessage `json:"result,omitempty"`
 
 	Error      *string  `json:"error,omitempty"`
 	Causes     []string `json:"causes,omitempty"`     // the texts of the errors that Error wraps
 	Lost       string   `json:"lost,omitempty"`       // why the result of an executed command is missing or wrong
 	Forgotten  bool     `json:"forgotten,omitempty"`  // the outcome of an earlier attempt is no longer known
-	Reused     bool     `json:"reused,omitempty"`     // the key belongs to another command
+	Reused     bool     `json:"reused,omitempty"`     // the key belongs to another command; Lost may say when
 	Uncompared bool     `json:"uncompared,omitempty"` // the key may belong to another command; Lost says why
-	Deep       []byte   `json:"deep,omitempty"`       // see forSnapshot
+	Deep       []byte   `json:"deep,omitempty"`       // see bookkeeping.store
 	Index      uint64   `json:"index,omitempty"`      // log index of the entry; not stored
 
 	refused bool // apply has returned the Error
@@ -31,10 +29,10 @@ type Answer struct {
 
 // An answer with nothing but a result and an index is written and read by hand, because every command has one.
 const (
-	shapeMember    = `{"shape":`
-	optionalMember = `,"optional":`
-	resultMember   = `,"result":`
-	indexMember    = `,"index":`
+	shapeMember  = `{"shape":`
+	hintsMember  = `,"hints":`
+	resultMember = `,"result":`
+	indexMember  = `,"index":`
 )
 
 func (a *Answer) encode() []byte {
@@ -42,11 +40,11 @@ func (a *Answer) encode() []byte {
 		b, _ := json.Marshal(*a) // can't fail: its parts are valid
 		return b
 	}
-	b := make([]byte, 0, len(a.Result)+len(a.Optional)+64)
+	b := make([]byte, 0, len(a.Result)+len(a.Hints)+64)
 	b = append(append(b, shapeMember+`"`...), a.Shape...)
 	b = append(b, '"')
-	if a.Optional != nil {
-		b = append(append(b, optionalMember...), a.Optional...)
+	if a.Hints != nil {
+		b = append(append(b, hintsMember...), a.Hints...)
 	}
 	b = append(append(b, resultMember...), a.Result...)
 	b = strconv.AppendUint(append(b, indexMember...), a.Index, 10)
@@ -68,40 +66,12 @@ func scanAnswer(data []byte) (a Answer, ok bool) {
 	rest, index := cutLastNumber(rest, indexMember)
 	s := scanner{rest: rest}
 	a.Shape = s.text(shapeMember)
-	if s.skip(optionalMember) {
-		a.Optional = s.upTo(resultMember)
+	if s.skip(hintsMember) {
+		a.Hints = s.upTo(resultMember)
 	}
 	s.expect(resultMember)
 	a.Result, a.Index = s.rest, uint64(index)
 	return a, closed && index != 0 && !s.failed && !bytes.Contains(a.Result, []byte(`,"lost":`))
-}
-
-const (
-	// deepestResult leaves room for the bookkeeping around a result in a snapshot.
-	deepestResult = roundtrip.MaxDepth - 5
-	resultTooDeep = "it is nested too deeply for this node's release to keep it"
-)
-
-// forSnapshot returns the answer in a form that a snapshot can hold. A result that is nested too deeply is stored
-// as base64, and releases up to 0.5.0 report it as lost.
-func (a Answer) forSnapshot() Answer {
-	if !roundtrip.NestedDeeper(a.Result, deepestResult) {
-		return a
-	}
-	if a.Lost == "" {
-		a.Deep, a.Lost = a.Result, resultTooDeep
-	}
-	a.Result = nil
-	return a
-}
-
-// fromSnapshot is the inverse of forSnapshot.
-func (a Answer) fromSnapshot() Answer {
-	if a.Deep != nil {
-		a.Result = a.Deep
-		a.Deep, a.Lost = nil, ""
-	}
-	return a
 }
 
 func refusal(err error) Answer {

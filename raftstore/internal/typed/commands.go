@@ -15,6 +15,8 @@ type Commands interface {
 	decodeOwn(data []byte) (command any, ok bool)
 	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
 	read(data []byte, notes roundtrip.Notes) (any, error)
+	// canonical encodes a decoded command, so that it can be compared with another.
+	canonical(command any) ([]byte, error)
 	// hadShape reports whether the same types had that shape in an earlier Config.Version.
 	hadShape(shape string) bool
 	// argument returns the value within a command that gets the time, and that has topics.
@@ -48,6 +50,8 @@ func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
 	}
 	return u.format.read(data, notes)
 }
+
+func (u uniform) canonical(command any) ([]byte, error) { return u.EncodeMessage(command) }
 
 func (u uniform) hadShape(shape string) bool { return u.HadShape(shape) }
 

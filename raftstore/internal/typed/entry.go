@@ -100,6 +100,7 @@ type bookkeeping struct {
 	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
 	Fence string `json:"LOST,omitempty"`
 	keyTable
+	HintsByShape map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
 	// EmbeddedVersion is the highest one of any entry.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
 }

@@ -42,7 +42,7 @@ func (m *Machine) withKey(c logEntry, execute func() Answer) Answer {
 	answer := execute()
 	m.addKey(&usedKey{
 		Text: c.key.Text, Command: c.key.Command, Shape: c.key.Shape, TimeMs: m.TimeMs,
-		Answer: new(answer.forSnapshot()), Body: bytes.Clone(c.body),
+		Answer: new(m.store(answer)), Body: bytes.Clone(c.body),
 	})
 	for len(m.Keys) > c.key.MaxKeys {
 		m.noteDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
@@ -57,12 +57,14 @@ func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
 	switch same, known := m.isSameCommand(used, c); {
 	case !known:
 		return Answer{Uncompared: true, Lost: "the key was used before an upgrade, for a command that can no longer be compared with this one"}
+	case !same && used.Shape != c.key.Shape:
+		return Answer{Reused: true, Lost: "before an upgrade of the program"}
 	case !same:
 		return Answer{Reused: true}
 	case used.Answer == nil:
 		return Answer{Lost: "the results for later keys have displaced it"}
 	}
-	return used.Answer.fromSnapshot()
+	return m.recall(*used.Answer)
 }
 
 // isSameCommand reports whether an entry repeats the command that a key was used for, and whether that can be told.
@@ -91,7 +93,7 @@ func (m *Machine) equalsStored(used *usedKey, command any) (same, known bool) {
 	if err != nil {
 		return false, false
 	}
-	a, _, errA := m.Commands.Encode(first)
-	b, _, errB := m.Commands.Encode(command)
+	a, errA := m.Commands.canonical(first)
+	b, errB := m.Commands.canonical(command)
 	return bytes.Equal(a, b), errA == nil && errB == nil
 }

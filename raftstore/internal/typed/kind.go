@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -61,6 +62,7 @@ func CheckKind(name string, others []*Kind) error {
 // Command is the content of a raftstore.Command. It is plain data, so that timers can store it. Like Timers, it has
 // no exported methods, and its fields are exported only for encoding/json.
 type Command struct {
+	comparedByArgs
 	StoredKind string          `json:"commandKind"`
 	StoredArgs json.RawMessage `json:"args"`
 	// These are the parts of roundtrip.Notes that a message has, apart from its shape.
@@ -79,6 +81,15 @@ type Command struct {
 
 func (c *Command) notes(shape string) roundtrip.Notes {
 	return roundtrip.Notes{Shape: shape, Zero: c.StoredZero, Set: c.StoredSet, Binary: c.StoredBinary}
+}
+
+type comparedByArgs = fingerprint.Encoded
+
+// detach makes a command forget its decoded arguments, which apply may change, unless it has no others.
+func (c *Command) detach() {
+	if c.loss == nil {
+		c.args = nil
+	}
 }
 
 // anyCommand is implemented by the types that embed a Command.
@@ -109,7 +120,10 @@ func (k *Kind) command(data []byte, args any) Command {
 // arguments returns a pointer to the arguments, or nil if the command has no kind.
 func (c *Command) arguments() any {
 	if c.args == nil && c.kind != nil {
-		c.args, _ = c.kind.codec.DecodeMessage(c.StoredArgs) // they were encoded from this type without a loss
+		var ok bool
+		if c.args, ok = c.kind.codec.DecodeMessage(c.StoredArgs); !ok {
+			c.args, _ = c.kind.codec.Decode(c.StoredArgs, c.notes(c.kind.codec.Shape())) // NewCommand has found no loss
+		}
 	}
 	return c.args
 }

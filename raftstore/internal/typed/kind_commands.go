@@ -35,7 +35,11 @@ func newByKind(program Program, cfg Config) *byKind {
 	b := &byKind{whole: newFormat(program.Command, "command", cfg), kinds: map[string]*kindFormat{}}
 	var shapes []string
 	for _, k := range program.Kinds {
-		f := &kindFormat{Kind: k, args: newFormat(k.Args, "command "+k.Name, cfg), results: newResultFormat(k.Result, cfg)}
+		own := cfg
+		own.Conversions = slices.DeleteFunc(slices.Clone(cfg.Conversions), func(c Conversion) bool {
+			return c.Kinds != nil && !slices.Contains(c.Kinds, k.Name)
+		})
+		f := &kindFormat{Kind: k, args: newFormat(k.Args, "command "+k.Name, own), results: newResultFormat(k.Result, own)}
 		b.kinds[k.Name] = f
 		shapes = append(shapes, k.Name+":"+f.args.Shape())
 	}
@@ -69,6 +73,12 @@ func (b *byKind) Encode(command any) ([]byte, roundtrip.Notes, error) {
 	data = append(append(data, kindMember+`"`...), c.StoredKind...)
 	data = append(append(data, `"`+argsMember...), c.StoredArgs...)
 	return append(data, '}'), c.notes(b.Shape()), nil
+}
+
+func (b *byKind) canonical(command any) ([]byte, error) {
+	c := contentOf(command)
+	data, _, err := b.Encode(b.wrap(c.kind.NewCommand(c.arguments())))
+	return data, err
 }
 
 // cutKind splits what Encode has written.

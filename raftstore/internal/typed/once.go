@@ -15,14 +15,14 @@ func (m *Machine) once(index uint64, c EntryHead, execute func() Answer) Answer 
 	}
 	w.Index = index
 	if before, done := w.Results[c.Number]; done {
-		return before.fromSnapshot()
+		return m.recall(before)
 	}
 	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or its caller has given up
 		return Answer{Forgotten: true}
 	}
 	w.forgetBelow(c.Answered)
 	answer := execute()
-	w.Results[c.Number] = answer.forSnapshot()
+	w.Results[c.Number] = m.store(answer)
 	return answer
 }
 

@@ -11,13 +11,13 @@ import (
 // resultFormat reads and writes the results of a program, or of one kind of its commands.
 type resultFormat struct {
 	*format
-	optional json.RawMessage // for Answer.Optional
+	hints json.RawMessage // for Answer.Hints
 }
 
 func newResultFormat(t reflect.Type, cfg Config) *resultFormat {
 	f := &resultFormat{format: newFormat(t, "result", cfg)}
-	if names := f.Optional(); len(names) > 0 {
-		f.optional, _ = json.Marshal(names) // can't fail: strings
+	if hints := f.Hints(); len(hints) > 0 {
+		f.hints, _ = json.Marshal(hints) // can't fail: strings
 	}
 	return f
 }
@@ -25,7 +25,7 @@ func newResultFormat(t reflect.Type, cfg Config) *resultFormat {
 // answer encodes the result that a pointer refers to.
 func (f *resultFormat) answer(result any) Answer {
 	data, err := f.EncodeMessage(result)
-	a := Answer{Shape: f.Shape(), Optional: f.optional, Result: data}
+	a := Answer{Shape: f.Shape(), Hints: f.hints, Result: data}
 	if err != nil {
 		a.Lost = ValidText(err.Error())
 	}
@@ -43,8 +43,11 @@ func (f *resultFormat) decode(a Answer, into any) error {
 			reflect.ValueOf(into).Elem().Set(reflect.ValueOf(converted).Elem())
 			return nil
 		}
-		writer := roundtrip.Writer{Known: a.Shape != ""}
-		_ = json.Unmarshal(a.Optional, &writer.Optional) // it is empty or valid
+		var writer roundtrip.Hints
+		if a.Shape != "" {
+			writer = roundtrip.Hints{}
+			_ = json.Unmarshal(a.Hints, &writer) // it is empty or valid
+		}
 		if err := f.CheckRenamed(a.Result, writer); err != nil {
 			return fmt.Errorf("it is from another release of the program, and %w. "+
 				"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)

@@ -95,7 +95,7 @@ func TestAnswersAreWhatEncodingJSONWrites(t *testing.T) {
 	for _, a := range []Answer{
 		{Result: []byte(`5`), Index: 7},
 		{Shape: "ab", Result: []byte(`{"a":1,"result":2,"index":3}`), Index: 7},
-		{Shape: "ab", Optional: []byte(`["a","b"]`), Result: []byte(`5`), Index: 7},
+		{Shape: "ab", Hints: []byte(`["a","b"]`), Result: []byte(`5`), Index: 7},
 		{Shape: "ab", Result: []byte(`"x"`), Lost: "why", Index: 7},
 		{Result: []byte(`{"a":1,"index":2}`), Index: math.MaxUint64},
 		{Result: []byte(`{"a":1,"index":2}`)},

@@ -26,7 +26,7 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 		return 0, err
 	}
 	w := &countingWriter{to: to}
-	s := snapshot{bookkeeping: m.bookkeeping, Embedded: m.embeddedSnapshot()}
+	s := snapshot{bookkeeping: m.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
 	err := s.write(w, m.opening(), func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
 	if roundtrip.IsLoss(err) {
 		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)

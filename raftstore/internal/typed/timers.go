@@ -97,6 +97,9 @@ func (t *Timers[C]) names() map[string]bool {
 
 // SetTimer adds or replaces a timer.
 func SetTimer[C any](t *Timers[C], name string, at time.Time, command C) {
+	if c, ok := any(&command).(anyCommand); ok {
+		c.content().detach()
+	}
 	CancelTimer(t, name)
 	if len(t.Pending) == 0 { // replace both, so that a copy of t never shares just one
 		*t = Timers[C]{Pending: make(map[string]timer[C])}

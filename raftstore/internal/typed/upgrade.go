@@ -15,6 +15,7 @@ import (
 // Conversion reads a format of an earlier release; see raftstore.Convert.
 type Conversion struct {
 	To         reflect.Type
+	Kinds      []string // it is only for these, unless that is nil
 	mayBeExact func(data []byte, notes roundtrip.Notes) bool
 	read       func(data []byte, notes roundtrip.Notes) reading
 }
