@@ -198,6 +198,9 @@ func (s *Store) timeoutNowRequest() *raft.TimeoutNowRequest {
 
 // takeOver replaces the dead leader of a term, unless another node does.
 func (s *Store) takeOver(term uint64) {
+	if s.membership.Replaying() {
+		return
+	}
 	s.election.TakeOver(term, func() error {
 		s.metrics.takeovers.Inc()
 		return s.inbox.Call(s.timeoutNowRequest(), nil).Error

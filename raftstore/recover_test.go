@@ -3,8 +3,12 @@ package raftstore_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -63,4 +67,52 @@ func TestARecoveredNodeDropsWhatTheNewLeaderLacks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The leader's snapshot is still the one from the recovery, in which this node is the only member.
+func TestARecoveredNodeThatLosesItsDiskDoesNotElectItself(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var onlySnapshots atomic.Bool
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+				if cfg.NodeID == "n1" && op.Kind == "append" && onlySnapshots.Load() {
+					return errors.New("not yet")
+				}
+				return write()
+			}
+		}})
+		c.Leader().Propose([]byte("before"))
+		c.Applied()
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		survivor := c.Nodes[0]
+		wantError(t, "the recovery", raftstore.RecoverPeers(survivor.Dir, "", &list{}, peersOf(c.Nodes[:1])), nil)
+		survivor.Start()
+		for range 2 {
+			n := c.Add()
+			c.Try("a join", func(ctx context.Context) error {
+				return survivor.Store().Join(ctx, raftstore.Peer{ID: n.ID, Addr: n.Addr}, true)
+			})
+		}
+		survivor.Propose([]byte("after"))
+
+		survivor.Crash()
+		wantError(t, "emptying the disk", os.RemoveAll(survivor.Dir), nil)
+		onlySnapshots.Store(true)
+		c.Leader()
+		survivor.Start()
+		c.Until("the snapshot to arrive", func() bool { return survivor.Store().Status().SnapshotAt > 0 })
+		survivor.Crash()
+		onlySnapshots.Store(false)
+		c.Network.Isolate(survivor.Addr)
+		survivor.Start()
+		time.Sleep(time.Minute)
+		if st := survivor.Store().Status(); st.Role != raftstore.Follower {
+			t.Fatalf("with the members %+v, it has become a %s", st.Members, st.Role)
+		}
+		c.Network.Heal()
+		wantCommands(t, c, survivor, "before after")
+		survivor.Lead()
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
@@ -52,7 +53,8 @@ func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
 
 // Admit is the only call that a node accepts before it is admitted.
 func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
-	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version})
+	end := format.Position{Term: q.Term, Index: q.Index}
+	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version, Log: end})
 	if errors.Is(err, ErrTooOld) && v.s.holds() { // it would wait forever, and only the leader's log would say why
 		v.s.fail(err)
 	}

@@ -137,6 +137,9 @@ func (s *session) runVerb(ctx context.Context, v verb, args []string) error {
 	case len(args) < v.minArgs || len(args) > v.maxArgs || slices.Contains(args, ""):
 		return nodeadmin.Usagef("usage: %s", usage)
 	}
+	if err := checkNotEmpty(set, func(string) bool { return true }); err != nil {
+		return err
+	}
 	return run(ctx, args)
 }
 

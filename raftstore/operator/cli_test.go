@@ -131,6 +131,7 @@ func TestAStoppedNodeShowsTheCommandThatMadeApplyPanic(t *testing.T) {
 	if state := offline(0, "", "state", "-before", index); state != "3\n" {
 		t.Errorf("the state before it is %q, want 3", state)
 	}
+	offline(1, "copy its directory", "backup", filepath.Join(t.TempDir(), "backup"))
 	offline(1, "but not 999", "log", "-index", "999")
 	run(t, buggy, 1, "Use --encryption-key-file", "log", "-data-dir", dir)
 }
@@ -173,6 +174,7 @@ func TestWrongUsageIsExplained(t *testing.T) {
 		"verify -server h:1 -token-file " + tokens:        "is not the URL",
 		"verify -server http://h:1 -token-file " + tokens: "in plain text",
 		"backup f -server x -data-dir y":                  "but not both",
+		"backup f -data-dir=":                             "-data-dir is empty",
 		"log":                                             "-data-dir is required",
 		"state":                                           "-data-dir is required",
 		"recover -data-dir d -peers n1":                   "must be id=host:port",

@@ -28,12 +28,24 @@ type Flags struct {
 	keyFile                 string
 	insecure                bool
 
+	set    *flag.FlagSet
+	own    []string          // the names of these flags
 	config *raftstore.Config // what Config has returned
 }
 
 // NewFlags defines the flags of a node in set. Parse that, and then call Config.
 func NewFlags(set *flag.FlagSet) *Flags {
-	f := new(Flags)
+	f := &Flags{set: set}
+	own := flag.NewFlagSet("", flag.ContinueOnError)
+	f.define(own)
+	own.VisitAll(func(one *flag.Flag) {
+		set.Var(one.Value, one.Name, one.Usage)
+		f.own = append(f.own, one.Name)
+	})
+	return f
+}
+
+func (f *Flags) define(set *flag.FlagSet) {
 	set.StringVar(&f.nodeID, "node-id", "", "`name` of this node, which must never change")
 	set.StringVar(&f.dataDir, "data-dir", "", "`directory` for this node's log and snapshots")
 	set.StringVar(&f.raftAddr, "raft-addr", "", "`host:port` to listen on for the other nodes (default: this node's entry in -peers)")
@@ -48,7 +60,17 @@ func NewFlags(set *flag.FlagSet) *Flags {
 	set.StringVar(&f.tls.CAFile, "tls-ca", "", "`file` with the CA of the nodes' certificates")
 	set.StringVar(&f.keyFile, nodeadmin.KeyFileFlag, "", "`file` with keys for the log, snapshots and backups, one per line")
 	set.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without TLS")
-	return f
+}
+
+// checkNotEmpty refuses a flag with an empty value, as from a variable that is not set. It would turn something off.
+func checkNotEmpty(set *flag.FlagSet, checked func(name string) bool) error {
+	var wrong []error
+	set.Visit(func(f *flag.Flag) {
+		if checked(f.Name) && f.Value.String() == "" {
+			wrong = append(wrong, nodeadmin.Usagef("-%s is empty; give it a value, or leave it out", f.Name))
+		}
+	})
+	return errors.Join(wrong...)
 }
 
 // Config returns the configuration for raftstore.Replicate or raftstore.Open: base, with what the flags say.
@@ -64,7 +86,8 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 		cfg.Registerer = prometheus.NewRegistry()
 	}
 	wrong := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
-	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg))
+	isOwn := func(name string) bool { return slices.Contains(f.own, name) }
+	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg), checkNotEmpty(f.set, isOwn))
 	err := errors.Join(wrong...)
 	if err == nil {
 		err = cmp.Or(f.checkExposure(cfg), cfg.Check())

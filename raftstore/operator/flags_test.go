@@ -28,18 +28,19 @@ func parse(t *testing.T, args string) (*operator.Flags, raftstore.Config, error)
 func TestWrongFlagsAreExplained(t *testing.T) {
 	const one = "-node-id n1 -data-dir d -peers n1=127.0.0.1:1 "
 	for args, want := range map[string]string{
-		"":                                  "-node-id is required\n-data-dir is required\n-peers is required",
-		one + "-peers n1=h":                 "must be id=host:port",
-		one + "-peers n2=127.0.0.1:1":       "does not list this node",
-		one + "-join https://h:1":           "only one of them",
-		one + "-tls-cert c":                 "must be set together",
-		one + "-raft-addr :1":               "other machines can reach :1",
-		one + "-http-addr 0.0.0.0:1":        "other machines can reach 0.0.0.0:1",
-		one + "-http-addr 8301":             "must be host:port",
-		one + "-profile fast":               "unknown timer profile",
-		one + "-encryption-key-file absent": "absent",
-		one + "-token-file " + writeFile(t, "ann:short"):           "at least 16 characters",
-		"-node-id n4 -data-dir d -raft-addr :1 -insecure":          "set -raft-advertise",
+		"":                                                "-node-id is required\n-data-dir is required\n-peers is required",
+		one + "-peers n1=h":                               "must be id=host:port",
+		one + "-peers n2=127.0.0.1:1":                     "does not list this node",
+		one + "-join https://h:1":                         "only one of them",
+		one + "-tls-cert c":                               "must be set together",
+		one + "-raft-addr :1":                             "other machines can reach :1",
+		one + "-http-addr 0.0.0.0:1":                      "other machines can reach 0.0.0.0:1",
+		one + "-http-addr 8301":                           "must be host:port",
+		one + "-encryption-key-file=":                     "-encryption-key-file is empty",
+		one + "-profile fast":                             "unknown timer profile",
+		one + "-encryption-key-file absent":               "absent",
+		one + "-token-file " + writeFile(t, "ann:short"):  "at least 16 characters",
+		"-node-id n4 -data-dir d -raft-addr :1 -insecure": "set -raft-advertise",
 		"-node-id n4 -data-dir d -raft-addr h:1 -join https://h:2": "-join needs -token-file",
 	} {
 		if _, _, err := parse(t, args); err == nil || !strings.Contains(err.Error(), want) {

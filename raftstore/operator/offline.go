@@ -53,7 +53,15 @@ func (s *session) withMachine(n *stopped, use func(raftstore.Info, raftstore.Mac
 	if s.Machine == nil {
 		return errors.New("this command needs the program's state machine; set CLI.Machine")
 	}
-	return n.with(func(info raftstore.Info) error { return use(info, s.Machine()) })
+	return n.with(func(info raftstore.Info) (err error) {
+		defer func() {
+			if why := recover(); why != nil {
+				err = fmt.Errorf("the log cannot be replayed: %v; use a release that handles the command, "+
+					"and to keep the node's data until then, copy its directory", why)
+			}
+		}()
+		return use(info, s.Machine())
+	})
 }
 
 func (s *session) log(set *flag.FlagSet) action {

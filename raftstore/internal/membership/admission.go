@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -47,6 +48,7 @@ func (m *Manager) Start(ctx context.Context) error {
 type Admission struct {
 	Cluster string
 	Version uint32
+	Log     format.Position // the end of the leader's; zero from a founder, and from releases up to 0.5.0
 }
 
 // CheckAdmitted returns nil if this node is admitted to a cluster, or else the reason why not.
@@ -81,6 +83,7 @@ func (m *Manager) Admit(a Admission) error {
 	err := m.dir.Update(func(info *storage.NodeInfo) {
 		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
 		info.Join()
+		info.AdmittedAt = a.Log
 	})
 	if err != nil {
 		return err
@@ -90,12 +93,34 @@ func (m *Manager) Admit(a Admission) error {
 	return nil
 }
 
-// participate starts raft's timers and lets other nodes' raft connect.
+// participate lets other nodes' raft connect, and starts raft's timers as soon as the node may stand for election.
 func (m *Manager) participate() {
 	m.participating.Store(true)
 	m.monitor.RenewHello()
-	m.node.SetTimeouts(m.cfg.Profile.Timeouts(false))
+	startTimers := func() {
+		m.node.SetTimeouts(m.cfg.Profile.Timeouts(false))
+		m.node.Leadership.Wake()
+	}
+	if !m.Replaying() {
+		startTimers()
+		return
+	}
 	m.node.Leadership.Wake()
+	m.node.Background.Go(func() {
+		for retry.Sleep(m.node.Gate.Open, maintainEvery) {
+			if !m.Replaying() {
+				startTimers()
+				return
+			}
+		}
+	})
+}
+
+// Replaying reports whether this node has yet to receive the log up to its admission. Its list of members is then one
+// from the past, in which it may be the only voter, and the leader no member at all.
+func (m *Manager) Replaying() bool {
+	admitted := m.dir.Info().AdmittedAt
+	return admitted != format.Position{} && m.node.Position().Before(admitted)
 }
 
 // probeTimeout bounds how long to wait for the other nodes to report what they remember. That takes up to five round

@@ -35,6 +35,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 	switch same := own != "" && c.Cluster == own; {
 	case known, len(members) == 0 && c.Cluster == own: // just admitted: the member list arrives with the log
 		return nil
+	case same && m.Replaying():
+		return nil
 	case same && m.node.Position().Before(c.Log):
 		if m.othersKnow(c.ID) { // it joined while this node was down
 			return nil

@@ -96,7 +96,8 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 			return err
 		})
 	case h.LostData:
-		_, err := m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: c.Cluster, Version: c.Version})
+		end := m.node.Position()
+		_, err := m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: c.Cluster, Version: c.Version, Term: end.Term, Index: end.Index})
 		return true, err
 	case !should:
 		return false, nil

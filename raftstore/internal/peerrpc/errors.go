@@ -52,6 +52,9 @@ func SetError(r *wire.Reply, err error) {
 		return
 	}
 	r.Code = codeFailed
+	if errors.Is(err, errs.ErrRemoved) { // that is not true of the caller, which only needs another leader
+		r.Code = codeNoLeader
+	}
 	for c, e := range codeErrors {
 		if errors.Is(err, e) && (r.Code == codeFailed || c < r.Code) { // of several, the lowest code wins
 			r.Code = c

@@ -47,6 +47,9 @@ type NodeInfo struct {
 	LostData bool `json:"forgot,omitempty"`
 	// Founding means that this node is founding a cluster, and may have to start over.
 	Founding bool `json:"founding,omitempty"`
+	// AdmittedAt is the end of the leader's log when it admitted the node. Until the node's own log has got that far,
+	// its list of members is outdated.
+	AdmittedAt format.Position `json:"admitted_at,omitzero"`
 }
 
 // Status says whether a node may take part in a cluster. Only a member may.
@@ -74,7 +77,10 @@ func (m NodeInfo) Status() Status {
 }
 
 // Join makes the node a member.
-func (m *NodeInfo) Join() { m.LostData, m.Founding = false, false }
+func (m *NodeInfo) Join() {
+	m.LostData, m.Founding = false, false
+	m.AdmittedAt = format.Position{}
+}
 
 // Dir is a locked data directory.
 type Dir struct {

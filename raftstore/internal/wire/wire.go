@@ -17,8 +17,8 @@ type Request struct {
 	Voter    bool          // Join
 	Cluster  string        // Admit
 	Version  uint32        // Admit, Checksum, Results
-	Index    uint64        // Checksum: the index of the state; Results: the index after which they start
-	Term     uint64        // Checksum: the callee must have applied an entry of this term first
+	Index    uint64        // Checksum: the index of the state; Results: the index after which they start; Admit: the leader's last
+	Term     uint64        // Checksum: the callee must have applied an entry of this term first; Admit: the term of that entry
 	Routine  bool          // Checksum: it must not hold up commands
 	Duties   []string      // Able: what the callee would have to do as the leader
 	Embedded uint32        // Checksum: the command set of the embedded machine
