@@ -254,7 +254,7 @@ func (s *Store) start() {
 		return false
 	}))
 	s.election.Start()
-	s.node.Background.Go(s.inbox.Run)
+	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.compact)
 	s.node.Background.Go(s.verifyRegularly)

@@ -118,7 +118,10 @@ func findKinds(p *typed.Program) error {
 
 // checkKindConversions returns an error if a conversion could be applied to a kind that it is not meant for.
 func checkKindConversions(p typed.Program, conversions []Conversion) error {
-	unnamed := map[reflect.Type]int{}
+	conversionsTo := map[reflect.Type]int{}
+	for _, c := range conversions {
+		conversionsTo[c.typed.To]++
+	}
 	for i, c := range conversions {
 		var withArgs, withResult []string
 		for _, k := range p.Kinds {
@@ -137,10 +140,9 @@ func checkKindConversions(p typed.Program, conversions []Conversion) error {
 		if len(c.typed.Kinds) > 0 {
 			continue
 		}
-		unnamed[c.typed.To]++
 		sharing := withArgs
-		if len(withArgs) < 2 && unnamed[c.typed.To] > 1 {
-			sharing = withResult
+		if conversionsTo[c.typed.To] > 1 {
+			sharing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(withArgs, withResult))))
 		}
 		if len(sharing) > 1 || c.typed.Kinds != nil {
 			return fmt.Errorf("raftstore: Conversions[%d] returns %v, which the kinds %q share; name those that it is for with ForKinds",

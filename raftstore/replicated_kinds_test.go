@@ -387,3 +387,19 @@ func TestUnusualArgumentsArrive(t *testing.T) {
 		t.Errorf("got %v and the error %v, want 5", got, err)
 	}
 }
+
+func TestOneOfSeveralConversionsToAResultMustNameItsKinds(t *testing.T) {
+	type change struct{ By int }
+	var kinds raftstore.Kinds[int]
+	for _, name := range []string{"credit", "debit"} {
+		raftstore.Register(&kinds, name, func(*int, int) (change, error) { return change{}, nil })
+	}
+	conversions := []raftstore.Conversion{
+		raftstore.Convert(func(old struct{ Cents int }) change { return change{old.Cents} }),
+		raftstore.Convert(func(old struct{ Cents int }) change { return change{-old.Cents} }).ForKinds("debit"),
+	}
+	_, err := raftstore.Replicate(t.Context(), raftstore.Config{Conversions: conversions}, kinds.Apply)
+	if want := "name those that it is for"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got the error %v, want %q", err, want)
+	}
+}

@@ -106,7 +106,8 @@ func (s *Store) hello(to string) liveness.Hello {
 	m := s.storage.Dir.Info()
 	h := liveness.Hello{
 		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(), Applied: s.AppliedIndex(),
-		Protocol: network.ProtocolVersion, Cluster: m.Cluster, LostData: m.Status() != storage.Member, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
+		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
+		LostData: m.Status() != storage.Member, Replaying: s.membership.Replaying(),
 		ClockMs: s.cfg.Clock().UnixMilli(), Embedded: s.ownEmbeddedVersion(), Batches: true,
 	}
 	if len(s.cfg.Peers) > 0 {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
@@ -197,8 +198,42 @@ func TestServersThatAreNotOneClusterAreRefused(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
-	a, b := answering(`{"node": "n1", "role": "leader", "cluster": "A"}`), answering(`{"node": "n2", "role": "leader", "cluster": "B"}`)
+	a := answering(`{"node": "n1", "role": "leader", "cluster": "A"}`)
+	b := answering(`{"node": "n2", "role": "follower", "cluster": "B", "notReady": "no leader"}`)
 	for servers, want := range map[string]string{a + "," + b: "different clusters", answering(`{"ok": true}`): "not as a node does"} {
 		run(t, &operator.CLI{}, 1, want, "remove", "n3", "-server", servers, "-token-file", writeFile(t, token))
+	}
+}
+
+func TestACommandEndsOnTimeAndSaysWhy(t *testing.T) {
+	t.Parallel()
+	serving := func(status string) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/cluster/backup" {
+				w.Header().Set("Content-Length", "100000") // more than follows
+			}
+			fmt.Fprint(w, status)
+		}))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	n1 := serving(`{"node": "n1", "role": "leader", "members": [{"id": "n1", "voter": true}, {"id": "n2"}]}`)
+	n2 := serving(`{"node": "n2", "role": "follower", "members": [{"id": "n1"}, {"id": "n2", "problem": "it keeps its old tokens"}]}`)
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check := func(code int, want string, args ...string) {
+		t.Helper()
+		run(t, &operator.CLI{}, code, want, append(args, "-server", n1+","+n2, "-token-file", writeFile(t, token))...)
+	}
+	check(1, "old tokens", "status")
+	check(2, "must be positive", "status", "-timeout", "0")
+	check(1, "old tokens", "status", "-wait", "1h", "-timeout", "2s")
+	check(3, "cut off", "backup", filepath.Join(t.TempDir(), "backup"))
+	check(2, "not a regular file", "restore", pipe, "-yes")
+	check(4, "blocks the command", "backup", pipe, "-timeout", "1ms")
+	if _, err := os.ReadFile(pipe); err != nil { // releases the writer
+		t.Error(err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -148,18 +149,22 @@ func (c *client) askAll(ctx context.Context) []answer {
 // choose returns the answer of the first server among those that are best suited. It may not be able to serve.
 func (c *client) choose(ctx context.Context) (best answer, err error) {
 	var failures []error
+	var answers []answer
 	for _, a := range c.askAll(ctx) {
-		switch {
-		case a.err != nil:
+		if a.err != nil {
 			failures = append(failures, a.err)
-		case best.status != nil && best.status.NotReady == "" && a.status.NotReady == "" && a.status.Cluster != best.status.Cluster:
-			return answer{}, fmt.Errorf("%s and %s serve as different clusters, so their states differ; "+
-				"stop the node that should not be on its own, empty its data directory, and start it with -join", best.server, a.server)
-		case best.status == nil || a.status.rank() > best.status.rank():
-			best = a
+			continue
 		}
+		answers = append(answers, a)
 	}
-	if best.status != nil {
+	if err := checkOneCluster(answers); err != nil {
+		return answer{}, err
+	}
+	if len(answers) > 0 {
+		best = slices.MaxFunc(answers, func(a, b answer) int { return a.status.rank() - b.status.rank() })
+		for _, a := range answers {
+			best.status.addProblemOf(a.status)
+		}
 		return best, nil
 	}
 	for _, err := range failures {
@@ -170,9 +175,27 @@ func (c *client) choose(ctx context.Context) (best answer, err error) {
 	return best, exitError{exitUnavailable, errors.Join(failures...)}
 }
 
-// call sends a request to a node that can serve it. It repeats only a request that surely was not executed.
+// checkOneCluster returns an error if the nodes belong to several clusters, whether or not those can serve.
+func checkOneCluster(answers []answer) error {
+	var first *status
+	for _, a := range answers {
+		switch {
+		case a.status.Cluster == "":
+		case first == nil:
+			first = a.status
+		case a.status.Cluster != first.Cluster:
+			return fmt.Errorf("the servers belong to different clusters: %s, and %s; back up both, and decide which to keep; "+
+				"then empty the data directories of the other's nodes, and start them with -join", first.describe(), a.status.describe())
+		}
+	}
+	return nil
+}
+
+// call sends a request to a node that can serve it. It repeats only a request that surely was not executed, and whose
+// answer it has not begun to pass on.
 func (c *client) call(ctx context.Context, q request) error {
-	return c.patiently(ctx, func(err error) bool { return exitCode(err) == exitUnavailable }, func() error {
+	mayPass := func(err error) bool { return exitCode(err) == exitUnavailable && !errors.Is(err, errCutOff) }
+	return c.patiently(ctx, mayPass, func() error {
 		best, err := c.choose(ctx)
 		switch {
 		case err != nil:
@@ -221,10 +244,24 @@ func (c *client) send(ctx context.Context, server string, q request) (err error)
 	if q.read == nil {
 		return nil
 	}
-	if err := q.read(response.Body); err != nil {
+	if err := q.read(download{response.Body}); err != nil {
 		return fmt.Errorf("reading the answer of %s: %w", server, err)
 	}
 	return nil
+}
+
+// errCutOff means that only a part of an answer has arrived.
+var errCutOff = errors.New("it was cut off")
+
+// download is the body of a response. Its errors have the exit code for a node that is unavailable.
+type download struct{ body io.Reader }
+
+func (d download) Read(p []byte) (int, error) {
+	n, err := d.body.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = exitError{exitUnavailable, fmt.Errorf("%w: %v", errCutOff, err.Error())}
+	}
+	return n, err
 }
 
 func transportError(err error, mayHaveChanged bool) error {

@@ -197,7 +197,7 @@ func (h *handler) join(r *http.Request) (string, error) {
 		return c.ID, err
 	}
 	// Join may report a lost leadership after it has made its change, so only a repetition tells the outcome.
-	err = raftstore.Retry(r.Context(), h.node, func() error {
+	err = raftstore.Retry(r.Context(), briefly{h.node}, func() error {
 		if c.NonVoter && c.ID == h.node.LeaderID() { // a leader cannot give up its vote
 			return cmp.Or(h.node.Transfer(r.Context(), ""), raftstore.ErrNoLeader)
 		}
@@ -212,6 +212,15 @@ func (h *handler) join(r *http.Request) (string, error) {
 		})
 	}
 	return c.ID, err
+}
+
+// briefly waits for a leader only as long as an election may take.
+type briefly struct{ node *raftstore.Store }
+
+func (b briefly) WaitLeader(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, defaultWait)
+	defer cancel()
+	return b.node.WaitLeader(ctx)
 }
 
 // checkJoiner refuses a node that would take the place of another.

@@ -80,6 +80,24 @@ func (s *status) addOwnProblem(problem string) {
 	}
 }
 
+// addProblemOf adds what only another node knows about itself, such as that it cannot read its token file.
+func (s *status) addProblemOf(other *status) {
+	own := other.own()
+	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
+	if own != nil && i >= 0 && s.Members[i].Problem == "" {
+		s.Members[i].Problem = own.Problem
+	}
+}
+
+// describe names the node and its cluster.
+func (s *status) describe() string {
+	ids := make([]string, len(s.Members))
+	for i, m := range s.Members {
+		ids[i] = m.ID
+	}
+	return printable(fmt.Sprintf("%s is in %s with the members %v", s.Node, s.Cluster, ids))
+}
+
 // own returns the member whose view this is, or nil if the node is none.
 func (s *status) own() *member {
 	if i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == s.Node }); i >= 0 {

@@ -49,6 +49,12 @@ func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context,
 		if err := cmp.Or(required("server", a.servers), required("token-file", a.tokenFile)); err != nil {
 			return err
 		}
+		if *timeout <= 0 {
+			return nodeadmin.Usagef("-timeout must be positive")
+		}
+		if !isSet(set, "timeout") {
+			*timeout = max(*timeout, a.wait)
+		}
 		c, err := a.client()
 		if err != nil {
 			return err
@@ -56,9 +62,32 @@ func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context,
 		defer c.close()
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // so that it cleans up, and reports the outcome
 		defer stop()
-		ctx, cancel := context.WithTimeout(ctx, max(*timeout, a.wait))
+		ctx, cancel := context.WithTimeout(ctx, *timeout)
 		defer cancel()
-		return run(ctx, c, args)
+		return unlessStuck(ctx, func() error { return run(ctx, c, args) })
+	}
+}
+
+func isSet(set *flag.FlagSet, name string) (found bool) {
+	set.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	return found
+}
+
+// unlessStuck returns the result of run. It gives up soon after ctx ends, because a pipe can block run for ever.
+func unlessStuck(ctx context.Context, run func() error) error {
+	const cleanupLimit = 2 * time.Second
+	done := make(chan error, 1)
+	go func() { done <- run() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(cleanupLimit):
+		return unknownOutcome(fmt.Errorf("a file or a pipe blocks the command: %w", context.Cause(ctx)))
 	}
 }
 
@@ -170,6 +199,9 @@ func (s *session) restore(set *flag.FlagSet) action {
 	yes := set.Bool("yes", false, "confirm that you want to replace the state")
 	keyFile := set.String(nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
 	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+		if st, err := os.Stat(args[0]); err == nil && !st.Mode().IsRegular() {
+			return nodeadmin.Usagef("%s is not a regular file; save the backup in one, so that it can be checked first", args[0])
+		}
 		f, err := os.Open(args[0])
 		if err != nil {
 			return err

@@ -43,6 +43,7 @@ type Hello struct {
 	Embedded  uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
 	Kinds     []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
 	Batches   bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
+	Replaying bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
 }
 
 const maxHello = 4096

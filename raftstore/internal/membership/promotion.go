@@ -96,6 +96,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 			return err
 		})
 	case h.LostData:
+		delete(m.targets, p.ID)
 		end := m.node.Position()
 		_, err := m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: c.Cluster, Version: c.Version, Term: end.Term, Index: end.Index})
 		return true, err
@@ -105,7 +106,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	if m.targets[p.ID] == 0 {
 		m.targets[p.ID] = max(m.cfg.Applied(), 1)
 	}
-	if h.Applied >= m.targets[p.ID] {
+	if h.Applied >= m.targets[p.ID] && !h.Replaying {
 		delete(m.targets, p.ID)
 		return true, m.changeIfCurrent(c, srv, func() error {
 			m.node.Log.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)

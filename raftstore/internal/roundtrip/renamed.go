@@ -51,7 +51,7 @@ func (h *Hints) collect(n nesting, seen map[nesting]bool) {
 		if mayBeLeftOut(n.typ, f) {
 			*h = append(*h, mayBeAbsent+n.field+"."+f.name)
 		}
-		if f.mayLookZero() && indirect(f.typ).Kind() != reflect.Struct {
+		if f.mayLookZero() {
 			*h = append(*h, mayLookZero+n.field+"."+f.name)
 		}
 		h.collect(nesting{f.name, f.typ}, seen)
@@ -189,7 +189,7 @@ func (m ownMethods) provide(t reflect.Type, f field) bool {
 		return false
 	}
 	if value, written := m.written[f.name]; written {
-		return !looksZero(value)
+		return !looksZero(value) && !sameTree(value, writeAgain(t, nil)[f.name])
 	}
 	return !mayBeLeftOut(t, f)
 }

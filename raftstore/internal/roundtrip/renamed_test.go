@@ -18,6 +18,7 @@ func TestCheckRenamed(t *testing.T) {
 		Old      Dropped
 	}
 	known := NewCodec(reflect.TypeFor[result](), 0).Hints()
+	declined := NewCodec(reflect.TypeFor[struct{ Declined *account }](), 0).Hints()
 	for _, c := range []struct {
 		name, data string
 		writer     Hints
@@ -29,6 +30,7 @@ func TestCheckRenamed(t *testing.T) {
 		{"it has no value", `{"Accounts":{"a":[{"Balance":0,"Limits":{}}]}}`, known, false},
 		{"it is a set", `{"Accounts":{"a":[{"Seen":{"x":{}}}]}}`, known, true},
 		{"it points to zero", `{"Accounts":{"a":[{"Limit":0}]}}`, append(Hints{"*Accounts.Limit"}, known...), true},
+		{"it points to an empty struct", `{"Accounts":{"a":[{}]},"Declined":{}}`, declined, true},
 		{"the new name was optional elsewhere", `{"Accounts":{"a":[{"Balance":1}]}}`, append(Hints{"?Hold.Cents"}, known...), true},
 		{"only its case has changed", `{"accounts":{"a":[{"cents":1}]}}`, known, false},
 		{"it has moved", `{"Accounts":{"a":[{}]},"Cents":1}`, known, true},
@@ -90,5 +92,19 @@ func TestARenameIsFoundInATypeThatDecodesItself(t *testing.T) {
 		if err := NewCodec(reflect.TypeFor[decoded](), 0).CheckRenamed([]byte(data), Hints{}); (err != nil) != renamed {
 			t.Errorf("%s: got the error %v, want one: %v", data, err, renamed)
 		}
+	}
+}
+
+// passedThrough has a method that changes nothing.
+type passedThrough struct{ Total struct{ Cents int } }
+
+func (p *passedThrough) UnmarshalJSON(data []byte) error {
+	type plain passedThrough
+	return json.Unmarshal(data, (*plain)(p))
+}
+
+func TestAZeroStructIsNotTakenForADecodedValue(t *testing.T) {
+	if NewCodec(reflect.TypeFor[passedThrough](), 0).CheckRenamed([]byte(`{"Balance":{"Cents":7}}`), Hints{}) == nil {
+		t.Error("the rename was not found")
 	}
 }

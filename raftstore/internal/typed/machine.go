@@ -129,7 +129,7 @@ func (m *Machine) Accept(data []byte) error {
 	return nil
 }
 
-var errNotACommand = errors.New("this is not a command of the program")
+var errNotACommand = errors.New("this is not a command of the program, or one that JSON cannot represent")
 
 // decode returns an entry's command, errs.ErrDataLoss or errNotACommand.
 func (m *Machine) decode(data []byte) (logEntry, error) {

@@ -38,23 +38,35 @@ func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.P
 	return &Inbox{raft: t.node.Raft, log: log, snaps: snaps, trans: t, logger: t.node.Log, stopped: t.node.Stopped, base: base}
 }
 
-// Run delivers messages until the node stops.
-func (in *Inbox) Run() {
+// Run delivers messages until the node stops. While abstains returns true, it refuses those that belong to an election.
+func (in *Inbox) Run(abstains func() bool) {
 	for {
 		select {
 		case rpc := <-in.trans.NetworkTransport.Consumer():
-			if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
-				// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
-				if r := in.Install(q, rpc.Reader); !errors.Is(r.Error, errs.ErrClosed) {
-					rpc.Respond(r.Response, r.Error)
-				}
-			} else {
-				in.deliver(rpc)
-			}
+			in.receive(rpc, abstains)
 		case <-in.stopped:
 			return
 		}
 	}
+}
+
+var errAbstains = errors.New("this node takes no part in elections until it has caught up")
+
+func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
+	switch q := rpc.Command.(type) {
+	case *raft.InstallSnapshotRequest:
+		// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
+		if r := in.Install(q, rpc.Reader); !errors.Is(r.Error, errs.ErrClosed) {
+			rpc.Respond(r.Response, r.Error)
+		}
+		return
+	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
+		if abstains() {
+			rpc.Respond(nil, errAbstains)
+			return
+		}
+	}
+	in.deliver(rpc)
 }
 
 func (in *Inbox) deliver(rpc raft.RPC) {
