@@ -179,6 +179,7 @@ func (s *Store) connectParts() {
 
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
+		RaiseTerm: func(term uint64) error { return s.inbox.RaiseTerm(term) },
 	}
 	for _, p := range s.cfg.Peers {
 		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, s.node.Addr)}) // only a single node may omit its address

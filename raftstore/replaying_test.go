@@ -1,8 +1,10 @@
 package raftstore_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"os"
 	"sync/atomic"
@@ -99,4 +101,40 @@ func TestANodeThatLosesItsDiskTwiceIsNotPromotedEarly(t *testing.T) {
 		left.Store(unlimited)
 		c.Until("the promotion", func() bool { return leader.Store().Status().Members[2].Voter })
 	})
+}
+
+func TestAnAdmittedNodeHasTheLeadersTermBeforeItsLog(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var c *storetest.Cluster[*list]
+		var wiped atomic.Bool
+		cutOffOnAdmission := writerFunc(func(line []byte) {
+			if wiped.Load() && bytes.Contains(line, []byte("admitted to the cluster")) {
+				c.Network.Isolate(c.Nodes[2].Addr)
+				wiped.Store(false)
+			}
+		})
+		c = virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Logger = slog.New(slog.NewTextHandler(cutOffOnAdmission, nil))
+		}})
+		c.Leader()
+		leader, node := c.Nodes[0], c.Nodes[2]
+		leader.Lead()
+		node.Crash()
+		wantError(t, "emptying the disk", os.RemoveAll(node.Dir), nil)
+		wiped.Store(true)
+		node.Start()
+		c.Until("the admission", func() bool { return !wiped.Load() })
+		node.Crash()
+		node.Start()
+		if got, want := node.Store().Status().Term, leader.Store().Status().Term; got != want {
+			t.Errorf("it has the term %d, so it would accept a leader from before %d", got, want)
+		}
+	})
+}
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f(p)
+	return len(p), nil
 }

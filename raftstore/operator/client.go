@@ -194,7 +194,8 @@ func checkOneCluster(answers []answer) error {
 // call sends a request to a node that can serve it. It repeats only a request that surely was not executed, and whose
 // answer it has not begun to pass on.
 func (c *client) call(ctx context.Context, q request) error {
-	mayPass := func(err error) bool { return exitCode(err) == exitUnavailable && !errors.Is(err, errCutOff) }
+	cutOff := false
+	mayPass := func(err error) bool { return exitCode(err) == exitUnavailable && !cutOff }
 	return c.patiently(ctx, mayPass, func() error {
 		best, err := c.choose(ctx)
 		switch {
@@ -203,7 +204,9 @@ func (c *client) call(ctx context.Context, q request) error {
 		case best.status.NotReady != "":
 			return best.status.check()
 		}
-		return c.send(ctx, best.server, q)
+		err = c.send(ctx, best.server, q)
+		cutOff = errors.Is(err, errCutOff)
+		return err
 	})
 }
 

@@ -105,7 +105,10 @@ func (s *session) status(set *flag.FlagSet) action {
 		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
 		problem := c.patiently(ctx, mayPass, func() error {
 			best, err := c.choose(ctx)
-			if st = best.status; err != nil {
+			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
+				st = best.status
+			}
+			if st == nil {
 				return err
 			}
 			return st.check()

@@ -80,6 +80,12 @@ func (m *Manager) Admit(a Admission) error {
 	case info.Status() == storage.Member:
 		return nil
 	}
+	// With its data, the node has lost its term. It would help a deposed leader to a majority.
+	if a.Log.Term > 0 {
+		if err := m.cfg.RaiseTerm(a.Log.Term); err != nil {
+			return err
+		}
+	}
 	err := m.dir.Update(func(info *storage.NodeInfo) {
 		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
 		info.Join()

@@ -21,6 +21,8 @@ type Config struct {
 
 	Metadata func() *format.Metadata // the latest that this node has applied, or nil
 	Applied  func() uint64
+	// RaiseTerm makes raft refuse the leaders of earlier terms, durably.
+	RaiseTerm func(term uint64) error
 }
 
 // Manager tracks whether this node belongs to a cluster and, on the leader, who else does.

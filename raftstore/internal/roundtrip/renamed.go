@@ -189,7 +189,12 @@ func (m ownMethods) provide(t reflect.Type, f field) bool {
 		return false
 	}
 	if value, written := m.written[f.name]; written {
-		return !looksZero(value) && !sameTree(value, writeAgain(t, nil)[f.name])
+		return !looksZero(value) && !sameTree(value, zeroOf(f.typ))
 	}
 	return !mayBeLeftOut(t, f)
+}
+
+func zeroOf(t reflect.Type) any {
+	data, _ := json.Marshal(reflect.New(t).Interface()) // a failure matches no value
+	return parse(data)
 }

@@ -160,6 +160,12 @@ func (in *Inbox) rewind(from raft.RPCHeader) {
 	}
 }
 
+// RaiseTerm makes raft adopt a term, unless it has a later one. Only a message can do that, so raft gets a heartbeat without a sender.
+func (in *Inbox) RaiseTerm(term uint64) error {
+	heartbeat := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term}
+	return in.await(in.pass, heartbeat, nil).Error
+}
+
 // Call delivers a message and waits for the response.
 func (in *Inbox) Call(command any, data io.Reader) raft.RPCResponse {
 	return in.await(in.deliver, command, data)
