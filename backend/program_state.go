@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
@@ -57,15 +58,19 @@ func (m *embeddedState[C]) Restore(snapshot []byte) error {
 }
 
 // PrepareRestore refuses an archive that would abandon running tasks, or that lacks the application.
-func (m *embeddedState[C]) PrepareRestore(snapshot []byte) ([]byte, error) {
+func (m *embeddedState[C]) PrepareRestore(snapshot []byte, at time.Time) ([]byte, error) {
 	if snapshot == nil {
 		snapshot = snapshotOf(fsm.New().View())
 	}
-	restored, err := fsm.PrepareRestore(bytes.NewReader(snapshot))
+	now := m.state.View()
+	present := fsm.Present{State: now, Time: at}
+	if m.host.Version != nil {
+		present.CommandSet = m.host.Version()
+	}
+	restored, err := fsm.PrepareRestoreAt(bytes.NewReader(snapshot), present)
 	if err != nil {
 		return nil, err
 	}
-	now := m.state.View()
 	now.Apps(func(a *fsm.App) bool {
 		switch then, found := restored.App(a.ID); {
 		case !found && !a.Over():
@@ -77,6 +82,8 @@ func (m *embeddedState[C]) PrepareRestore(snapshot []byte) ([]byte, error) {
 	})
 	return snapshotOf(restored), err
 }
+
+func (m *embeddedState[C]) Recover(now time.Time) { m.state.Recover(now) }
 
 func snapshotOf(v *fsm.View) []byte {
 	var b bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
 )
 
@@ -15,7 +16,11 @@ import (
 // allows. It returns the first driver's id, or "" if that has to wait.
 func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
 	if len(times) == 0 {
-		return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, s.scheduleTime())
+		now := s.scheduleTime()
+		if !outcome.Extra(now.UnixMilli()) {
+			now = now.Add(time.Millisecond)
+		}
+		return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, now)
 	}
 	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill)}, req, times...)
 }

@@ -80,8 +80,13 @@ func NewLeader(s *Service) (*Leader, error) {
 // Status returns the status of the subscription. It is safe for concurrent use.
 func (l *Leader) Status() LeaderStatus { return l.engine.Status() }
 
-// Lead commits the policy and leads until ctx ends. Pass it to raftstore.Store.RunWhileLeader.
+// Lead commits the policy and leads until ctx ends. Pass it to raftstore.Store.RunWhileLeader. It rests
+// while the cluster is retired.
 func (l *Leader) Lead(ctx context.Context, term uint64) error {
+	return framework.UnlessRetired(l.svc.state, l.lead)(ctx, term)
+}
+
+func (l *Leader) lead(ctx context.Context, term uint64) error {
 	l.svc.state.View().Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		l.unreconciled.Store(d.Seq)
 		return false
@@ -131,6 +136,9 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	if fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown {
 		return &framework.BlockedError{Err: fmt.Errorf("framework %s is %s: "+
 			"to continue, run 'ha-dispatcher cluster reset-framework'", fw.ID, fw.State)}
+	}
+	if fw.Retired {
+		return &framework.BlockedError{Err: errors.New(fsm.RetiredReason)}
 	}
 	if err := l.svc.AwaitsImport(); err != nil {
 		return &framework.BlockedError{Err: err}

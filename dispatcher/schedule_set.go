@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -33,7 +34,8 @@ type scheduleDraft struct {
 // draftSchedule validates a schedule, and fills in the stored secrets for those that are redacted.
 func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, user string) (*scheduleDraft, error) {
 	when = when.withDefaults()
-	if _, err := schedule.Parse(when.Cron, when.Timezone); err != nil {
+	times, err := schedule.Parse(when.Cron, when.Timezone)
+	if err != nil {
 		return nil, &launch.InvalidError{Key: "cron", Value: when.Cron, Reason: err.Error()}
 	}
 	v, err := s.View(ctx, Linearizable)
@@ -81,6 +83,11 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 	}
 	for _, w := range schedule.Warnings(when.Cron) {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
+	}
+	if day := dayWithoutRun(draft.old, times, s.scheduleTime()); day != "" {
+		text := fmt.Sprintf("this change leaves %s without a run; "+
+			"to run it, use 'ha-dispatcher schedule backfill %s --from %[1]s --to %[1]s'", day, name)
+		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: text})
 	}
 	if schedule.Lenient(when.Cron) {
 		if err := s.requireCommandSet(ctx, commandset.LenientCronSince, "large steps, 5L and intervals in days in a cron expression"); err != nil {

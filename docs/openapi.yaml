@@ -1381,6 +1381,56 @@ paths:
         "500": {$ref: "#/components/responses/Error"}
         "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/cluster/retire:
+    post:
+      tags: [cluster]
+      operationId: retire
+      x-role: operate
+      summary: Keep the cluster away from Mesos, so that another dispatcher can have its framework.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ClusterChange"
+      responses:
+        "200":
+          description: The cluster's status after the change.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Cluster"
+        "400": {$ref: "#/components/responses/Error"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Error"}
+        "409": {$ref: "#/components/responses/Error"}
+        "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/cluster/reinstate:
+    post:
+      tags: [cluster]
+      operationId: reinstate
+      x-role: operate
+      summary: Undo the retirement of the cluster.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ClusterChange"
+      responses:
+        "200":
+          description: The cluster's status after the change.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Cluster"
+        "400": {$ref: "#/components/responses/Error"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Error"}
+        "409": {$ref: "#/components/responses/Error"}
+        "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v1/cluster/restore:
     post:
       tags: [cluster]
@@ -2229,6 +2279,7 @@ components:
         raft: {type: string, description: "The host:port at which the other nodes reach this node."}
         nonVoter: {type: boolean}
         to: {type: string, description: "The ID of the next leader. If empty, the cluster picks the best candidate."}
+        force: {type: boolean, description: "Remove a node although it has the only copy of an uploaded file, or retire a cluster although it is connected to Mesos."}
     CreateSubmissionRequest:
       type: object
       required: [action, clientSparkVersion, sparkProperties]
@@ -2573,6 +2624,7 @@ components:
               outcome: {type: string, enum: [waiting, running, succeeded, failed, killed, skipped, missed, paused, uncertain, unknown]}
               driverId: {type: string, description: "The ID of its latest run, for as long as that run is kept."}
               scheduledDate: {type: string, format: date, description: "The date that its runs get, if that is not the date of `time` because the schedule's zone has changed."}
+              extra: {type: boolean, description: "Its run was started by hand, for no scheduled time. It never counts as missing."}
         earlier: {type: string, format: date-time, description: The latest time that `limit` has left out. Pass it as `to` to continue.}
     ScheduledRuns:
       type: object
@@ -2582,6 +2634,7 @@ components:
         olderFailures: {type: integer, description: How many failed times `failed` has not selected.}
         uncertain: {type: array, items: {type: string, format: date-time}, description: The uncertain times that `missing` has left out.}
         unknown: {type: array, items: {type: string, format: date-time}, description: The unknown times that `missing` has left out.}
+        beforeRestore: {type: array, items: {type: string, format: date-time}, description: "The selected failed or missing times whose outcome is from before a restore or a recovery. They may have been made up since."}
         alreadyRequested: {type: integer, description: "How many of the times get no new run, because the backfill has an unfinished one."}
         times: {type: array, items: {type: string, format: date-time}}
     DeletedSchedule:
@@ -2779,6 +2832,7 @@ components:
               healthy: {type: boolean}
               lastContact: {type: string, format: date-time}
               problem: {type: string, description: What is wrong with the node.}
+              lacksFiles: {type: integer, description: How many uploaded files the node lacks that another node has.}
               differs: {type: boolean, description: The node's state was found to differ from that of the others.}
               warning: {type: string, description: "A condition that needs attention even though the node is healthy, such as an incorrect clock or a file that it cannot reload."}
         backups:
@@ -2824,7 +2878,8 @@ components:
             id: {type: string}
             state: {type: string, description: "NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN or REMOVED."}
             master: {type: string}
-            refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded, or has removed the framework."}
+            refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded or has removed the framework, or because the cluster is retired."}
+            retired: {type: boolean, description: The cluster has handed its framework back to another dispatcher.}
             problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
         configuredMaster: {type: string, description: "The answering node's `--master`, without a password."}

@@ -22,7 +22,7 @@ func applyLaunchTasks(t *txn, c *fsmpb.LaunchTasks) *fsmpb.Result {
 	switch {
 	case r != nil:
 		return r
-	case len(a.Totals) > 0 || !a.FineGrained && a.NextNumber > 0:
+	case len(a.Totals) > 0 || t.hasHadExecutors(a):
 		return refuse(CodeIllegal, "application %s wants executors, and runs no tasks of its own", a.ID)
 	case a.Framework.State != FrameworkSubscribed && a.Framework.State != FrameworkDisconnected:
 		return refuse(CodeNotReady, "no task of %s can be launched: its framework is %s", a.ID, a.Framework.State)

@@ -128,7 +128,7 @@ func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
 	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
 		return refuse(CodeNotReady, "Scheduler is not ready to take requests: the framework is %s; "+
 			"an operator can go on with 'ha-dispatcher cluster reset-framework'", fw.State), false
-	case fw.State == FrameworkNew:
+	case fw.State == FrameworkNew, fw.Retired:
 		return refuse(CodeNotReady, "Scheduler is not ready to take requests"), false
 	case t.records.counts().Limited(p) < int(p.MaxDrivers):
 		return nil, false

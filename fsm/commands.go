@@ -45,6 +45,7 @@ const (
 	NumberCancelBackfill  Number = 23
 	NumberGiveSchedule    Number = 24
 	NumberConfirmLaunches Number = 25
+	NumberSetRetired      Number = 26
 
 	NumberAddFile     Number = 30
 	NumberUpdateFiles Number = 31
@@ -133,6 +134,7 @@ var commands = map[Number]command{
 	NumberSetQuota:        {"set quota", 6, remembered, handlerOf(applySetQuota)},
 	NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
 	NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
+	NumberSetRetired:      {"set retired", 9, idempotent, handlerOf(applySetRetired)},
 
 	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
 	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},

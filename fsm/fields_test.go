@@ -110,7 +110,8 @@ func TestCommandsPassOnEveryField(t *testing.T) {
 	}, "Schedule.Revision Schedule.ChangedMs Schedule.Paused Schedule.Note Schedule.NextMs Schedule.QueuedMs "+ // set by Apply
 		"Schedule.WaitingMs Schedule.Blocked Schedule.Runs Schedule.SuccessMs Schedule.Missed Schedule.Skipped "+
 		"Schedule.MissedMs Schedule.Restored Schedule.DoubtfulMs Schedule.HandledMs Schedule.SinceMs Schedule.PhaseMs Schedule.Former "+
-		"Schedule.DelayedMs Schedule.UncertainMs Schedule.Backfill Schedule.Failures Schedule.FailedRun Schedule.FailedForMs Schedule.OwnerRevoked Schedule.Outcomes")
+		"Schedule.DelayedMs Schedule.UncertainMs Schedule.Backfill Schedule.Failures Schedule.FailedRun Schedule.FailedForMs "+
+		"Schedule.OwnerRevoked Schedule.Outcomes Schedule.RestoredFromMs")
 	applied(t, NumberRegisterApp, newNode, func(*fsmpb.RegisterApp) {}, "")
 	applied(t, NumberHostApp, newNode, func(*fsmpb.HostApp) {}, "IdPrefix MaxApps")
 

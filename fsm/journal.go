@@ -28,6 +28,8 @@ const (
 	JournalAgentLost            = "agent lost"
 	JournalFrameworkRemoved     = "framework removed"
 	JournalFrameworkReset       = "framework reset"
+	JournalClusterRetired       = "cluster retired"
+	JournalClusterReinstated    = "cluster reinstated"
 	JournalQueueFull            = "queue full"
 	JournalSnapshotSaved        = "snapshot saved"
 	JournalSnapshotRestored     = "snapshot restored"
@@ -115,7 +117,7 @@ func administrative(e *ClusterEvent) bool {
 	switch e.What {
 	case JournalQuotaSet, JournalTokenCreated, JournalTokenRevoked, JournalNodeAdded, JournalNodeRemoved, JournalHostAdmitted,
 		JournalScheduleSet, JournalSchedulePaused, JournalScheduleResumed, JournalScheduleDeleted, JournalScheduleGiven,
-		JournalBackfillCancelled, JournalFrameworkReset, JournalSnapshotRestored:
+		JournalBackfillCancelled, JournalFrameworkReset, JournalSnapshotRestored, JournalClusterRetired, JournalClusterReinstated:
 		return true
 	}
 	return e.Change != ""

@@ -141,6 +141,7 @@ func (m *trial) run(applying *atomic.Pointer[trial]) {
 		}
 		if c.set() >= commandset.ScheduleRunsSince && c.oneIn(400) {
 			m.restoreArchive(first, late)
+			h.number = first.Feed().Next()
 		}
 	}
 	m.restart(first, late)

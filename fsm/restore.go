@@ -5,6 +5,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,41 +13,59 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 )
 
-// executorsSkipped is how many executor numbers are skipped after a restore,
-// which must be more than an application has used since the archive was made.
-// Spark needs the numbers to fit into 32 bits.
-const executorsSkipped = 1 << 20
+// Present describes a cluster at the moment when it goes back to an earlier state. Every field may be zero.
+type Present struct {
+	// State is the state that is being replaced.
+	State *View
+	// Time is the wall-clock time.
+	Time time.Time
+	// ClockMs is the log time to continue with, if the earlier state is from the same cluster. Any other keeps its own.
+	ClockMs int64
+	// CommandSet is the set that all members have, if State doesn't show it.
+	CommandSet uint32
+}
 
-// PrepareRestore reads a snapshot from an archive and returns the state to
+// PrepareRestore is PrepareRestoreAt for a cluster of which nothing is known. Executor numbers may then be used again
+// if the same archive is restored twice.
+func PrepareRestore(r io.Reader) (*View, error) { return PrepareRestoreAt(r, Present{}) }
+
+// PrepareRestoreAt reads a snapshot from an archive and returns the state to
 // continue with. Mesos may have moved on since the archive was made. So after the
 // restore, a driver continues with the latest attempt that Mesos reports alive,
 // tasks of unknown drivers are killed, and no number of a driver or executor is reused.
 //
 // Errors wrap ErrSnapshot.
-func PrepareRestore(r io.Reader) (*View, error) {
+func PrepareRestoreAt(r io.Reader, now Present) (*View, error) {
 	s := New()
 	if err := s.Restore(r); err != nil {
 		return nil, err
 	}
+	s.goBack(now)
 	s.scalars.fromArchive = true
+	return s.View(), nil
+}
+
+// Recover changes the state of a node that has survived a quorum loss, as PrepareRestoreAt changes an archive's. now may be
+// zero. Nothing else may use the state meanwhile.
+func (s *State) Recover(now time.Time) {
+	s.goBack(Present{Time: now})
+	t := &txn{State: s, timeMs: s.scalars.timeMs, clockMs: s.scalars.clockMs, set: s.scalars.set}
+	t.recordEvent(&ClusterEvent{What: JournalSnapshotRestored, Message: "the state of one node, after the loss of the majority"})
+}
+
+// goBack prepares a state that may be old for continuing from it. A restore, a move to a new cluster and a recovery all
+// take this step. It runs before the state is replicated, so a change needs no gate unless it sets a new field.
+func (s *State) goBack(now Present) {
+	now.State = cmp.Or(now.State, New().View())
+	now.CommandSet = max(now.CommandSet, now.State.scalars.set, s.scalars.set)
+	s.scalars.clockMs = max(s.scalars.clockMs, now.ClockMs)
 	s.scalars.claims = nil // the agents have changed since
 	s.scalars.framework.Restored = s.scalars.framework.ID != ""
-	var apps []*App
-	s.records.apps.Scan(func(_ string, a *App) bool {
-		if a.NextNumber > 0 {
-			apps = append(apps, a)
-		}
-		return true
-	})
-	for _, a := range apps {
-		next := *a
-		next.NextNumber += executorsSkipped
-		s.records.apps.Set(next.ID, &next)
-	}
-	s.markSchedulesRestored()
+	s.skipExecutorNumbers(now)
+	s.skipChangeNumbers(now)
+	s.markSchedulesRestored(now)
 	s.markDriversUnconfirmed()
 	s.forgetNodeStorage()
-	return s.View(), nil
 }
 
 // forgetNodeStorage drops what an archive says about the nodes' keys and backups, which may have changed since.
@@ -61,7 +80,7 @@ func (s *State) forgetNodeStorage() {
 }
 
 // markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been
-// launched again under the same id, after the restore of an older archive. Like markSchedulesRestored, this needs no gate.
+// launched again under the same id, after the restore of an older archive.
 func (s *State) markDriversUnconfirmed() {
 	t := &txn{State: s}
 	s.View().After(0, func(d *Driver) bool {
@@ -88,6 +107,9 @@ func (s *scalars) continueFrom(before *scalars) {
 	s.fromArchive = false
 	s.nextSeq, s.nextAppSeq = max(s.nextSeq, before.nextSeq), max(s.nextAppSeq, before.nextAppSeq)
 	s.journal = before.journal
+	if before.framework.Retired { // the other dispatcher still runs
+		s.framework.setRetired(true)
+	}
 	s.framework.Former = ""
 	if before.framework.ID != s.framework.ID {
 		s.framework.Former = before.framework.ID

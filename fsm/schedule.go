@@ -76,6 +76,10 @@ type Schedule struct {
 	// DoubtfulMs, UncertainMs, FailedRun, FailedForMs and Backfill.FailedMs are then derived from it, and FailedRun is
 	// empty if that run is no longer kept.
 	Outcomes []byte `json:",omitempty"`
+
+	// RestoredFromMs is the time of the old state that a restore or a recovery last went back to. What was missing then
+	// may have been made up since. It is set since command set 9.
+	RestoredFromMs int64 `json:",omitempty"`
 }
 
 // FormerTimes are a schedule's expression and next time before a change. They must not be changed.
@@ -231,6 +235,7 @@ func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 		SuccessMs: s.SuccessMs, Missed: s.Missed, Skipped: s.Skipped, MissedMs: s.MissedMs, Restored: s.Restored, DoubtfulMs: s.DoubtfulMs,
 		HandledMs: s.HandledMs, SinceMs: s.SinceMs, PhaseMs: s.PhaseMs, Former: s.Former, DelayedMs: s.DelayedMs, UncertainMs: s.UncertainMs, Backfill: backfillToPB(s.Backfill),
 		Failures: s.Failures, FailedRun: s.FailedRun, FailedForMs: s.FailedForMs, OwnerRevoked: s.OwnerRevoked, Outcomes: s.Outcomes,
+		RestoredFromMs: s.RestoredFromMs,
 	}
 }
 
@@ -242,5 +247,6 @@ func scheduleFromPB(p *fsmpb.Schedule) *Schedule {
 		SuccessMs: p.SuccessMs, Missed: p.Missed, Skipped: p.Skipped, MissedMs: p.MissedMs, Restored: p.Restored, DoubtfulMs: p.DoubtfulMs,
 		HandledMs: p.HandledMs, SinceMs: p.SinceMs, PhaseMs: p.PhaseMs, Former: p.Former, DelayedMs: p.DelayedMs, UncertainMs: p.UncertainMs, Backfill: backfillFromPB(p.Backfill),
 		Failures: p.Failures, FailedRun: p.FailedRun, FailedForMs: p.FailedForMs, OwnerRevoked: p.OwnerRevoked, Outcomes: p.Outcomes,
+		RestoredFromMs: p.RestoredFromMs,
 	}
 }

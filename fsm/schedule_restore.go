@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
 )
 
@@ -9,9 +10,8 @@ import (
 const uncertainReason = "it may have run after the restored backup was made, and Mesos does not have it"
 
 // markSchedulesRestored marks schedules as restored from an archive. Their pending runs may have happened since the
-// archive was made, so an operator decides whether to start them. This needs no gate, because a restore is refused
-// until all members run the same release.
-func (s *State) markSchedulesRestored() {
+// archive was made, so an operator decides whether to start them.
+func (s *State) markSchedulesRestored(now Present) {
 	t, v := &txn{State: s}, s.View()
 	var madeMs int64 // the archive is no older than this
 	v.After(0, func(d *Driver) bool {
@@ -21,6 +21,9 @@ func (s *State) markSchedulesRestored() {
 	for _, old := range v.allSchedules() {
 		next, pending := *old, old.PendingMs()
 		next.Restored, next.Blocked = true, false
+		if now.CommandSet >= commandset.RestoredFromSince {
+			next.RestoredFromMs = max(madeMs, s.scalars.timeMs)
+		}
 		if old.Backfill != nil {
 			next.Backfill = old.Backfill.withoutWaiting()
 		}

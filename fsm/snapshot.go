@@ -167,8 +167,10 @@ func (s *State) Restore(r io.Reader) error {
 	if restored.scalars.fromArchive {
 		restored.scalars.continueFrom(&s.scalars)
 	}
+	retired := s.scalars.framework.Retired
 	s.records, s.requests, s.origins, s.interner, s.scalars = restored.records, restored.requests, restored.origins, restored.interner, restored.scalars
 	s.feed.restart(s.scalars.nextChange)
+	s.announceRetirement(retired)
 	s.mu.Unlock()
 	return nil
 }

@@ -33,6 +33,9 @@ type Framework struct {
 	// Former is the cluster's previous framework, which must be removed from Mesos.
 	// The next subscription clears it.
 	Former string `json:",omitempty"`
+	// Retired means that the cluster has handed the framework back to another dispatcher. It stays away from Mesos, and
+	// its drivers, schedules and applications don't change.
+	Retired bool `json:",omitempty"`
 }
 
 // DefaultPolicy returns Spark's defaults.
@@ -64,26 +67,28 @@ type scalars struct {
 // State is the replicated state. Apply and Restore must be called from one
 // goroutine, in log order. Everything else may be called from any goroutine.
 type State struct {
-	mu       sync.RWMutex
-	records  trees
-	requests map[RequestID]*request // the requests in reqOrder and keyed, by id; only Apply uses it
-	origins  map[RequestID]uint64   // the Seq of the driver that a request created; only Apply uses it
-	interner interner
-	changes  []Change      // reused for the changes of each entry
-	command  fsmpb.Command // reused for each entry
-	scalars  scalars
-	feed     *Feed
+	mu         sync.RWMutex
+	records    trees
+	requests   map[RequestID]*request // the requests in reqOrder and keyed, by id; only Apply uses it
+	origins    map[RequestID]uint64   // the Seq of the driver that a request created; only Apply uses it
+	interner   interner
+	changes    []Change      // reused for the changes of each entry
+	command    fsmpb.Command // reused for each entry
+	scalars    scalars
+	feed       *Feed
+	retirement chan struct{} // closed and replaced when Framework.Retired changes
 }
 
 // New returns an empty state.
 func New() *State {
 	return &State{
-		records:  newTrees(),
-		requests: make(map[RequestID]*request),
-		origins:  make(map[RequestID]uint64),
-		interner: make(interner),
-		scalars:  freshScalars(),
-		feed:     newFeed(),
+		records:    newTrees(),
+		requests:   make(map[RequestID]*request),
+		origins:    make(map[RequestID]uint64),
+		interner:   make(interner),
+		scalars:    freshScalars(),
+		feed:       newFeed(),
+		retirement: make(chan struct{}),
 	}
 }
 
@@ -102,7 +107,9 @@ func (s *State) Apply(index uint64, data []byte) []byte { return s.apply(index, 
 func (s *State) apply(index uint64, data []byte, o observer) []byte {
 	s.mu.Lock()
 	t := &txn{State: s, index: index, changes: s.changes[:0], observer: o}
+	retired := s.scalars.framework.Retired
 	r := t.run(data)
+	s.announceRetirement(retired)
 	s.scalars.index = index
 	s.feed.publish(t.changes) // under the lock, so that no View is ahead of the feed
 	clear(t.changes)
@@ -181,6 +188,9 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 		t.scalars.set = max(t.scalars.set, t.set)
 	}
 	t.scalars.clockMs = max(t.scalars.clockMs, c.ClockMs)
+	if t.scalars.framework.Retired && !worksWhenRetired[Number(c.Number)] {
+		return refuse(CodeNotReady, "%s", RetiredReason)
+	}
 	r := row.apply(t, body)
 	t.startBlocked()
 	t.forgetExcess()

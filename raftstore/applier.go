@@ -231,7 +231,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
-	if err := a.machine.Restore(state); err != nil {
+	if err := a.restoreMachine(state, h.Index); err != nil {
 		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one forever
 			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Index, err))
 		}
@@ -249,6 +249,14 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	a.advance(h.Term, h.Index)
 	a.onConfig()
 	return nil
+}
+
+// restoreMachine replaces the machine's state with the one at an index.
+func (a *applier) restoreMachine(state io.Reader, index uint64) error {
+	if a.typed != nil {
+		a.typed.clock.replacing(index)
+	}
+	return a.machine.Restore(state)
 }
 
 type machineSnapshot struct {

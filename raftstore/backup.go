@@ -14,38 +14,64 @@ import (
 // SaveSnapshot writes the state to w as an archive, which RestoreSnapshot can
 // read on any cluster with the same machine. It includes everything acknowledged
 // before the call. With Config.EncryptionKeyFile, it is encrypted with the first key
-// of this node.
+// of this node. It also works while this node's disk is full.
 func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) (err error) {
 	defer exportError(&err)
-	if _, err := s.Linearize(ctx); err != nil {
-		return err
-	}
 	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
 	defer s.node.Gate.Leave()
-	id, err := s.takeSnapshot(ctx)
+	archive, err := s.openArchive(ctx)
 	if err != nil {
 		return err
 	}
-	meta, rc, err := s.storage.Snapshots.Open(id)
-	if err != nil {
-		return fmt.Errorf("raftstore: open snapshot: %w", err)
-	}
-	defer rc.Close()
+	defer archive.close()
 	out, err := s.storage.Dir.Keys.Writer(w)
 	if err != nil {
 		return err
 	}
-	if err := writeSnapshot(out, s.cfg.MachineName, meta, rc); err != nil {
+	if err := archive.write(out); err != nil {
 		return err
 	}
 	if w, ok := w.(sidecar.ArchiveWriter); ok {
-		if err := w.Trailer(out); err != nil {
+		if err := w.Trailer(out, archive.fetched); err != nil {
 			return err
 		}
 	}
 	return out.Close()
+}
+
+// archiveSource is a state that is ready to be written as an archive.
+type archiveSource struct {
+	write   func(io.Writer) error
+	close   func()
+	fetched []byte // the state, if it is from another node
+}
+
+// openArchive returns a state that includes everything acknowledged so far.
+func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
+	if s.storage.Problem() != "" {
+		return s.archiveWithoutDisk(ctx)
+	}
+	if _, err := s.Linearize(ctx); err != nil {
+		return archiveSource{}, err
+	}
+	id, err := s.takeSnapshot(ctx)
+	s.snapshotFailure.Store(&err)
+	if err != nil && ctx.Err() == nil && s.node.Gate.Open.Err() == nil && s.applier.snapshotErr.Load() == nil { // the disk may be full
+		return s.archiveFromMemory(ctx)
+	}
+	if err != nil {
+		return archiveSource{}, err
+	}
+	meta, rc, err := s.storage.Snapshots.Open(id)
+	if err != nil {
+		return archiveSource{}, fmt.Errorf("raftstore: open snapshot: %w", err)
+	}
+	return archiveSource{
+		write: func(w io.Writer) error { return writeSnapshot(w, s.cfg.MachineName, meta, rc) },
+		close: func() { rc.Close() },
+	}, nil
 }
 
 // takeSnapshot makes raft take a snapshot and returns the id of the newest one.

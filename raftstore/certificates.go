@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"sync"
 	"time"
@@ -13,7 +14,8 @@ import (
 // certificate that is signed by CAFile and has the node id as its common name or
 // a DNS name. Changed files are picked up within a second, for new connections,
 // unless they would replace a working certificate with one that breaks these rules,
-// or cut the node off from the majority.
+// or cut the node off from the majority. So a node keeps a valid certificate until a
+// majority trusts the new one.
 type TLSConfig struct {
 	CertFile, KeyFile, CAFile string
 }
@@ -31,8 +33,8 @@ func (s *Store) watchCertificates() {
 			return
 		}
 		var peers []network.PeerCertificate
-		renewed, err := s.mux.TLS.Refresh(func() []network.PeerCertificate {
-			peers = s.peerCertificates()
+		renewed, err := s.mux.TLS.Refresh(func(offered *tls.Certificate) []network.PeerCertificate {
+			peers = s.peerCertificates(offered)
 			return peers
 		})
 		for _, p := range peers {
@@ -51,8 +53,8 @@ func (s *Store) watchCertificates() {
 	}
 }
 
-// peerCertificates lists the members, and asks the others for their certificates.
-func (s *Store) peerCertificates() []network.PeerCertificate {
+// peerCertificates lists the members, and exchanges certificates with the others.
+func (s *Store) peerCertificates(offered *tls.Certificate) []network.PeerCertificate {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	members := s.Status().Members
@@ -61,7 +63,7 @@ func (s *Store) peerCertificates() []network.PeerCertificate {
 	for i, m := range members {
 		all[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
 		if m.ID != s.cfg.NodeID {
-			wg.Go(func() { all[i].Chain = s.mux.PeerChain(ctx, m.ID, m.Addr) })
+			wg.Go(func() { all[i].Chain, all[i].Trusts = s.mux.AskPeer(ctx, m.ID, m.Addr, offered) })
 		}
 	}
 	wg.Wait()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -168,7 +169,11 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 // stand at once.
 func (s *Store) diskFailed(err error) {
 	led := s.IsLeader()
-	s.log.Error("raftstore: write to the raft log failed", "leader", led, "error", err)
+	level := slog.LevelError
+	if s.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
+		level = slog.LevelDebug
+	}
+	s.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
 	if !led || !s.node.Gate.Enter() {
 		return
 	}

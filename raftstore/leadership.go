@@ -19,6 +19,7 @@ type leaderState struct {
 	tasks     sync.WaitGroup        // RunWhileLeader calls
 	leadAgain chan struct{}         // requests a new epoch while this node remains raft's leader
 	restoring sync.Mutex            // held during RestoreSnapshot, and while this node yields leadership
+	stamps    stampFence            // closed while a restore replaces the state
 	stall     atomic.Pointer[stall] // nil unless commits are stalled
 }
 
@@ -27,6 +28,7 @@ type leaderState struct {
 func (s *Store) watchLeadership(events <-chan raft.Observation) {
 	leads := false
 	for {
+		s.noteLeader()
 		select {
 		case leads = <-s.node.Raft.LeaderCh():
 			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))

@@ -1,6 +1,9 @@
 package raftstore
 
-import "io"
+import (
+	"io"
+	"time"
+)
 
 // Entry is a committed command. Commands that were proposed at the same time may
 // share an Index; they are applied in the same order everywhere. This package
@@ -75,4 +78,12 @@ type Stamper interface {
 // archive. Without this extension, every archive that Restore accepts is restored.
 type RestorePreparer interface {
 	PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error)
+}
+
+// Recoverer is an optional extension of Machine for RecoverPeers. The surviving node may have missed commands that were
+// acknowledged, so its state may be as old as that of an archive. Recover changes the state accordingly, after the whole
+// log has been applied. now is the current time. It is zero if several nodes are recovered, because they must all
+// arrive at the same state.
+type Recoverer interface {
+	Recover(now time.Time) error
 }

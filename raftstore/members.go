@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -32,7 +30,8 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
 // be called on any node. ErrUnknownMember means that the node is not a member, or
-// no longer.
+// no longer. Remove refuses to leave the cluster without a working majority, so remove
+// a node that has failed first. Join likewise refuses to take such a vote away.
 func (s *Store) Remove(ctx context.Context, id string) error {
 	remove := func() error {
 		return s.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return s.removeLocal(ctx, id) })
@@ -76,14 +75,13 @@ func (s *Store) removeLocal(ctx context.Context, id string) error {
 	if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	srv, ok := s.node.Server(id)
-	if !ok {
+	if _, ok := s.node.Server(id); !ok {
 		return fmt.Errorf("%w: %q", ErrUnknownMember, id)
 	}
-	if voters := s.node.Voters(); srv.Suffrage == raft.Voter && len(voters) == 1 {
-		return fmt.Errorf("raftstore: %s is the only voter; removing it would end the cluster", id)
-	}
 	if id == s.cfg.NodeID {
+		if err := s.membership.CheckMajorityWithout(ctx, id); err != nil {
+			return err
+		}
 		// Let the next leader do it: once removed, this node would be ignored.
 		if err := s.transferAway(ctx, ""); err != nil {
 			return err

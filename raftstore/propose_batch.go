@@ -23,7 +23,7 @@ func (s *Store) proposeLocal(ctx context.Context, group [][]byte) ([][]byte, err
 		needsTime = needsTime || s.applier.typed != nil && s.applier.typed.NeedsTime(command)
 	}
 	// A new leader knows the log time only once it has applied its predecessor's entries.
-	if needsTime || s.membership.Bootstrapping() {
+	if needsTime || s.membership.Bootstrapping() || s.leader.stamps.isClosed() {
 		if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}
@@ -75,23 +75,33 @@ func (s *Store) prepareEntry(commands [][]byte) proposal.Send {
 	if len(commands) > 1 && !s.storage.Dir.HasCluster() { // releases without metadata would skip a shared entry
 		return failBatch(errs.ErrOneByOne)
 	}
+	ticket := s.leader.stamps.ticket()
 	entry := s.entryOf(commands)
 	s.node.Gate.Reenter() // the callers can't have left yet
 	return func(_ context.Context, finish func([][]byte, error)) {
 		defer s.node.Gate.Leave()
-		s.node.Enqueue(entry, func(result any, err error) {
-			if err != nil {
-				finish(nil, s.node.ProposeError(err))
-				return
-			}
-			results, shared := result.([][]byte)
-			if !shared {
-				single, _ := result.([]byte)
-				results = [][]byte{single}
-			}
-			finish(results, nil)
-		})
+		if _, stamped := s.applier.machine.(Stamper); !stamped {
+			s.enqueue(entry, finish)
+		} else if !s.leader.stamps.pass(ticket, func() { s.enqueue(entry, finish) }) {
+			finish(nil, errNotAccepted)
+		}
 	}
+}
+
+// enqueue passes an entry to raft, and calls finish with the results of its commands.
+func (s *Store) enqueue(entry raft.Log, finish func([][]byte, error)) {
+	s.node.Enqueue(entry, func(result any, err error) {
+		if err != nil {
+			finish(nil, s.node.ProposeError(err))
+			return
+		}
+		results, shared := result.([][]byte)
+		if !shared {
+			single, _ := result.([]byte)
+			results = [][]byte{single}
+		}
+		finish(results, nil)
+	})
 }
 
 func failBatch(err error) proposal.Send {

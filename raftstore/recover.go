@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -22,12 +23,11 @@ func recoveredID(old string, peers []Peer) string {
 
 // recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
 // then keeps its id, so that it does not matter how often each of them is recovered.
-func (o *offline) recoveredWith(peers []Peer) (bool, error) {
-	info, err := o.inspect()
+func recoveredWith(info Info, peers []Peer) bool {
 	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
 		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
 	})
-	return same && len(peers) > 1 && info.ConfigurationIndex == 1, err // the index that raft.RecoverCluster writes
+	return same && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
 }
 
 // recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
@@ -40,7 +40,7 @@ const recoveryTerms = 1_000_000
 // up-to-date one and let fresh nodes join later. The result is a different cluster with a new id, so
 // nodes that were left out are refused when they come back. m must be empty and can't be used
 // afterwards; open the store with a new one. For a Replicated, get m from MachineOf. keyFile is the
-// node's Config.EncryptionKeyFile, or empty.
+// node's Config.EncryptionKeyFile, or empty. Commands that the node has missed are lost; see Recoverer.
 //
 // Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
@@ -65,10 +65,11 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := storage.DropReplaced(o.Files.Log, o.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
-	repeated, err := o.recoveredWith(peers)
+	info, err := o.inspect()
 	if err != nil {
 		return err
 	}
+	repeated := recoveredWith(info, peers)
 	if len(peers) > 1 {
 		if err := o.Files.Votes.SkipTerms(recoveryTerms); err != nil {
 			return fmt.Errorf("raftstore: recover: %w", err)
@@ -87,7 +88,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), f, o.Files.Log, o.Files.Votes, o.Snapshots, trans, configuration(peers))
+	r := recovery{applier: f, index: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1}
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, o.Snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.snapshotCause(err)))
 	}
@@ -95,6 +97,37 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		m.Cluster = id
 		m.Join()
 	})
+}
+
+// recovery is the applier of a node that is being recovered. raft replays the log on it, and then takes one snapshot.
+type recovery struct {
+	*applier
+	index uint64 // of the last entry, which the applier may not see
+	alone bool   // no other node is recovered with it
+}
+
+// Snapshot lets a Recoverer change its state first. Nodes that are recovered together must arrive at the same state, however
+// often each of them is recovered.
+func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
+	m, ok := r.machine.(Recoverer)
+	c := r.metadata.Load()
+	repeated := !r.alone && c != nil && c.RecoveredAt == r.index
+	if !ok || repeated || r.whyHalted() != nil {
+		return r.applier.Snapshot()
+	}
+	var now time.Time
+	if r.alone {
+		now = time.Now()
+	}
+	if err := m.Recover(now); err != nil {
+		return nil, err
+	}
+	if c != nil {
+		next := *c
+		next.RecoveredAt = r.index
+		r.metadata.Store(&next)
+	}
+	return r.applier.Snapshot()
 }
 
 func configuration(peers []Peer) (c raft.Configuration) {

@@ -98,6 +98,9 @@ func TestANodeThatLosesItsDiskTwiceIsNotPromotedEarly(t *testing.T) {
 		if m := leader.Store().Status().Members[2]; m.Voter {
 			t.Errorf("it has a vote with %d entries: %+v", wiped.Store().Status().LastIndex, m)
 		}
+		if wiped.Store().Status().Waiting == "" {
+			t.Error("its own status does not say that it is catching up")
+		}
 		left.Store(unlimited)
 		c.Until("the promotion", func() bool { return leader.Store().Status().Members[2].Voter })
 	})

@@ -83,6 +83,7 @@ var _ interface {
 	Machine
 	Stamper
 	RestorePreparer
+	Recoverer
 	Deterministic
 } = (*replicatedMachine)(nil)
 
@@ -160,7 +161,7 @@ func checksumSnapshot(sum uint64) Snapshot {
 }
 
 func (m *replicatedMachine) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
-	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, state))
+	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, m.clock.knownMs(), state))
 }
 
 func snapshotOf(data []byte, err error) (Snapshot, error) {

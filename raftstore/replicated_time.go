@@ -19,7 +19,7 @@ import (
 type Timed struct {
 	// Now is set before apply is called, to the log time at which the leader appended the command.
 	// It is the same on every node and in every replay, is in UTC with whole milliseconds, and
-	// never decreases. It is zero if the leader ran a release of your program without Timed.
+	// decreases only with a restore. It is zero if the leader ran a release of your program without Timed.
 	// LogClock explains how the log time differs from the wall clock; for that, see Dated.
 	Now time.Time `json:"logTime,omitzero"`
 }

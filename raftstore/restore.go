@@ -86,6 +86,8 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 		return err
 	}
 	s.node.Leadership.Revoke(ep)
+	s.leader.stamps.close()
+	defer s.leader.stamps.open()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -95,6 +97,11 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
+		s.leader.stamps.close() // until the next epoch, by which the entry has been applied
+		s.node.Background.Go(func() {
+			defer s.leader.stamps.open()
+			_, _, _ = s.node.WaitConfirmed(context.Background()) // it fails if this node no longer leads
+		})
 		return errs.Unknown(ctx.Err())
 	case err != nil:
 		return s.node.ProposeError(err)
@@ -220,7 +227,7 @@ func (a *applier) replace(l *raft.Log) error {
 		return errNoParts
 	}
 	r := partReader{log: a.log, left: p.entries}
-	err := a.machine.Restore(&r)
+	err := a.restoreMachine(&r, l.Index)
 	if r.err != nil {
 		a.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
 	}

@@ -127,6 +127,6 @@ func (s *Store) hello(to string) liveness.Hello {
 // observeHello takes over another member's log time.
 func (s *Store) observeHello(h liveness.Hello) {
 	if s.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.Dir.Info().Cluster {
-		s.applier.typed.clock.Observe(time.UnixMilli(h.LogTimeMs))
+		s.applier.typed.clock.hear(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}
 }

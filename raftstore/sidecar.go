@@ -29,6 +29,20 @@ func (h sidecarHost) Dial(ctx context.Context, id, addr string) (net.Conn, error
 	return h.s.mux.Dial(ctx, network.KindSidecar, addr, id)
 }
 
+func (h sidecarHost) Process(id string) string {
+	known, _ := h.s.liveness.Member(id)
+	return known.Hello.Incarnation
+}
+
+func (h sidecarHost) CannotWrite() bool { return h.s.storage.Problem() != "" }
+
+func (h sidecarHost) SnapshotFailure() error {
+	if err := h.s.snapshotFailure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 func (h sidecarHost) Encrypt(w io.Writer) (io.WriteCloser, error) {
 	return h.s.storage.Dir.Keys.Writer(w)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
@@ -17,7 +18,8 @@ type Member struct {
 	Addr  string
 	Voter bool
 	// Healthy means that it answered within the last seconds, is admitted, keeps up
-	// and can write its log and its snapshots.
+	// and can write its log and its snapshots. This node is not healthy either once it has
+	// been without a leader for five seconds.
 	Healthy bool
 	// LastContact is when it last answered this node; zero if never.
 	LastContact time.Time
@@ -63,7 +65,7 @@ type Status struct {
 	// Cluster is the cluster's id. It is empty if the node belongs to no cluster, or
 	// to one that an earlier release founded and that has no id yet.
 	Cluster string
-	// Waiting is why the node is not admitted to a cluster, or empty if it is.
+	// Waiting is why the node is not admitted to a cluster, or has yet to receive its log. Otherwise, it is empty.
 	Waiting string
 	// MinVersion is the command version that all members support: commands up to
 	// this version may be written. It starts at 1 and never decreases, unless a member runs
@@ -88,6 +90,8 @@ func (s *Store) Status() Status {
 	st.Cluster = s.storage.Dir.Info().Cluster
 	if err := s.membership.CheckAdmitted(); err != nil {
 		st.Waiting = err.Error()
+	} else if s.membership.Replaying() { // its list of members is from the past
+		st.Waiting = "it was admitted to the cluster, and is catching up"
 	}
 	for _, srv := range s.node.Servers() {
 		m := s.member(srv)
@@ -103,13 +107,16 @@ func (s *Store) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == s.cfg.NodeID {
 		m.LastContact, m.Version = time.Now(), s.cfg.Version
-		m.Problem = s.problem()
+		m.Problem = cmp.Or(s.problem(), s.leaderless())
 		if err := s.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
 		m.Healthy = m.Problem == ""
 		if why := s.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
 			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
+		}
+		if !m.Voter && s.membership.ShouldVote(m.ID) {
+			m.Problem = cmp.Or(m.Problem, liveness.Joining)
 		}
 		return m
 	}
@@ -144,6 +151,27 @@ func (s *Store) problem() string {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""
+}
+
+// leaderlessLimit is how long a node may be without a leader and still call itself healthy. It outlasts an election.
+const leaderlessLimit = 5 * time.Second
+
+// noteLeader keeps track of when this node lost its leader.
+func (s *Store) noteLeader() {
+	if s.LeaderID() != "" {
+		s.leaderLost.Store(nil)
+	} else if s.leaderLost.Load() == nil {
+		s.leaderLost.Store(new(time.Now()))
+	}
+}
+
+// leaderless returns a problem if this node has been without a leader for long, or else "".
+func (s *Store) leaderless() string {
+	lost := s.leaderLost.Load()
+	if lost == nil || time.Since(*lost) < leaderlessLimit || s.LeaderID() != "" {
+		return ""
+	}
+	return "it has had no leader since " + lost.UTC().Format("15:04:05 UTC")
 }
 
 func role(st raft.RaftState) Role {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
@@ -13,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -44,6 +46,10 @@ type Store struct {
 	duties   duties      // what this node does whenever it leads
 	findings findings    // of comparing the nodes' states
 	exit     exit
+
+	leaderLost      atomic.Pointer[time.Time] // nil while a leader is known
+	snapshotFailure atomic.Pointer[error]     // of the latest snapshot for an archive
+	diskErrors      telemetry.RecentMessages
 
 	sidecar atomic.Pointer[func(net.Conn)] // see sidecarHost
 }

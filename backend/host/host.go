@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -67,7 +68,7 @@ func New(cfg Config) (*Host, error) {
 // Run manages the applications whenever this node is the leader. It returns an error when ctx ends or
 // the log closes.
 func (h *Host) Run(ctx context.Context) error {
-	return h.cfg.Log.RunWhileLeader(ctx, h.lead)
+	return h.cfg.Log.RunWhileLeader(ctx, framework.UnlessRetired(h.cfg.State, h.lead))
 }
 
 // entry returns this node's entry for an application.

@@ -23,7 +23,8 @@ import (
 // newCluster returns the commands for operating the nodes.
 func newCluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Inspect and change the cluster"}
-	c.AddCommand(newMembers(), newHealth(), newVerify(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot(), newResetFramework(), newRepair(), newRecover())
+	c.AddCommand(newMembers(), newHealth(), newVerify(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot())
+	c.AddCommand(newResetFramework(), newReinstate(), newRepair(), newRecover())
 	return c
 }
 

@@ -55,11 +55,40 @@ If a member has moved, use this command to tell the cluster its new address.`,
 }
 
 func newRemove() *cobra.Command {
+	force := false
 	return change("remove NODE-ID", "Remove a node from the cluster",
-		"The node can be up or down. Until you remove it, it still counts toward the size of a majority.",
-		cobra.ExactArgs(1), nil,
+		`The node can be up or down. Until you remove it, it still counts toward the size of a majority.
+
+The command is refused if the other nodes would have no working majority, so remove a failed node
+first. It is also refused if the node has the only copy of an uploaded file.`,
+		cobra.ExactArgs(1),
+		func(c *cobra.Command) {
+			c.Flags().BoolVar(&force, "force", false, "remove the node even if uploaded files are lost with it")
+		},
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
+			if force {
+				return c.ForceRemove(ctx, args[0])
+			}
 			return c.Remove(ctx, args[0])
+		})
+}
+
+func newReinstate() *cobra.Command {
+	yes := false
+	return change("reinstate --yes", "Undo the retirement of the cluster by 'migrate --rollback'",
+		`The cluster connects to Mesos again, and continues where it was retired. Use this only if Spark's
+dispatcher has not run since. Otherwise, the cluster kills the drivers that it has launched, and repeats
+those that you have submitted there; migrate again instead, as docs/migration.md describes.`,
+		cobra.NoArgs,
+		func(c *cobra.Command) {
+			c.Flags().BoolVar(&yes, "yes", false, "confirm that Spark's dispatcher has not run since the retirement")
+			neverAValue(c.Flags(), "--yes")
+		},
+		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
+			if !yes {
+				return nil, usageError("if Spark's dispatcher has run since the retirement, this kills and repeats drivers; add --yes if it has not")
+			}
+			return c.Reinstate(ctx)
 		})
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -94,6 +95,15 @@ that the other nodes have a leader, because they must have everything that this 
 	return c
 }
 
+// warnIfRemoved says so if a node knows that it is no longer a member.
+func warnIfRemoved(dataDir, keyFile string) {
+	info, err := raftstore.Inspect(dataDir, keyFile)
+	isOwn := func(m raftstore.Member) bool { return m.ID == info.NodeID }
+	if err == nil && len(info.Members) > 0 && !slices.ContainsFunc(info.Members, isOwn) {
+		fmt.Fprintf(os.Stderr, "warning: %s was removed from its cluster, which may still be running; if so, don't start it\n", info.NodeID)
+	}
+}
+
 func newRecover() *cobra.Command {
 	var dataDir, keyFile, peers string
 	yes := false
@@ -102,7 +112,10 @@ func newRecover() *cobra.Command {
 		Short: "Turn a stopped node into a new cluster after the majority is lost",
 		Long: `Use this only if a majority of the nodes will never come back, or has lost its data. Stop all remaining nodes, run this on
 the one with the longest log, start it, and join the others with empty data directories. Requests that
-were never acknowledged may take effect.`,
+were never acknowledged may take effect.
+
+Whatever this node has missed is lost, as after the restore of a backup: drivers that it doesn't know are killed, and
+revoked tokens may be valid again. See 'After going back in time' in docs/runbooks.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			list, err := parsePeers(peers)
@@ -119,6 +132,7 @@ were never acknowledged may take effect.`,
 			if err := refuseNewerData(dataDir, keyFile); err != nil {
 				return err
 			}
+			warnIfRemoved(dataDir, keyFile)
 			if err := raftstore.RecoverPeers(dataDir, keyFile, node.EmptyMachine(), members); err != nil {
 				return nodeadmin.WithKeyAdvice(err)
 			}
@@ -126,6 +140,8 @@ were never acknowledged may take effect.`,
 				return err
 			}
 			fmt.Printf("%s: the members are now %s\n", dataDir, strings.ReplaceAll(peers, ",", ", "))
+			fmt.Fprintln(os.Stderr, "warning: no other node may start with its old data, or the old cluster can come back and take the framework. "+
+				"This node may have missed the latest changes; see 'After going back in time' in docs/runbooks.md")
 			return nil
 		},
 	}

@@ -86,7 +86,8 @@ func (f *serveFlags) check(flags *pflag.FlagSet) error {
 		return withPositions(file, err)
 	}
 	cfg.Logger = slog.New(slog.NewTextHandler(f.out, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if err := joinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkBackupDir(cfg.Backup.Dir), checkCertificates(cfg)); err != nil {
+	err = joinErrors(cfg.Check(), checkDataDir(cfg.DataDir), checkBackupDir(cfg.Backup), checkCertificates(cfg))
+	if err != nil {
 		return withPositions(file, err)
 	}
 	for _, w := range cfg.Exposed() {

@@ -16,13 +16,15 @@ import (
 )
 
 type migrateFlags struct {
-	client     clientFlags
-	from, dir  string
-	mesos      migrateMesosFlags
-	quarantine string
-	dryRun     bool
-	rollback   bool
-	force      bool
+	client      clientFlags
+	from, dir   string
+	mesos       migrateMesosFlags
+	quarantine  string
+	dryRun      bool
+	rollback    bool
+	force       bool
+	retire      bool
+	submissions string
 }
 
 func newMigrate() *cobra.Command {
@@ -36,7 +38,7 @@ into a new cluster, whose nodes run with
 
 Stop the old dispatcher first; its drivers keep running. --dry-run shows what would happen.
 You can safely run the command again: it fails if the old dispatcher has been at work since.
-To go back with --rollback, follow the steps in docs/migration.md.`,
+To go back with --rollback, follow the steps in docs/migration.md. That retires the cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context()) },
 	}
@@ -49,6 +51,8 @@ To go back with --rollback, follow the steps in docs/migration.md.`,
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
 	fl.BoolVar(&f.rollback, "rollback", false, "print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
+	fl.BoolVar(&f.retire, "retire", false, "with --rollback, retire the cluster even if it is connected to Mesos")
+	fl.StringVar(&f.submissions, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")
 	optional(fl, "--quarantine")
 	neverAValue(fl, "--from-zookeeper", "--zk-dir", "--quarantine", "--dry-run", "--force")
 	return c
@@ -57,6 +61,9 @@ To go back with --rollback, follow the steps in docs/migration.md.`,
 func (f *migrateFlags) run(ctx context.Context) error {
 	if f.from == "" {
 		return usageError("--from-zookeeper is required: spark.deploy.zookeeper.url of the old dispatcher, with zk:// in front")
+	}
+	if (f.retire || f.submissions != "") && !f.rollback {
+		return usageError("--retire and --save-submissions need --rollback")
 	}
 	source, err := zkmigrate.ParseSource(f.from, f.dir)
 	if err != nil {
@@ -114,6 +121,7 @@ func progressTo(w io.Writer) func(step string, done, total int) {
 // printRollback keeps standard output free of anything that zkCli.sh should not read.
 func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, cl *client.Client) error {
 	o.MasterOf = f.masterOf
+	o.Retire, o.Submissions = f.retire, f.submissions
 	r, err := zkmigrate.PlanRollback(ctx, o, cl)
 	if err != nil {
 		return err

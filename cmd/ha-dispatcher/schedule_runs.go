@@ -165,6 +165,11 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	}
 	f.report(out, s, cut)
 	warnOfRepeats(out.Times, earlier)
+	if old := out.BeforeRestore; len(old) > 0 {
+		fmt.Fprintf(os.Stderr, "warning: for %s, up to %s, the outcome is from before a restore or a recovery, and that work may have been "+
+			"made up since. Check its output; --cancel drops the runs that have not been launched\n",
+			wording.Count(float64(len(old)), "time"), old[len(old)-1].Format(time.RFC3339))
+	}
 	defer reportLeftOut(out, name) // last, or the times of a dry run would seem to be left out too
 	if !f.dryRun && len(out.Times) > 0 {
 		return showRuns(out, nil, name, asJSON)

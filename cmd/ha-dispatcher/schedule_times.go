@@ -51,7 +51,7 @@ The other outcomes are:
   skipped    an earlier run was still in progress
   missed     no node was able to start it in time
   paused     it fell due during a pause
-  uncertain  it may have run after a restored backup was made
+  uncertain  it may have run before a restore or a recovery
   unknown    the schedule has no record of it
 
 A date means that whole day in the schedule's time zone. A time without an offset is in your local time zone.

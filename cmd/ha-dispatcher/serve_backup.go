@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -26,6 +27,8 @@ func (f *backupFlags) register(fl *pflag.FlagSet) {
 	fl.IntVar(&f.Keep, "backup-keep", 24, "how many of this node's backups to keep")
 	fl.BoolVar(&f.WithFiles, "backup-with-files", false, "include the uploaded files in each backup")
 }
+
+var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:/`)
 
 // apply sets cfg.Backup. It does not touch the directory, so that a node starts even if that hangs.
 func (f *backupFlags) apply(cfg *node.Config) error {
@@ -51,11 +54,18 @@ func (f *backupFlags) apply(cfg *node.Config) error {
 	}
 	cfg.Backup = f.Options
 	cfg.Backup.Dir = dir
+	if urlScheme.MatchString(f.Dir) {
+		cfg.Backup.URL = f.Dir
+	}
 	return joinErrors(append(wrong, dirErr, dataErr)...)
 }
 
 // checkBackupDir returns an error if a node could not use or create its directory for backups.
-func checkBackupDir(dir string) error {
+func checkBackupDir(o backup.Options) error {
+	if err := o.CheckLocal(); err != nil {
+		return usageError("%v", err)
+	}
+	dir := o.Dir
 	if dir == "" {
 		return nil
 	}

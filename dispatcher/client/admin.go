@@ -17,10 +17,12 @@ import (
 
 // The operator requests, named by the last segment of their paths.
 const (
-	changeJoin     = "join"
-	changeRemove   = "remove"
-	changeTransfer = "transfer"
-	changeReset    = "reset-framework"
+	changeJoin      = "join"
+	changeRemove    = "remove"
+	changeTransfer  = "transfer"
+	changeReset     = "reset-framework"
+	changeRetire    = "retire"
+	changeReinstate = "reinstate"
 )
 
 // Journal returns the cluster's recent events, latest first. It works without a leader.
@@ -35,9 +37,26 @@ func (c *Client) Join(ctx context.Context, id, raftAddr string, voter bool) (*ap
 	return c.clusterChange(ctx, changeJoin, api.ClusterChange{ID: id, Raft: raftAddr, NonVoter: !voter})
 }
 
-// Remove removes a node from the cluster.
+// Remove removes a node from the cluster. It is refused if the cluster would lose its majority, or the only copy of an
+// uploaded file.
 func (c *Client) Remove(ctx context.Context, id string) (*api.Cluster, error) {
 	return c.clusterChange(ctx, changeRemove, api.ClusterChange{ID: id})
+}
+
+// ForceRemove is Remove, even if uploaded files are lost with the node.
+func (c *Client) ForceRemove(ctx context.Context, id string) (*api.Cluster, error) {
+	return c.clusterChange(ctx, changeRemove, api.ClusterChange{ID: id, Force: true})
+}
+
+// Retire keeps the cluster away from Mesos for good, so that another dispatcher can have its framework. Unless force is
+// set, it is refused while the cluster is connected to Mesos.
+func (c *Client) Retire(ctx context.Context, force bool) (*api.Cluster, error) {
+	return c.clusterChange(ctx, changeRetire, api.ClusterChange{Force: force})
+}
+
+// Reinstate undoes Retire.
+func (c *Client) Reinstate(ctx context.Context) (*api.Cluster, error) {
+	return c.clusterChange(ctx, changeReinstate, api.ClusterChange{})
 }
 
 // Transfer transfers leadership to another node. If to is empty, the cluster

@@ -59,7 +59,28 @@ func (x *exchange) join() {
 }
 
 func (x *exchange) remove() {
-	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error { return a.Remove(ctx, c.ID) }, "id")
+	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
+		if keeper, unsupported := x.s.service.uploader.get(); unsupported == nil && !c.Force {
+			if err := keeper.Uploads().CheckRemoval(ctx, c.ID); err != nil {
+				return err
+			}
+		}
+		return a.Remove(ctx, c.ID)
+	}, "id")
+}
+
+func (x *exchange) retire()    { x.setRetired(true) }
+func (x *exchange) reinstate() { x.setRetired(false) }
+
+func (x *exchange) setRetired(retired bool) {
+	r, f := x.s.service.retirer.get()
+	if f != nil {
+		x.fail(f)
+		return
+	}
+	x.change(func(ctx context.Context, _ Admin, c *api.ClusterChange) error {
+		return r.SetRetired(ctx, retired, c.Force)
+	})
 }
 
 func (x *exchange) transfer() {

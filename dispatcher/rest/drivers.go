@@ -166,7 +166,7 @@ func (x *exchange) replyCluster() {
 		x.failWith(err)
 		return
 	}
-	if c.Framework.State != string(fsm.FrameworkSubscribed) {
+	if c.Framework.State != string(fsm.FrameworkSubscribed) && !c.Framework.Retired {
 		c.Framework.Problem = query.Text(x.s.service.MesosProblem(x.r.Context()))
 	}
 	if !x.role.Includes(fsm.RoleOperate) {

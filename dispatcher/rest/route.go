@@ -58,6 +58,14 @@ func (s *Server) table() []*route {
 		{name: "transfer", path: "/v1/cluster/transfer", role: fsm.RoleOperate, methods: onPost((*exchange).transfer), event: fsm.JournalLeadershipHandedOver},
 		{name: "verify", path: "/v1/cluster/verify", role: fsm.RoleOperate, methods: onPost((*exchange).verify)},
 		{name: "reset-framework", path: "/v1/cluster/reset-framework", role: fsm.RoleOperate, methods: onPost((*exchange).resetFramework), event: fsm.JournalFrameworkReset},
+		{
+			name: "retire", path: "/v1/cluster/retire", role: fsm.RoleOperate,
+			methods: onPost((*exchange).retire), event: fsm.JournalClusterRetired,
+		},
+		{
+			name: "reinstate", path: "/v1/cluster/reinstate", role: fsm.RoleOperate,
+			methods: onPost((*exchange).reinstate), event: fsm.JournalClusterReinstated,
+		},
 		{name: "snapshot", path: "/v1/cluster/snapshot", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, event: fsm.JournalSnapshotSaved},
 		{name: "restore", path: "/v1/cluster/restore", role: fsm.RoleOperate, methods: onPost((*exchange).restoreSnapshot), event: fsm.JournalSnapshotRestored},
 		{name: "import", path: "/v1/admin/import", role: fsm.RoleOperate, methods: onPost((*exchange).importDrivers), event: fsm.JournalDriversImported},

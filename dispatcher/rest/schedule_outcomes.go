@@ -57,6 +57,7 @@ func missingTimes(v *fsm.View, s *fsm.Schedule, from, to time.Time) (out api.Sch
 	}
 	for _, t := range all.Times {
 		switch {
+		case t.Extra: // no work was due then
 		case query.Missing(t.Outcome):
 			out.Times = append(out.Times, t.Time)
 		case t.Outcome == api.TimeUncertain:

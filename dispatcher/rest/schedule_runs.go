@@ -116,6 +116,9 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	}
 	out := selected.ScheduledRuns
 	times := out.Times
+	if c.Failed || c.Missing {
+		out.BeforeRestore = query.BeforeRestore(v, s, times)
+	}
 	timesMs := make([]int64, len(times))
 	for i, t := range times {
 		timesMs[i] = t.UnixMilli()

@@ -25,6 +25,7 @@ type service struct {
 	uploader          optional[uploader]
 	verifier          optional[Verifier]
 	replacer          optional[replacer]
+	retirer           optional[retirer]
 	importer          optional[Importer]
 	importRecorder    optional[importRecorder]
 	quotas            optional[Quotas]
@@ -49,6 +50,7 @@ func newService(d Dispatcher) *service {
 		uploader:          orUnsupported[uploader](d, "This node does not store files."),
 		verifier:          orUnsupported[Verifier](d, "This node cannot compare states."),
 		replacer:          orUnsupported[replacer](d, "This node cannot replace drivers."),
+		retirer:           orUnsupported[retirer](d, "This node cannot retire its cluster."),
 		importer:          orUnsupported[Importer](d, "This node does not support imports."),
 		importRecorder:    orUnsupported[importRecorder](d, "This node keeps no record of imports."),
 		quotas:            orUnsupported[Quotas](d, "This node does not support quotas."),
@@ -81,6 +83,9 @@ type (
 		// Replace is Submit, but the new driver takes the place of those with its name.
 		Replace(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error)
 	}
+	retirer interface {
+		SetRetired(ctx context.Context, retired, force bool) error
+	}
 	importRecorder interface {
 		ImportRecord(ctx context.Context) (*api.ImportRecord, error)
 		RecordLeftOut(ctx context.Context, frameworkID string, in api.ImportLeftOut) error
@@ -109,6 +114,7 @@ var (
 	_ userDryRunner     = (*dispatcher.Service)(nil)
 	_ onceResubmitter   = (*dispatcher.Service)(nil)
 	_ replacer          = (*dispatcher.Service)(nil)
+	_ retirer           = (*dispatcher.Service)(nil)
 	_ importRecorder    = (*dispatcher.Service)(nil)
 	_ scheduleEditor    = (*dispatcher.Service)(nil)
 	_ runController     = (*dispatcher.Service)(nil)

@@ -102,6 +102,10 @@ func (v *pageRequest) mesosAlerts() []alert {
 	} else if fw.Message != "" {
 		because = " Last error: " + query.Text(fw.Message) + "."
 	}
+	if fw.Retired {
+		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",
+			Remedy: "To undo that, stop Spark's dispatcher and run", Command: "ha-dispatcher cluster reinstate"}}
+	}
 	state := fw.State
 	if state == fsm.FrameworkDisconnected && v.members.Framework.RefusesDrivers {
 		state = fsm.FrameworkNew // from the point of view of Mesos

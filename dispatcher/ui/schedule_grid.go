@@ -35,6 +35,9 @@ func (v *pageRequest) markOf(t api.TimeOutcome, label string) mark {
 	if i := slices.IndexFunc(outcomeMarks, func(o mark) bool { return o.Outcome == t.Outcome }); i >= 0 {
 		m.Sign = outcomeMarks[i].Sign
 	}
+	if t.Extra {
+		m.Text += " (an extra run)"
+	}
 	if t.DriverID != "" {
 		m.Link = v.root() + "driver?id=" + url.QueryEscape(t.DriverID)
 	}

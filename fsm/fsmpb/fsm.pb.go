@@ -12,11 +12,12 @@
 package fsmpb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1979,6 +1980,59 @@ func (x *FrameworkEvent) GetMessage() string {
 	return ""
 }
 
+// SetRetired retires the cluster, or reinstates it.
+type SetRetired struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Retired          bool                   `protobuf:"varint,1,opt,name=retired,proto3" json:"retired,omitempty"`
+	EvenIfSubscribed bool                   `protobuf:"varint,2,opt,name=even_if_subscribed,json=evenIfSubscribed,proto3" json:"even_if_subscribed,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *SetRetired) Reset() {
+	*x = SetRetired{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRetired) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRetired) ProtoMessage() {}
+
+func (x *SetRetired) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRetired.ProtoReflect.Descriptor instead.
+func (*SetRetired) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *SetRetired) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+func (x *SetRetired) GetEvenIfSubscribed() bool {
+	if x != nil {
+		return x.EvenIfSubscribed
+	}
+	return false
+}
+
 type UpsertNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1988,7 +2042,7 @@ type UpsertNode struct {
 
 func (x *UpsertNode) Reset() {
 	*x = UpsertNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2054,7 @@ func (x *UpsertNode) String() string {
 func (*UpsertNode) ProtoMessage() {}
 
 func (x *UpsertNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2067,7 @@ func (x *UpsertNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpsertNode.ProtoReflect.Descriptor instead.
 func (*UpsertNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpsertNode) GetNode() *Node {
@@ -2032,7 +2086,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2098,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2111,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveNode) GetId() string {
@@ -2085,7 +2139,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2151,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2164,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Node) GetId() string {
@@ -2197,7 +2251,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2263,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2276,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeStorage) GetEncrypted() bool {
@@ -2273,7 +2327,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2339,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2352,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2340,7 +2394,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2406,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2419,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -2393,7 +2447,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2459,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2472,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -2452,7 +2506,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2518,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2531,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Token) GetName() string {
@@ -2546,7 +2600,7 @@ type MarkTokens struct {
 
 func (x *MarkTokens) Reset() {
 	*x = MarkTokens{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2612,7 @@ func (x *MarkTokens) String() string {
 func (*MarkTokens) ProtoMessage() {}
 
 func (x *MarkTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2625,7 @@ func (x *MarkTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTokens.ProtoReflect.Descriptor instead.
 func (*MarkTokens) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MarkTokens) GetHashes() [][]byte {
@@ -2594,7 +2648,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2660,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2673,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetSchedule) GetSchedule() *Schedule {
@@ -2664,7 +2718,7 @@ type PauseSchedule struct {
 
 func (x *PauseSchedule) Reset() {
 	*x = PauseSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2730,7 @@ func (x *PauseSchedule) String() string {
 func (*PauseSchedule) ProtoMessage() {}
 
 func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2743,7 @@ func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSchedule.ProtoReflect.Descriptor instead.
 func (*PauseSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PauseSchedule) GetName() string {
@@ -2738,7 +2792,7 @@ type DeleteSchedule struct {
 
 func (x *DeleteSchedule) Reset() {
 	*x = DeleteSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2804,7 @@ func (x *DeleteSchedule) String() string {
 func (*DeleteSchedule) ProtoMessage() {}
 
 func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2817,7 @@ func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSchedule.ProtoReflect.Descriptor instead.
 func (*DeleteSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteSchedule) GetName() string {
@@ -2807,7 +2861,7 @@ type AdvanceSchedule struct {
 
 func (x *AdvanceSchedule) Reset() {
 	*x = AdvanceSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2873,7 @@ func (x *AdvanceSchedule) String() string {
 func (*AdvanceSchedule) ProtoMessage() {}
 
 func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2886,7 @@ func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceSchedule.ProtoReflect.Descriptor instead.
 func (*AdvanceSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AdvanceSchedule) GetName() string {
@@ -2914,7 +2968,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +2980,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +2993,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RunSchedule) GetName() string {
@@ -3020,25 +3074,26 @@ type Schedule struct {
 	Restored   bool     `protobuf:"varint,34,opt,name=restored,proto3" json:"restored,omitempty"`                           // from an archive: runs may have happened that this state doesn't contain
 	DoubtfulMs int64    `protobuf:"varint,35,opt,name=doubtful_ms,json=doubtfulMs,proto3" json:"doubtful_ms,omitempty"`     // the latest time of such a run; 0: none
 	// Since command set 7.
-	HandledMs     int64        `protobuf:"varint,36,opt,name=handled_ms,json=handledMs,proto3" json:"handled_ms,omitempty"` // the latest regular time that was run, skipped, missed or found uncertain
-	SinceMs       int64        `protobuf:"varint,37,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`       // when the expression took effect, or the schedule was resumed
-	Former        *FormerTimes `protobuf:"bytes,38,opt,name=former,proto3" json:"former,omitempty"`
-	DelayedMs     []int64      `protobuf:"varint,39,rep,packed,name=delayed_ms,json=delayedMs,proto3" json:"delayed_ms,omitempty"`       // regular times before queued_ms that other kinds of runs have delayed
-	UncertainMs   []int64      `protobuf:"varint,40,rep,packed,name=uncertain_ms,json=uncertainMs,proto3" json:"uncertain_ms,omitempty"` // sorted; the last one is doubtful_ms
-	Backfill      *Backfill    `protobuf:"bytes,41,opt,name=backfill,proto3" json:"backfill,omitempty"`
-	Failures      uint64       `protobuf:"varint,42,opt,name=failures,proto3" json:"failures,omitempty"`                             // runs that failed, were lost or reached a time limit
-	FailedRun     string       `protobuf:"bytes,43,opt,name=failed_run,json=failedRun,proto3" json:"failed_run,omitempty"`           // the latest of them, until a success makes up for it
-	FailedForMs   int64        `protobuf:"varint,44,opt,name=failed_for_ms,json=failedForMs,proto3" json:"failed_for_ms,omitempty"`  // its scheduled time
-	PhaseMs       int64        `protobuf:"varint,46,opt,name=phase_ms,json=phaseMs,proto3" json:"phase_ms,omitempty"`                // a time at which an interval begins, while next_ms is 0
-	OwnerRevoked  bool         `protobuf:"varint,45,opt,name=owner_revoked,json=ownerRevoked,proto3" json:"owner_revoked,omitempty"` // the last token of its user was revoked
-	Outcomes      []byte       `protobuf:"bytes,47,opt,name=outcomes,proto3" json:"outcomes,omitempty"`                              // see internal/state/outcome; since command set 8
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HandledMs      int64        `protobuf:"varint,36,opt,name=handled_ms,json=handledMs,proto3" json:"handled_ms,omitempty"` // the latest regular time that was run, skipped, missed or found uncertain
+	SinceMs        int64        `protobuf:"varint,37,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`       // when the expression took effect, or the schedule was resumed
+	Former         *FormerTimes `protobuf:"bytes,38,opt,name=former,proto3" json:"former,omitempty"`
+	DelayedMs      []int64      `protobuf:"varint,39,rep,packed,name=delayed_ms,json=delayedMs,proto3" json:"delayed_ms,omitempty"`       // regular times before queued_ms that other kinds of runs have delayed
+	UncertainMs    []int64      `protobuf:"varint,40,rep,packed,name=uncertain_ms,json=uncertainMs,proto3" json:"uncertain_ms,omitempty"` // sorted; the last one is doubtful_ms
+	Backfill       *Backfill    `protobuf:"bytes,41,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Failures       uint64       `protobuf:"varint,42,opt,name=failures,proto3" json:"failures,omitempty"`                                     // runs that failed, were lost or reached a time limit
+	FailedRun      string       `protobuf:"bytes,43,opt,name=failed_run,json=failedRun,proto3" json:"failed_run,omitempty"`                   // the latest of them, until a success makes up for it
+	FailedForMs    int64        `protobuf:"varint,44,opt,name=failed_for_ms,json=failedForMs,proto3" json:"failed_for_ms,omitempty"`          // its scheduled time
+	PhaseMs        int64        `protobuf:"varint,46,opt,name=phase_ms,json=phaseMs,proto3" json:"phase_ms,omitempty"`                        // a time at which an interval begins, while next_ms is 0
+	OwnerRevoked   bool         `protobuf:"varint,45,opt,name=owner_revoked,json=ownerRevoked,proto3" json:"owner_revoked,omitempty"`         // the last token of its user was revoked
+	Outcomes       []byte       `protobuf:"bytes,47,opt,name=outcomes,proto3" json:"outcomes,omitempty"`                                      // see internal/state/outcome; since command set 8
+	RestoredFromMs int64        `protobuf:"varint,48,opt,name=restored_from_ms,json=restoredFromMs,proto3" json:"restored_from_ms,omitempty"` // the time of the old state that it last went back to; since command set 9
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3105,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3118,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Schedule) GetName() string {
@@ -3318,6 +3373,13 @@ func (x *Schedule) GetOutcomes() []byte {
 	return nil
 }
 
+func (x *Schedule) GetRestoredFromMs() int64 {
+	if x != nil {
+		return x.RestoredFromMs
+	}
+	return 0
+}
+
 // FormerTimes are the times of a schedule before a change, until a leader has handled those that were due.
 type FormerTimes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3330,7 +3392,7 @@ type FormerTimes struct {
 
 func (x *FormerTimes) Reset() {
 	*x = FormerTimes{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3404,7 @@ func (x *FormerTimes) String() string {
 func (*FormerTimes) ProtoMessage() {}
 
 func (x *FormerTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3417,7 @@ func (x *FormerTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerTimes.ProtoReflect.Descriptor instead.
 func (*FormerTimes) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FormerTimes) GetCron() string {
@@ -3397,7 +3459,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3409,7 +3471,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3422,7 +3484,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Backfill) GetUser() string {
@@ -3500,7 +3562,7 @@ type BackfillRule struct {
 
 func (x *BackfillRule) Reset() {
 	*x = BackfillRule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3574,7 @@ func (x *BackfillRule) String() string {
 func (*BackfillRule) ProtoMessage() {}
 
 func (x *BackfillRule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3587,7 @@ func (x *BackfillRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRule.ProtoReflect.Descriptor instead.
 func (*BackfillRule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BackfillRule) GetCron() string {
@@ -3560,7 +3622,7 @@ type CancelBackfill struct {
 
 func (x *CancelBackfill) Reset() {
 	*x = CancelBackfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3634,7 @@ func (x *CancelBackfill) String() string {
 func (*CancelBackfill) ProtoMessage() {}
 
 func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3647,7 @@ func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBackfill.ProtoReflect.Descriptor instead.
 func (*CancelBackfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CancelBackfill) GetName() string {
@@ -3614,7 +3676,7 @@ type GiveSchedule struct {
 
 func (x *GiveSchedule) Reset() {
 	*x = GiveSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3688,7 @@ func (x *GiveSchedule) String() string {
 func (*GiveSchedule) ProtoMessage() {}
 
 func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3701,7 @@ func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveSchedule.ProtoReflect.Descriptor instead.
 func (*GiveSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GiveSchedule) GetName() string {
@@ -3674,7 +3736,7 @@ type RecordEvent struct {
 
 func (x *RecordEvent) Reset() {
 	*x = RecordEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3748,7 @@ func (x *RecordEvent) String() string {
 func (*RecordEvent) ProtoMessage() {}
 
 func (x *RecordEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3761,7 @@ func (x *RecordEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvent.ProtoReflect.Descriptor instead.
 func (*RecordEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecordEvent) GetEvent() *ClusterEvent {
@@ -3728,7 +3790,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3802,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +3815,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ClusterEvent) GetWhat() string {
@@ -3844,7 +3906,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3918,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3931,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -3946,7 +4008,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4020,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4033,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -4005,7 +4067,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4079,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4092,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -4057,7 +4119,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4131,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4144,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -4123,7 +4185,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4197,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4210,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -4321,7 +4383,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4395,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4408,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Driver) GetId() string {
@@ -4697,7 +4759,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4771,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4784,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -4781,7 +4843,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4855,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4868,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Header) GetMagic() string {
@@ -5000,13 +5062,14 @@ type Framework struct {
 	SinceMs       int64                  `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
 	Restored      bool                   `protobuf:"varint,6,opt,name=restored,proto3" json:"restored,omitempty"` // from an archive: Mesos may run tasks that this state doesn't contain
 	Former        string                 `protobuf:"bytes,7,opt,name=former,proto3" json:"former,omitempty"`      // the cluster's framework before the archive was restored
+	Retired       bool                   `protobuf:"varint,8,opt,name=retired,proto3" json:"retired,omitempty"`   // since command set 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5081,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5031,7 +5094,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Framework) GetState() string {
@@ -5083,6 +5146,13 @@ func (x *Framework) GetFormer() string {
 	return ""
 }
 
+func (x *Framework) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
 // From command set 8 on, a Record passes the checks of release 0.3.0. Add no kinds: see fsm/snapshot_portable.go.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5107,7 +5177,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5119,7 +5189,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5132,7 +5202,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -5328,7 +5398,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5410,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5423,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Request) GetId() []byte {
@@ -5445,7 +5515,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5527,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5540,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -5554,7 +5624,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5566,7 +5636,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5579,7 +5649,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -5649,7 +5719,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5661,7 +5731,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5674,7 +5744,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -5701,7 +5771,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5713,7 +5783,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5726,7 +5796,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -5759,7 +5829,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5771,7 +5841,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5784,7 +5854,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -5831,7 +5901,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +5913,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +5926,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -5877,7 +5947,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5889,7 +5959,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5902,7 +5972,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -5939,7 +6009,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6021,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6034,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -6057,7 +6127,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6069,7 +6139,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6082,7 +6152,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -6120,7 +6190,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6132,7 +6202,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6145,7 +6215,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -6186,7 +6256,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6268,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6281,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -6240,7 +6310,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6252,7 +6322,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6265,7 +6335,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -6304,7 +6374,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6386,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6399,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -6386,7 +6456,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6398,7 +6468,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6411,7 +6481,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -6438,7 +6508,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6450,7 +6520,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6463,7 +6533,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -6491,7 +6561,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6503,7 +6573,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6516,7 +6586,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -6552,7 +6622,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6564,7 +6634,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6577,7 +6647,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -6653,7 +6723,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6665,7 +6735,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6678,7 +6748,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -6700,7 +6770,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6712,7 +6782,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6725,7 +6795,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -6767,7 +6837,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6849,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6862,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -6869,7 +6939,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +6951,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +6964,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Agent) GetId() string {
@@ -6951,7 +7021,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6963,7 +7033,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6976,7 +7046,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *App) GetId() string {
@@ -7215,7 +7285,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7227,7 +7297,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7240,7 +7310,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -7282,7 +7352,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7294,7 +7364,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7307,7 +7377,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -7410,7 +7480,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7422,7 +7492,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7435,7 +7505,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Executor) GetAppId() string {
@@ -7649,7 +7719,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7661,7 +7731,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7674,7 +7744,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *File) GetSha256() string {
@@ -7731,7 +7801,7 @@ type AddFile struct {
 
 func (x *AddFile) Reset() {
 	*x = AddFile{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7743,7 +7813,7 @@ func (x *AddFile) String() string {
 func (*AddFile) ProtoMessage() {}
 
 func (x *AddFile) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7756,7 +7826,7 @@ func (x *AddFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFile.ProtoReflect.Descriptor instead.
 func (*AddFile) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AddFile) GetFile() *File {
@@ -7793,7 +7863,7 @@ type UpdateFiles struct {
 
 func (x *UpdateFiles) Reset() {
 	*x = UpdateFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7805,7 +7875,7 @@ func (x *UpdateFiles) String() string {
 func (*UpdateFiles) ProtoMessage() {}
 
 func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7818,7 +7888,7 @@ func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFiles.ProtoReflect.Descriptor instead.
 func (*UpdateFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *UpdateFiles) GetRenew() []*File {
@@ -7868,7 +7938,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7880,7 +7950,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7893,7 +7963,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Claim) GetQueue() string {
@@ -7982,7 +8052,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7994,7 +8064,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8007,7 +8077,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Room) GetAgentId() string {
@@ -8072,7 +8142,7 @@ type EnforceGuarantees struct {
 
 func (x *EnforceGuarantees) Reset() {
 	*x = EnforceGuarantees{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8084,7 +8154,7 @@ func (x *EnforceGuarantees) String() string {
 func (*EnforceGuarantees) ProtoMessage() {}
 
 func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8097,7 +8167,7 @@ func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforceGuarantees.ProtoReflect.Descriptor instead.
 func (*EnforceGuarantees) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *EnforceGuarantees) GetClaims() []*Claim {
@@ -8139,7 +8209,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8151,7 +8221,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8164,7 +8234,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Preemption) GetClaim() uint32 {
@@ -8191,7 +8261,7 @@ type ExecutorRef struct {
 
 func (x *ExecutorRef) Reset() {
 	*x = ExecutorRef{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8203,7 +8273,7 @@ func (x *ExecutorRef) String() string {
 func (*ExecutorRef) ProtoMessage() {}
 
 func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8216,7 +8286,7 @@ func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorRef.ProtoReflect.Descriptor instead.
 func (*ExecutorRef) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ExecutorRef) GetAppId() string {
@@ -8421,7 +8491,11 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05event\x18\x01 \x01(\tR\x05event\x12!\n" +
 	"\fframework_id\x18\x02 \x01(\tR\vframeworkId\x12\x16\n" +
 	"\x06master\x18\x03 \x01(\tR\x06master\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\";\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\"T\n" +
+	"\n" +
+	"SetRetired\x12\x18\n" +
+	"\aretired\x18\x01 \x01(\bR\aretired\x12,\n" +
+	"\x12even_if_subscribed\x18\x02 \x01(\bR\x10evenIfSubscribed\";\n" +
 	"\n" +
 	"UpsertNode\x12-\n" +
 	"\x04node\x18\x01 \x01(\v2\x19.hadispatcher.fsm.v1.NodeR\x04node\"\x1c\n" +
@@ -8505,7 +8579,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x04kind\x18\x04 \x01(\tR\x04kind\x12!\n" +
 	"\fignore_pause\x18\x05 \x01(\bR\vignorePause\x12\x18\n" +
 	"\amissing\x18\x06 \x01(\bR\amissing\x12\x16\n" +
-	"\x06period\x18\a \x01(\bR\x06period\"\xc9\b\n" +
+	"\x06period\x18\a \x01(\bR\x06period\"\xf3\b\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1a\n" +
@@ -8549,7 +8623,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\rfailed_for_ms\x18, \x01(\x03R\vfailedForMs\x12\x19\n" +
 	"\bphase_ms\x18. \x01(\x03R\aphaseMs\x12#\n" +
 	"\rowner_revoked\x18- \x01(\bR\fownerRevoked\x12\x1a\n" +
-	"\boutcomes\x18/ \x01(\fR\boutcomes\"V\n" +
+	"\boutcomes\x18/ \x01(\fR\boutcomes\x12(\n" +
+	"\x10restored_from_ms\x180 \x01(\x03R\x0erestoredFromMs\"V\n" +
 	"\vFormerTimes\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x02 \x01(\tR\btimezone\x12\x17\n" +
@@ -8725,7 +8800,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05files\x18\x1e \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x05files\x122\n" +
 	"\x06claims\x18\x1f \x03(\v2\x1a.hadispatcher.fsm.v1.ClaimR\x06claims\x12:\n" +
 	"\aimports\x18$ \x03(\v2 .hadispatcher.fsm.v1.ImportEntryR\aimports\x12!\n" +
-	"\fimport_whole\x18% \x01(\bR\vimportWhole\"\xb2\x01\n" +
+	"\fimport_whole\x18% \x01(\bR\vimportWhole\"\xcc\x01\n" +
 	"\tFramework\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -8733,7 +8808,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x1a\n" +
 	"\brestored\x18\x06 \x01(\bR\brestored\x12\x16\n" +
-	"\x06former\x18\a \x01(\tR\x06former\"\x8f\x05\n" +
+	"\x06former\x18\a \x01(\tR\x06former\x12\x18\n" +
+	"\aretired\x18\b \x01(\bR\aretired\"\x8f\x05\n" +
 	"\x06Record\x125\n" +
 	"\x06driver\x18\x01 \x01(\v2\x1b.hadispatcher.fsm.v1.DriverH\x00R\x06driver\x128\n" +
 	"\arequest\x18\x02 \x01(\v2\x1c.hadispatcher.fsm.v1.RequestH\x00R\arequest\x12/\n" +
@@ -9029,7 +9105,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP
 	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
 	(*KeyValue)(nil),               // 1: hadispatcher.fsm.v1.KeyValue
@@ -9055,72 +9131,73 @@ var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []
 	(*Policy)(nil),                 // 21: hadispatcher.fsm.v1.Policy
 	(*QueuePriority)(nil),          // 22: hadispatcher.fsm.v1.QueuePriority
 	(*FrameworkEvent)(nil),         // 23: hadispatcher.fsm.v1.FrameworkEvent
-	(*UpsertNode)(nil),             // 24: hadispatcher.fsm.v1.UpsertNode
-	(*RemoveNode)(nil),             // 25: hadispatcher.fsm.v1.RemoveNode
-	(*Node)(nil),                   // 26: hadispatcher.fsm.v1.Node
-	(*NodeStorage)(nil),            // 27: hadispatcher.fsm.v1.NodeStorage
-	(*Certificate)(nil),            // 28: hadispatcher.fsm.v1.Certificate
-	(*CreateToken)(nil),            // 29: hadispatcher.fsm.v1.CreateToken
-	(*RevokeToken)(nil),            // 30: hadispatcher.fsm.v1.RevokeToken
-	(*Token)(nil),                  // 31: hadispatcher.fsm.v1.Token
-	(*MarkTokens)(nil),             // 32: hadispatcher.fsm.v1.MarkTokens
-	(*SetSchedule)(nil),            // 33: hadispatcher.fsm.v1.SetSchedule
-	(*PauseSchedule)(nil),          // 34: hadispatcher.fsm.v1.PauseSchedule
-	(*DeleteSchedule)(nil),         // 35: hadispatcher.fsm.v1.DeleteSchedule
-	(*AdvanceSchedule)(nil),        // 36: hadispatcher.fsm.v1.AdvanceSchedule
-	(*RunSchedule)(nil),            // 37: hadispatcher.fsm.v1.RunSchedule
-	(*Schedule)(nil),               // 38: hadispatcher.fsm.v1.Schedule
-	(*FormerTimes)(nil),            // 39: hadispatcher.fsm.v1.FormerTimes
-	(*Backfill)(nil),               // 40: hadispatcher.fsm.v1.Backfill
-	(*BackfillRule)(nil),           // 41: hadispatcher.fsm.v1.BackfillRule
-	(*CancelBackfill)(nil),         // 42: hadispatcher.fsm.v1.CancelBackfill
-	(*GiveSchedule)(nil),           // 43: hadispatcher.fsm.v1.GiveSchedule
-	(*RecordEvent)(nil),            // 44: hadispatcher.fsm.v1.RecordEvent
-	(*ClusterEvent)(nil),           // 45: hadispatcher.fsm.v1.ClusterEvent
-	(*Result)(nil),                 // 46: hadispatcher.fsm.v1.Result
-	(*StatusResult)(nil),           // 47: hadispatcher.fsm.v1.StatusResult
-	(*ImportResult)(nil),           // 48: hadispatcher.fsm.v1.ImportResult
-	(*LaunchResult)(nil),           // 49: hadispatcher.fsm.v1.LaunchResult
-	(*Attempt)(nil),                // 50: hadispatcher.fsm.v1.Attempt
-	(*Driver)(nil),                 // 51: hadispatcher.fsm.v1.Driver
-	(*Origin)(nil),                 // 52: hadispatcher.fsm.v1.Origin
-	(*Header)(nil),                 // 53: hadispatcher.fsm.v1.Header
-	(*Framework)(nil),              // 54: hadispatcher.fsm.v1.Framework
-	(*Record)(nil),                 // 55: hadispatcher.fsm.v1.Record
-	(*Request)(nil),                // 56: hadispatcher.fsm.v1.Request
-	(*RegisterApp)(nil),            // 57: hadispatcher.fsm.v1.RegisterApp
-	(*ProfileTotal)(nil),           // 58: hadispatcher.fsm.v1.ProfileTotal
-	(*HostTasks)(nil),              // 59: hadispatcher.fsm.v1.HostTasks
-	(*AppFrameworkEvent)(nil),      // 60: hadispatcher.fsm.v1.AppFrameworkEvent
-	(*SetTotals)(nil),              // 61: hadispatcher.fsm.v1.SetTotals
-	(*Hosts)(nil),                  // 62: hadispatcher.fsm.v1.Hosts
-	(*LaunchExecutors)(nil),        // 63: hadispatcher.fsm.v1.LaunchExecutors
-	(*ExecutorLaunch)(nil),         // 64: hadispatcher.fsm.v1.ExecutorLaunch
-	(*LaunchTasks)(nil),            // 65: hadispatcher.fsm.v1.LaunchTasks
-	(*EndAgentExecutor)(nil),       // 66: hadispatcher.fsm.v1.EndAgentExecutor
-	(*RecordExecutorStatuses)(nil), // 67: hadispatcher.fsm.v1.RecordExecutorStatuses
-	(*KillExecutors)(nil),          // 68: hadispatcher.fsm.v1.KillExecutors
-	(*ExcludeHost)(nil),            // 69: hadispatcher.fsm.v1.ExcludeHost
-	(*AnnounceMaintenance)(nil),    // 70: hadispatcher.fsm.v1.AnnounceMaintenance
-	(*Maintenance)(nil),            // 71: hadispatcher.fsm.v1.Maintenance
-	(*StopApp)(nil),                // 72: hadispatcher.fsm.v1.StopApp
-	(*HostApp)(nil),                // 73: hadispatcher.fsm.v1.HostApp
-	(*KeepApp)(nil),                // 74: hadispatcher.fsm.v1.KeepApp
-	(*ExpireApp)(nil),              // 75: hadispatcher.fsm.v1.ExpireApp
-	(*Exclusion)(nil),              // 76: hadispatcher.fsm.v1.Exclusion
-	(*Agent)(nil),                  // 77: hadispatcher.fsm.v1.Agent
-	(*App)(nil),                    // 78: hadispatcher.fsm.v1.App
-	(*AppOwner)(nil),               // 79: hadispatcher.fsm.v1.AppOwner
-	(*AgentExecutor)(nil),          // 80: hadispatcher.fsm.v1.AgentExecutor
-	(*Executor)(nil),               // 81: hadispatcher.fsm.v1.Executor
-	(*File)(nil),                   // 82: hadispatcher.fsm.v1.File
-	(*AddFile)(nil),                // 83: hadispatcher.fsm.v1.AddFile
-	(*UpdateFiles)(nil),            // 84: hadispatcher.fsm.v1.UpdateFiles
-	(*Claim)(nil),                  // 85: hadispatcher.fsm.v1.Claim
-	(*Room)(nil),                   // 86: hadispatcher.fsm.v1.Room
-	(*EnforceGuarantees)(nil),      // 87: hadispatcher.fsm.v1.EnforceGuarantees
-	(*Preemption)(nil),             // 88: hadispatcher.fsm.v1.Preemption
-	(*ExecutorRef)(nil),            // 89: hadispatcher.fsm.v1.ExecutorRef
+	(*SetRetired)(nil),             // 24: hadispatcher.fsm.v1.SetRetired
+	(*UpsertNode)(nil),             // 25: hadispatcher.fsm.v1.UpsertNode
+	(*RemoveNode)(nil),             // 26: hadispatcher.fsm.v1.RemoveNode
+	(*Node)(nil),                   // 27: hadispatcher.fsm.v1.Node
+	(*NodeStorage)(nil),            // 28: hadispatcher.fsm.v1.NodeStorage
+	(*Certificate)(nil),            // 29: hadispatcher.fsm.v1.Certificate
+	(*CreateToken)(nil),            // 30: hadispatcher.fsm.v1.CreateToken
+	(*RevokeToken)(nil),            // 31: hadispatcher.fsm.v1.RevokeToken
+	(*Token)(nil),                  // 32: hadispatcher.fsm.v1.Token
+	(*MarkTokens)(nil),             // 33: hadispatcher.fsm.v1.MarkTokens
+	(*SetSchedule)(nil),            // 34: hadispatcher.fsm.v1.SetSchedule
+	(*PauseSchedule)(nil),          // 35: hadispatcher.fsm.v1.PauseSchedule
+	(*DeleteSchedule)(nil),         // 36: hadispatcher.fsm.v1.DeleteSchedule
+	(*AdvanceSchedule)(nil),        // 37: hadispatcher.fsm.v1.AdvanceSchedule
+	(*RunSchedule)(nil),            // 38: hadispatcher.fsm.v1.RunSchedule
+	(*Schedule)(nil),               // 39: hadispatcher.fsm.v1.Schedule
+	(*FormerTimes)(nil),            // 40: hadispatcher.fsm.v1.FormerTimes
+	(*Backfill)(nil),               // 41: hadispatcher.fsm.v1.Backfill
+	(*BackfillRule)(nil),           // 42: hadispatcher.fsm.v1.BackfillRule
+	(*CancelBackfill)(nil),         // 43: hadispatcher.fsm.v1.CancelBackfill
+	(*GiveSchedule)(nil),           // 44: hadispatcher.fsm.v1.GiveSchedule
+	(*RecordEvent)(nil),            // 45: hadispatcher.fsm.v1.RecordEvent
+	(*ClusterEvent)(nil),           // 46: hadispatcher.fsm.v1.ClusterEvent
+	(*Result)(nil),                 // 47: hadispatcher.fsm.v1.Result
+	(*StatusResult)(nil),           // 48: hadispatcher.fsm.v1.StatusResult
+	(*ImportResult)(nil),           // 49: hadispatcher.fsm.v1.ImportResult
+	(*LaunchResult)(nil),           // 50: hadispatcher.fsm.v1.LaunchResult
+	(*Attempt)(nil),                // 51: hadispatcher.fsm.v1.Attempt
+	(*Driver)(nil),                 // 52: hadispatcher.fsm.v1.Driver
+	(*Origin)(nil),                 // 53: hadispatcher.fsm.v1.Origin
+	(*Header)(nil),                 // 54: hadispatcher.fsm.v1.Header
+	(*Framework)(nil),              // 55: hadispatcher.fsm.v1.Framework
+	(*Record)(nil),                 // 56: hadispatcher.fsm.v1.Record
+	(*Request)(nil),                // 57: hadispatcher.fsm.v1.Request
+	(*RegisterApp)(nil),            // 58: hadispatcher.fsm.v1.RegisterApp
+	(*ProfileTotal)(nil),           // 59: hadispatcher.fsm.v1.ProfileTotal
+	(*HostTasks)(nil),              // 60: hadispatcher.fsm.v1.HostTasks
+	(*AppFrameworkEvent)(nil),      // 61: hadispatcher.fsm.v1.AppFrameworkEvent
+	(*SetTotals)(nil),              // 62: hadispatcher.fsm.v1.SetTotals
+	(*Hosts)(nil),                  // 63: hadispatcher.fsm.v1.Hosts
+	(*LaunchExecutors)(nil),        // 64: hadispatcher.fsm.v1.LaunchExecutors
+	(*ExecutorLaunch)(nil),         // 65: hadispatcher.fsm.v1.ExecutorLaunch
+	(*LaunchTasks)(nil),            // 66: hadispatcher.fsm.v1.LaunchTasks
+	(*EndAgentExecutor)(nil),       // 67: hadispatcher.fsm.v1.EndAgentExecutor
+	(*RecordExecutorStatuses)(nil), // 68: hadispatcher.fsm.v1.RecordExecutorStatuses
+	(*KillExecutors)(nil),          // 69: hadispatcher.fsm.v1.KillExecutors
+	(*ExcludeHost)(nil),            // 70: hadispatcher.fsm.v1.ExcludeHost
+	(*AnnounceMaintenance)(nil),    // 71: hadispatcher.fsm.v1.AnnounceMaintenance
+	(*Maintenance)(nil),            // 72: hadispatcher.fsm.v1.Maintenance
+	(*StopApp)(nil),                // 73: hadispatcher.fsm.v1.StopApp
+	(*HostApp)(nil),                // 74: hadispatcher.fsm.v1.HostApp
+	(*KeepApp)(nil),                // 75: hadispatcher.fsm.v1.KeepApp
+	(*ExpireApp)(nil),              // 76: hadispatcher.fsm.v1.ExpireApp
+	(*Exclusion)(nil),              // 77: hadispatcher.fsm.v1.Exclusion
+	(*Agent)(nil),                  // 78: hadispatcher.fsm.v1.Agent
+	(*App)(nil),                    // 79: hadispatcher.fsm.v1.App
+	(*AppOwner)(nil),               // 80: hadispatcher.fsm.v1.AppOwner
+	(*AgentExecutor)(nil),          // 81: hadispatcher.fsm.v1.AgentExecutor
+	(*Executor)(nil),               // 82: hadispatcher.fsm.v1.Executor
+	(*File)(nil),                   // 83: hadispatcher.fsm.v1.File
+	(*AddFile)(nil),                // 84: hadispatcher.fsm.v1.AddFile
+	(*UpdateFiles)(nil),            // 85: hadispatcher.fsm.v1.UpdateFiles
+	(*Claim)(nil),                  // 86: hadispatcher.fsm.v1.Claim
+	(*Room)(nil),                   // 87: hadispatcher.fsm.v1.Room
+	(*EnforceGuarantees)(nil),      // 88: hadispatcher.fsm.v1.EnforceGuarantees
+	(*Preemption)(nil),             // 89: hadispatcher.fsm.v1.Preemption
+	(*ExecutorRef)(nil),            // 90: hadispatcher.fsm.v1.ExecutorRef
 }
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	3,  // 0: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
@@ -9136,70 +9213,70 @@ var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []
 	18, // 10: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
 	20, // 11: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
 	22, // 12: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
-	26, // 13: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
-	28, // 14: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
-	27, // 15: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
-	31, // 16: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
-	38, // 17: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	27, // 13: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
+	29, // 14: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
+	28, // 15: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
+	32, // 16: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
+	39, // 17: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
 	2,  // 18: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	39, // 19: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
-	40, // 20: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
-	41, // 21: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
-	45, // 22: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	47, // 23: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
-	49, // 24: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
-	48, // 25: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
+	40, // 19: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
+	41, // 20: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
+	42, // 21: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
+	46, // 22: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	48, // 23: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
+	50, // 24: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
+	49, // 25: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
 	18, // 26: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
 	20, // 27: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
-	50, // 28: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
-	52, // 29: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
+	51, // 28: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
+	53, // 29: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
 	3,  // 30: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
 	21, // 31: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
-	54, // 32: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
-	82, // 33: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
-	85, // 34: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
+	55, // 32: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
+	83, // 33: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
+	86, // 34: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
 	10, // 35: hadispatcher.fsm.v1.Header.imports:type_name -> hadispatcher.fsm.v1.ImportEntry
-	51, // 36: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
-	56, // 37: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
-	26, // 38: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
-	31, // 39: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
-	45, // 40: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	38, // 41: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	52, // 36: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
+	57, // 37: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
+	27, // 38: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
+	32, // 39: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
+	46, // 40: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	39, // 41: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
 	7,  // 42: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
-	51, // 43: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
-	78, // 44: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
-	81, // 45: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
-	55, // 46: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
-	58, // 47: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	59, // 48: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
+	52, // 43: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
+	79, // 44: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
+	82, // 45: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
+	56, // 46: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
+	59, // 47: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	60, // 48: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
 	23, // 49: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
-	58, // 50: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	62, // 51: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
-	64, // 52: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	64, // 53: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	80, // 54: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	59, // 50: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	63, // 51: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
+	65, // 52: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	65, // 53: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	81, // 54: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
 	18, // 55: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	71, // 56: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
-	57, // 57: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
-	54, // 58: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
-	58, // 59: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	76, // 60: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
-	80, // 61: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	77, // 62: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
-	52, // 63: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
-	79, // 64: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
+	72, // 56: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
+	58, // 57: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
+	55, // 58: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
+	59, // 59: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	77, // 60: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
+	81, // 61: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	78, // 62: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
+	53, // 63: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
+	80, // 64: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
 	18, // 65: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
-	82, // 66: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
-	82, // 67: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
-	82, // 68: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
-	82, // 69: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
-	82, // 70: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
-	86, // 71: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
-	86, // 72: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
-	85, // 73: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
-	88, // 74: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
-	89, // 75: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
-	89, // 76: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	83, // 66: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
+	83, // 67: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
+	83, // 68: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
+	83, // 69: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
+	83, // 70: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
+	87, // 71: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
+	87, // 72: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
+	86, // 73: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
+	89, // 74: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
+	90, // 75: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	90, // 76: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
 	77, // [77:77] is the sub-list for method output_type
 	77, // [77:77] is the sub-list for method input_type
 	77, // [77:77] is the sub-list for extension type_name
@@ -9212,7 +9289,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 	if File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto != nil {
 		return
 	}
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55].OneofWrappers = []any{
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -9230,7 +9307,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

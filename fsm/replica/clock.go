@@ -27,3 +27,18 @@ func (c *Clock) observe(s *fsm.State) {
 		c.log.Observe(time.UnixMilli(ms))
 	}
 }
+
+// reset sets the clock to the latest timestamp of a state that was just restored.
+func (c *Clock) reset(s *fsm.State) {
+	if ms := s.ClockMs(); c != nil && ms != 0 {
+		c.log.Reset(time.UnixMilli(ms))
+	}
+}
+
+// wall returns the time on the node's own clock.
+func (c *Clock) wall() time.Time {
+	if c == nil || c.log.Clock == nil {
+		return time.Now()
+	}
+	return c.log.Clock()
+}

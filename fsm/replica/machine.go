@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,6 +26,7 @@ var (
 	_ raftstore.CommandChecker  = Machine{}
 	_ raftstore.Deterministic   = Machine{}
 	_ raftstore.RestorePreparer = Machine{}
+	_ raftstore.Recoverer       = Machine{}
 	_ raftstore.Stamper         = Machine{}
 	_ raftstore.Versioner       = Machine{}
 )
@@ -62,16 +64,28 @@ func (m Machine) DeterministicSnapshot() (raftstore.Snapshot, error) { return m.
 
 // Restore replaces the state.
 func (m Machine) Restore(r io.Reader) error {
-	err := m.State.Restore(r)
-	m.Clock.observe(m.State)
-	return err
+	if err := m.State.Restore(r); err != nil {
+		return err
+	}
+	m.Clock.reset(m.State)
+	return nil
+}
+
+// Recover treats the state of a node that has survived a quorum loss like that of an archive.
+func (m Machine) Recover(now time.Time) error {
+	m.State.Recover(now)
+	return nil
 }
 
 // PrepareRestore accepts archives of this cluster. A cluster that has had no
 // drivers or applications yet accepts any archive.
 func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state io.Reader) (raftstore.Snapshot, error) {
 	now := m.State.View()
-	restored, err := fsm.PrepareRestore(state)
+	present := fsm.Present{State: now, Time: m.Clock.wall()}
+	if m.Clock != nil && a.Cluster == cluster && m.State.ClockMs() != 0 {
+		present.ClockMs = m.Clock.Now().UnixMilli()
+	}
+	restored, err := fsm.PrepareRestoreAt(state, present)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/durable"
 )
 
 const timeLayout = "20060102T150405Z"
@@ -58,7 +60,7 @@ type listing struct {
 }
 
 func (s series) list(dir string) (l listing, _ error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return l, err
 	}
 	files, err := os.ReadDir(dir)

@@ -40,6 +40,17 @@ type Options struct {
 	Interval  time.Duration // at least a second
 	Keep      int           // at least 1
 	WithFiles bool
+	// URL is what the operator gave as the directory, if that looks like a URL. Dir is a local directory all the same.
+	URL string
+}
+
+// CheckLocal returns an error if the operator seems to expect the backups on other storage than they go to.
+func (o Options) CheckLocal() error {
+	if o.URL == "" {
+		return nil
+	}
+	return fmt.Errorf("--backup-dir %s is a URL, but backups only go to a directory, in this case %s; mount the storage, and give its path",
+		o.URL, o.Dir)
 }
 
 // Config configures a Saver.
@@ -93,6 +104,9 @@ func (s *Saver) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := s.status
+	if err := s.cfg.CheckLocal(); err != nil {
+		status.Problem = cmp.Or(status.Problem, err.Error())
+	}
 	if limit := min(max(s.cfg.Interval, minStuck), maxStuck); !s.busySince.IsZero() && time.Since(s.busySince) > limit {
 		status.Problem = fmt.Sprintf("its backup has taken more than %s; check that %s responds", limit, s.cfg.Dir)
 	}

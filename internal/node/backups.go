@@ -42,8 +42,10 @@ func (s backupSource) Cluster() string { return s.n.store.Status().Cluster }
 func (s backupSource) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backupLeaderWait)
 	defer cancel()
-	if _, err := s.n.store.Linearize(ctx); err != nil {
-		return fmt.Errorf("catch up with the leader: %w", err)
+	if !sidecar.Of(s.n.store).CannotWrite() { // or it cannot catch up, and saves the leader's state
+		if _, err := s.n.store.Linearize(ctx); err != nil {
+			return fmt.Errorf("catch up with the leader: %w", err)
+		}
 	}
 	members := s.n.store.Status().Members
 	if slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == s.n.cfg.ID && m.Differs }) {
@@ -99,6 +101,9 @@ func (n *Node) storageOf(id string) *fsmpb.NodeStorage {
 		return announced.GetStorage()
 	}
 	status := n.backups.Status()
+	if status.Problem == "" && n.cfg.Backup.Dir != "" && sidecar.Of(n.store).SnapshotFailure() != nil {
+		status.Problem = "it saves backups, but cannot write a snapshot to its data directory; check the free space there"
+	}
 	return &fsmpb.NodeStorage{
 		Encrypted: n.encrypts, BackupIntervalMs: n.cfg.Backup.Interval.Milliseconds(), BackupMs: max(0, status.Latest.UnixMilli()),
 		BackupFile: strings.ToValidUTF8(status.File, "?"), BackupProblem: strings.ToValidUTF8(status.Problem, "?"),

@@ -165,7 +165,7 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.ExpiringTokens = s.node.expiringTokens()
 	c.Deadlocks = s.deadlocks.all()
-	s.node.warnAboutUploads(c.Nodes)
+	s.node.reportUploads(ctx, c.Nodes)
 	s.node.reportStorage(&c)
 	c.ConfiguredMaster = s.node.cfg.printableMaster()
 	if s.AwaitsImport() != nil {

@@ -244,7 +244,7 @@ func (n *Node) run() {
 		return nil
 	})
 	n.workers.Go(func() error {
-		if err := n.store.RunWhileLeader(ctx, n.enforcer.lead); ctx.Err() == nil {
+		if err := n.store.RunWhileLeader(ctx, framework.UnlessRetired(n.state, n.enforcer.lead)); ctx.Err() == nil {
 			n.cfg.Logger.Error("this node can no longer enforce guarantees", "error", err)
 		}
 		return nil

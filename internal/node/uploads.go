@@ -43,10 +43,14 @@ func (n *Node) WriteBackup(ctx context.Context, w io.Writer, withFiles bool) err
 	return restDispatcher{n.reporting(), n.store, n}.SaveSnapshot(ctx, w)
 }
 
-// warnAboutUploads adds to each member's warning what is wrong with its copies.
-func (n *Node) warnAboutUploads(members []api.ClusterNode) {
+// reportUploads adds to each member what is wrong with its copies.
+func (n *Node) reportUploads(ctx context.Context, members []api.ClusterNode) {
+	lacking := n.uploads.Lacking(ctx)
 	for i := range members {
 		m := &members[i]
+		if m.LacksFiles = lacking[m.ID]; m.LacksFiles > 0 {
+			m.Problem = strings.TrimPrefix(m.Problem+"; it lacks uploaded files, so don't replace another disk or remove another node yet", "; ")
+		}
 		all := slices.Insert(n.uploads.Warnings(m.ID), 0, m.Warning)
 		m.Warning = strings.TrimPrefix(strings.Join(all, "; "), "; ")
 	}

@@ -66,6 +66,10 @@ func (n *Node) checkState(ctx context.Context) Check {
 func (n *Node) checkMesos() Check {
 	fw := n.state.Framework()
 	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
+	if fw.Retired {
+		c.Message = fsm.RetiredReason
+		return c
+	}
 	switch fw.State {
 	case fsm.FrameworkSubscribed:
 		c.Message = fmt.Sprintf("framework %s subscribed at %s", fw.ID, fw.Master)

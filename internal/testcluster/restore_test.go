@@ -2,6 +2,9 @@ package testcluster_test
 
 import (
 	"bytes"
+	"context"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -90,4 +93,35 @@ func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
 	}
 	c.Runs("launched", 1)
 	c.Consistent()
+}
+
+func TestARetiredClusterStaysAwayFromMesosThroughRestarts(t *testing.T) {
+	c := testcluster.New(t, testcluster.Options{Backends: true})
+	cl := clientOf(t, c)
+	leader := c.Ready()
+	if _, err := cl.Retire(c.Ctx(), false); err == nil {
+		t.Fatal("a connected cluster was retired without force")
+	}
+	_, err := cl.Retire(c.Ctx(), true)
+	c.Do(err)
+	leader.Crash()
+	for _, n := range c.Others(leader) {
+		n.Crash()
+	}
+	for _, n := range c.Nodes() {
+		n.Start()
+	}
+	c.Try("a submission to be refused", func(ctx context.Context) error {
+		a := c.Leader().Submit(ctx, testcluster.Submission{Key: "late", Command: "true"})
+		if a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "retired") {
+			return fmt.Errorf("got %+v", a)
+		}
+		return nil
+	})
+	if ready, checks := c.Leader().Inside().Ready(c.Ctx()); ready || c.Leader().Inside().LeaderStatus().Subscribed {
+		t.Errorf("it is ready or subscribed: %+v", checks)
+	}
+	_, err = clientOf(t, c).Reinstate(c.Ctx())
+	c.Do(err)
+	c.Ready()
 }

@@ -59,6 +59,9 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 	if err != nil || len(out.Uncertain) != 3 || len(out.Unknown) != 1 {
 		t.Fatalf("Backfill = %+v, %v; want it to name 3 uncertain times and an unknown one", out, err)
 	}
+	if len(out.BeforeRestore) != 1 || !out.BeforeRestore[0].Equal(year(2021)) {
+		t.Errorf("it warns about %v, want the failure from before the restore", out.BeforeRestore)
+	}
 	c.Snap(trap)
 	await("unknown uncertain succeeded uncertain uncertain")
 	years, err := os.ReadFile(filepath.Join(dir, "years"))
@@ -101,5 +104,25 @@ func TestTimesCanBeFoundAndRepeatedAfterTheExpressionAndZoneChange(t *testing.T)
 	run("2020-01-01")
 	if _, err := cl.Backfill(c.Ctx(), "s", api.ScheduleBackfill{From: at, To: at.AddDate(0, 0, 8), Missing: true}); err != nil {
 		t.Errorf("got %v, want a search of more times than fit on a page", err)
+	}
+}
+
+func TestAnExtraRunIsNeverMissing(t *testing.T) {
+	c := testcluster.New(t, testcluster.Options{})
+	c.Ready()
+	cl, failing := clientOf(t, c), scheduled("0 0 29 2 *")
+	failing.Submission.SparkProperties["spark.mesos.dispatcher.command"] = "false"
+	_, err := cl.SetSchedule(c.Ctx(), "leap", failing, "")
+	c.Do(err)
+	run, err := cl.RunSchedule(c.Ctx(), "leap")
+	c.Do(err)
+	at := time.UnixMilli(c.In(run.DriverID, fsm.DriverFailed).Run.TimeMs)
+	from, to := at.Add(-time.Second), at.Add(time.Second)
+	listed, err := cl.ScheduleOutcomes(c.Ctx(), "leap", from, to, 0)
+	if err != nil || len(listed.Times) != 1 || !listed.Times[0].Extra {
+		t.Errorf("the outcomes are %+v, %v; want an extra run", listed, err)
+	}
+	if out, err := cl.Backfill(c.Ctx(), "leap", api.ScheduleBackfill{From: from, To: to, Missing: true}); err != nil || len(out.Times) > 0 {
+		t.Errorf("Backfill = %+v, %v; want it to select nothing", out, err)
 	}
 }

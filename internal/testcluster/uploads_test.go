@@ -149,8 +149,33 @@ func TestUploadNeedsAMajorityAndHealthNamesTheNodeWithoutACopy(t *testing.T) {
 		return cluster.Nodes[2].Warning
 	}
 	c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
+	cluster, err := cl.Cluster(c.Ctx())
+	c.Do(err)
+	if _, _, canLose := query.Voters(cluster.Nodes); canLose != 0 || cluster.Nodes[2].LacksFiles != 1 || cluster.Nodes[2].Problem == "" {
+		t.Errorf("it can lose %d nodes, with %+v", canLose, cluster.Nodes[2])
+	}
 	c.Do(os.Remove(dir(2)))
 	c.Until("no warning", func() bool { return warning() == "" })
+}
+
+func TestTheOnlyHolderOfAFileIsRemovedOnlyByForce(t *testing.T) {
+	c := testcluster.New(t, testcluster.Options{})
+	cl := leaderClient(t, c)
+	jobFile.upload(c)
+	holder := c.Others(c.Ready())[0]
+	for _, n := range c.Others(holder) {
+		dir := filepath.Dir(jobFile.path(n))
+		c.Try("a lost disk", func(context.Context) error { return errors.Join(os.RemoveAll(dir), os.Symlink("unmounted", dir)) })
+	}
+	if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "has the only copy") {
+		t.Fatalf("the removal returned %v, want a refusal", err)
+	}
+	holder.Crash()
+	if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "may have the only copy") {
+		t.Fatalf("while it is down, the removal returned %v, want a refusal", err)
+	}
+	_, err := cl.ForceRemove(c.Ctx(), holder.ID)
+	c.Do(err)
 }
 
 func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {

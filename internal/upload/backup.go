@@ -22,14 +22,21 @@ const (
 
 // Saving wraps the writer for SaveSnapshot, so that the backup includes all files that are not lost.
 func (s *Store) Saving(ctx context.Context, w io.Writer) io.Writer {
-	return sidecar.ArchiveWriter{Writer: w, Trailer: func(w io.Writer) error {
+	return sidecar.ArchiveWriter{Writer: w, Trailer: func(w io.Writer, fetched []byte) error {
+		state := s.cfg.State
+		if fetched != nil {
+			state = fsm.New()
+			if err := state.Restore(bytes.NewReader(fetched)); err != nil {
+				return err
+			}
+		}
 		if _, err := io.WriteString(w, trailerMagic); err != nil {
 			return err
 		}
 		out := tar.NewWriter(w)
 		// This view is later than the backup's state, but a file outlives its last reference by an hour, unless it is pruned.
-		for _, f := range contents(s.cfg.State.View()) {
-			if err := s.save(ctx, out, f); err != nil {
+		for _, f := range contents(state.View()) {
+			if err := s.save(ctx, out, state, f); err != nil {
 				return fmt.Errorf("back up the uploaded file %s: %w", f.SHA256, err)
 			}
 		}
@@ -37,10 +44,10 @@ func (s *Store) Saving(ctx context.Context, w io.Writer) io.Writer {
 	}}
 }
 
-func (s *Store) save(ctx context.Context, out *tar.Writer, f fsm.File) error {
+func (s *Store) save(ctx context.Context, out *tar.Writer, state *fsm.State, f fsm.File) error {
 	r, err := s.open(ctx, f)
 	if err != nil {
-		if _, found := s.cfg.State.View().AnyFile(f.SHA256); !found { // it has expired meanwhile
+		if _, found := state.View().AnyFile(f.SHA256); !found { // it has expired meanwhile
 			return nil
 		}
 		return err

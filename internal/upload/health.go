@@ -59,11 +59,13 @@ type health struct {
 	files, scarce, lost int // scarce ones are on fewer than a majority
 	bytes               int64
 	warnings            map[string][]string // by node
+	lacking             map[string]int      // how many files each node lacks that another has
+	basis               string              // see Store.basis
 }
 
 func assess(files []fsm.File, nodes inventories) *health {
-	h := &health{warnings: map[string][]string{}}
-	sizes, used, lacking := map[string]int64{}, map[string]bool{}, map[string]int{}
+	h := &health{warnings: map[string][]string{}, lacking: map[string]int{}}
+	sizes, used := map[string]int64{}, map[string]bool{}
 	for _, f := range files {
 		sizes[f.SHA256], used[f.SHA256] = f.Size, used[f.SHA256] || f.References > 0
 	}
@@ -79,14 +81,17 @@ func assess(files []fsm.File, nodes inventories) *health {
 			h.scarce++
 		}
 		for _, n := range nodes {
-			if n.responded && !n.has(hash) {
-				lacking[n.ID]++
+			if (n.responded || n.Healthy) && !n.has(hash) { // a copy that cannot be listed cannot be fetched
+				h.lacking[n.ID]++
 			}
 		}
 	}
 	for _, n := range nodes {
-		if lacking[n.ID] > 0 {
-			h.warnings[n.ID] = []string{"too few copies: it has yet to fetch " + count(lacking[n.ID])}
+		if n.Healthy && !n.responded && len(sizes) > 0 { // it may hide that the others lack files
+			h.lacking[n.ID] = max(h.lacking[n.ID], 1)
+		}
+		if n.responded && h.lacking[n.ID] > 0 {
+			h.warnings[n.ID] = []string{"too few copies: it has yet to fetch " + count(h.lacking[n.ID])}
 		}
 		if n.Warning != "" {
 			h.warnings[n.ID] = append(h.warnings[n.ID], n.Warning)

@@ -116,13 +116,9 @@ func (s *Store) sweep(ctx context.Context, replaced *<-chan struct{}) error {
 
 // audit counts the copies. On the leader, it also updates the records of files that are expired, missing or found.
 func (s *Store) audit(ctx context.Context) error {
-	files := slices.Collect(s.cfg.State.View().Files) // before the survey, which then includes their uploads
-	if len(files) == 0 {
-		s.health.Store(new(health))
-		return nil
-	}
-	nodes := s.survey(ctx)
-	s.health.Store(assess(files, nodes))
+	var files []fsm.File
+	var nodes inventories
+	s.inTurn(ctx, func() { files, nodes = s.count(ctx) })
 	if !s.cfg.Log.IsLeader() {
 		return nil
 	}

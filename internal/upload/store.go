@@ -49,18 +49,19 @@ type Config struct {
 // Store is one node's access to the cluster's files. It is safe for concurrent use. Its callers decide who may
 // read a file.
 type Store struct {
-	cfg     Config
-	host    sidecar.Host
-	disk    *disk
-	pending pending
-	health  atomic.Pointer[health]
+	cfg      Config
+	host     sidecar.Host
+	disk     *disk
+	pending  pending
+	health   atomic.Pointer[health]
+	counting chan struct{} // holds a value while the copies are being counted
 	// repairErr is why the latest repair left something undone.
 	repairErr atomic.Pointer[error]
 }
 
 // New opens the directory, and begins to serve the other members. Call Run next.
 func New(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, host: sidecar.Of(cfg.Log)}
+	s := &Store{cfg: cfg, host: sidecar.Of(cfg.Log), counting: make(chan struct{}, 1)}
 	var err error
 	if s.disk, err = openDisk(cfg, s.host); err != nil {
 		return nil, fmt.Errorf("uploaded files: %w", err)

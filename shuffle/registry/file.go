@@ -131,7 +131,7 @@ func (f *file) run(writable bool, do func(*bbolt.Tx) error) error {
 }
 
 func (f *file) open() (err error) {
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
 		return fmt.Errorf("data directory: %w", creationError(err))
 	}
 	if f.handle, err = os.OpenFile(f.path, os.O_RDWR|os.O_CREATE, 0o600); err != nil {

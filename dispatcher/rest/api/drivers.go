@@ -269,11 +269,13 @@ type Framework struct {
 	ID     string `json:"id,omitempty"`
 	State  string `json:"state"` // NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN, REMOVED
 	Master string `json:"master,omitempty"`
-	// RefusesDrivers means that no driver can be submitted: Mesos has never answered, or has removed
-	// the framework.
+	// RefusesDrivers means that no driver can be submitted: Mesos has never answered or has removed
+	// the framework, or the cluster is retired.
 	RefusesDrivers bool `json:"refusesDrivers,omitempty"`
 	// Problem says why the leader is not subscribed, if the leader responds.
 	Problem string `json:"problem,omitempty"`
+	// Retired means that the cluster has handed its framework back to another dispatcher.
+	Retired bool `json:"retired,omitempty"`
 }
 
 // ClusterNode is a member of the cluster.
@@ -291,6 +293,8 @@ type ClusterNode struct {
 	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
 	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
 	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
+	// LacksFiles is how many uploaded files it lacks that another node has.
+	LacksFiles int `json:"lacksFiles,omitempty"`
 }
 
 // Backup describes a node's latest automatic backup. Failures are reported in ClusterNode.Warning.
@@ -320,4 +324,6 @@ type ClusterChange struct {
 	Raft     string `json:"raft,omitempty"`     // join: the node's host:port for the other nodes
 	NonVoter bool   `json:"nonVoter,omitempty"` // join: the node gets the log but no vote
 	To       string `json:"to,omitempty"`       // transfer; empty: the most up-to-date node
+	// Force removes a node although it has the only copy of a file, or retires a cluster although it is connected to Mesos.
+	Force bool `json:"force,omitempty"`
 }

@@ -24,6 +24,8 @@ type TimeOutcome struct {
 	DriverID string `json:"driverId,omitempty"`
 	// ScheduledDate is the date that its runs get, if that is not the date of Time because the schedule's zone has changed.
 	ScheduledDate string `json:"scheduledDate,omitempty"`
+	// Extra means that somebody has started its run by hand, for no scheduled time. It never counts as missing.
+	Extra bool `json:"extra,omitempty"`
 }
 
 // ScheduleOutcomes is the response to GET /v1/schedules/{id}/outcomes.

@@ -139,6 +139,9 @@ type ScheduledRuns struct {
 	// Uncertain and Unknown are the times that ScheduleBackfill.Missing has left out, because they may have run.
 	Uncertain []time.Time `json:"uncertain,omitempty"`
 	Unknown   []time.Time `json:"unknown,omitempty"`
+	// BeforeRestore has those of the Times that Failed or Missing has selected by an outcome from before a restore or a
+	// recovery. They may have been made up since the backup.
+	BeforeRestore []time.Time `json:"beforeRestore,omitempty"`
 }
 
 // DeletedSchedule is the response to the deletion of a schedule.

@@ -144,13 +144,14 @@
       return { from: times[0], to: new Date(Date.parse(times[0]) + 1).toISOString() };
     }
 
-    function offer({ times = [], uncertain = [], unknown = [], alreadyRequested = 0, olderFailures }) {
+    function offer({ times = [], uncertain = [], unknown = [], beforeRestore = [], alreadyRequested = 0, olderFailures }) {
       const runs = times.length - alreadyRequested, leftOut = uncertain.length + unknown.length;
       status.textContent = [
         runs ? `This starts ${counted(runs, "run")} with the schedule's current settings.` : "There is nothing new to run.",
         alreadyRequested && `The backfill is already working on ${alreadyRequested} of these times.`,
         !failed && !missing.checked && "Times that have succeeded run again.",
         Date.parse(times.at(-1)) > Date.now() && "Times in the future run now, and again when they come.",
+        beforeRestore.length && `The state was restored, so ${beforeRestore.length} of these times may have been made up already.`,
         leftOut && `This leaves out ${counted(leftOut, "time")} that may have run already.`,
         olderFailures && `This leaves out ${counted(olderFailures, "older failure")}, which a backfill of the period would repeat.`,
       ].filter(Boolean).join(" ");

@@ -94,4 +94,8 @@ const (
 	PeriodBackfillSince = 9
 	// DirectoryFormatSince: a dispatcher's data directory has a format that earlier releases refuse.
 	DirectoryFormatSince = 9
+	// SkippedNumbersSince: an application can become fine-grained although a restore has skipped some of its numbers.
+	SkippedNumbersSince = 9
+	// RestoredFromSince: a schedule remembers the age of the state that it was restored from.
+	RestoredFromSince = 9
 )

@@ -2,6 +2,8 @@
 // Package backend implements it, and raftstore runs it.
 package embedded
 
+import "time"
+
 // Machine is embedded in a program. Version, PrepareRestore and Empty may be called during Apply and Restore.
 type Machine interface {
 	// Version is the newest command set that the machine knows. It is independent of the program's version.
@@ -16,7 +18,9 @@ type Machine interface {
 	// Restore replaces the state, or leaves it intact if it fails. A nil snapshot is the empty state.
 	Restore(snapshot []byte) error
 	// PrepareRestore turns the snapshot in an archive into the one to restore, or refuses it.
-	PrepareRestore(snapshot []byte) ([]byte, error)
+	PrepareRestore(snapshot []byte, now time.Time) ([]byte, error)
+	// Recover is as in raftstore.Recoverer.
+	Recover(now time.Time)
 	// Empty returns another machine of the same kind.
 	Empty() Machine
 }

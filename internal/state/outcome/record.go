@@ -32,6 +32,9 @@ func (o Outcome) String() string {
 // Missing reports whether the work of a time is known not to be done.
 func (o Outcome) Missing() bool { return o >= Failed && o <= Paused }
 
+// Extra reports whether a time is that of an extra run, which somebody has started by hand. Scheduled times are whole seconds.
+func Extra(ms int64) bool { return ms%1000 != 0 }
+
 // Flags say why a time needs attention. Dismissing them leaves its outcome as it is. The values are stored.
 type Flags uint8
 
@@ -240,7 +243,7 @@ func (r *Record) Fit(pending []int64) []byte {
 
 func (r *Record) forget(s Span) {
 	if f := &r.Forgotten; s.ToMs > f.ToMs {
-		if f.ToMs = s.ToMs; s.PhaseMs%1000 == 0 { // an extra run says nothing about the phase
+		if f.ToMs = s.ToMs; !Extra(s.PhaseMs) { // an extra run says nothing about the phase
 			f.Rule, f.PhaseMs = s.Rule, s.PhaseMs
 		}
 	}

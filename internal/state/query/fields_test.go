@@ -28,7 +28,7 @@ func TestEveryFieldOfADriverIsShown(t *testing.T) {
 func TestEveryFieldOfAScheduleIsShown(t *testing.T) {
 	show := func(s *fsm.Schedule) api.Schedule { return Schedule(fsm.New().View(), s, nil) }
 	// Runs are shown only if the drivers exist.
-	fill.Reads(t, fill.New[fsm.Schedule], show, "Driver Runs Restored HandledMs SinceMs PhaseMs Former Outcomes Backfill.Rules")
+	fill.Reads(t, fill.New[fsm.Schedule], show, "Driver Runs Restored HandledMs SinceMs PhaseMs Former Outcomes RestoredFromMs Backfill.Rules")
 	fill.Written(t, new(show(fill.New[fsm.Schedule]())), "LatestRun AppResource MainClass AppArgs Properties "+
 		"Environment Queue Cores MemMiB Supervise MaxRetries MaxRunTimeMs MaxQueueTimeMs")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/period"
 )
 
 // MaxTimes is the most times that a page of outcomes lists.
@@ -50,7 +51,7 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 		toMs = p.To.UnixMilli()
 	}
 	maps.DeleteFunc(all, func(ms int64, _ api.TimeOutcome) bool { return ms < fromMs || ms > toMs })
-	left, superseded := limit+1, supersededTimes(s, r, zone)
+	left, superseded := limit+1, supersededDays(s, r, zone)
 	for _, span := range slices.Backward(spansOf(s, r)) {
 		firstMs, lastMs := max(span.FromMs, fromMs), min(span.ToMs, toMs, max(now.UnixMilli(), s.HandledMs))
 		if firstMs > lastMs || left == 0 {
@@ -60,11 +61,14 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 		if err != nil {
 			return out, fmt.Errorf("schedule %s: %w", s.Name, err)
 		}
-		for _, ms := range latestBetween(times.Through(time.UnixMilli(span.PhaseMs)), firstMs, lastMs, left, superseded) {
-			t := all[ms]
-			t.Outcome = cmp.Or(t.Outcome, span.name)
-			all[ms] = t
-			left--
+		times = times.Through(time.UnixMilli(span.PhaseMs))
+		for _, part := range (interval{firstMs, lastMs}).without(superseded) {
+			for _, ms := range latestBetween(times, part.firstMs, part.lastMs, left) {
+				t := all[ms]
+				t.Outcome = cmp.Or(t.Outcome, span.name)
+				all[ms] = t
+				left--
+			}
 		}
 	}
 	order := slices.Sorted(maps.Keys(all))
@@ -74,6 +78,7 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	for _, ms := range order {
 		t := all[ms]
 		t.Time, t.Outcome = time.UnixMilli(ms).In(zone), cmp.Or(t.Outcome, api.TimeUnknown)
+		t.Extra = outcome.Extra(ms)
 		out.Times = append(out.Times, t)
 	}
 	addScheduledDates(out.Times, r, s.Timezone)
@@ -141,16 +146,37 @@ func singleTimes(v *fsm.View, s *fsm.Schedule, r *outcome.Record) map[int64]api.
 	return all
 }
 
-// supersededTimes recognizes the unknown times of an earlier expression on days that were backfilled with the current one.
-func supersededTimes(s *fsm.Schedule, r *outcome.Record, zone *time.Location) func(int64) bool {
-	day := func(ms int64) string { return time.UnixMilli(ms).In(zone).Format(time.DateOnly) }
-	current, days := outcome.Rule{Cron: s.Cron, Timezone: s.Timezone}, map[string]bool{}
-	for _, t := range r.Times {
-		if t.Ms <= r.Forgotten.ToMs && t.Outcome != outcome.Unknown && r.Forgotten.Rule != current && r.Rule(t.Ms) == current {
-			days[day(t.Ms)] = true
-		}
+// interval is a range of Unix milliseconds, including both ends.
+type interval struct{ firstMs, lastMs int64 }
+
+// supersededDays returns, in order, the days on which the unknown times of an earlier expression are left out, because
+// they were backfilled with the current one.
+func supersededDays(s *fsm.Schedule, r *outcome.Record, zone *time.Location) (days []interval) {
+	current := outcome.Rule{Cron: s.Cron, Timezone: s.Timezone}
+	if r.Forgotten.Rule == current {
+		return nil
 	}
-	return func(ms int64) bool { return ms <= r.Forgotten.ToMs && days[day(ms)] }
+	for _, t := range r.Times {
+		listed := len(days) > 0 && t.Ms <= days[len(days)-1].lastMs
+		if listed || t.Ms > r.Forgotten.ToMs || t.Outcome == outcome.Unknown || r.Rule(t.Ms) != current || outcome.Extra(t.Ms) {
+			continue
+		}
+		first, last := period.Day(time.UnixMilli(t.Ms).In(zone))
+		days = append(days, interval{first.UnixMilli(), min(last.UnixMilli(), r.Forgotten.ToMs)})
+	}
+	return days
+}
+
+// without returns the parts of i that lie outside the sorted holes, latest first.
+func (i interval) without(holes []interval) (parts []interval) {
+	for _, hole := range slices.Backward(holes) {
+		if hole.firstMs > i.lastMs || hole.lastMs < i.firstMs {
+			continue
+		}
+		parts = append(parts, interval{hole.lastMs + 1, i.lastMs})
+		i.lastMs = hole.firstMs - 1
+	}
+	return append(parts, i)
 }
 
 type namedSpan struct {
@@ -181,8 +207,14 @@ func spansOf(s *fsm.Schedule, r *outcome.Record) []namedSpan {
 
 // latestBetween returns the latest n times from firstMs to lastMs. It searches forward in growing windows, because
 // a step backward costs many steps forward.
-func latestBetween(times *schedule.Times, firstMs, lastMs int64, n int, omit func(int64) bool) (all []int64) {
+func latestBetween(times *schedule.Times, firstMs, lastMs int64, n int) (all []int64) {
 	const longest = 32 * 24 * 3_600_000
+	if n == 0 {
+		return nil
+	}
+	if first := times.After(time.UnixMilli(firstMs - 1)); !first.IsZero() {
+		firstMs = first.UnixMilli()
+	}
 	for window := int64(60_000); lastMs >= firstMs && len(all) < n; window = min(2*window, longest) {
 		startMs := max(lastMs-window, firstMs-1)
 		var found []int64
@@ -190,7 +222,7 @@ func latestBetween(times *schedule.Times, firstMs, lastMs int64, n int, omit fun
 			found = append(found, at.UnixMilli())
 		}
 		slices.Reverse(found)
-		all, lastMs = append(all, slices.DeleteFunc(found, omit)...), startMs
+		all, lastMs = append(all, found...), startMs
 	}
 	return all[:min(len(all), n)]
 }
@@ -209,7 +241,8 @@ func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected [
 		return ms < fromMs || ms > toMs || o == api.TimeUncertain || o == api.TimeSucceeded && r.Get(ms).Flags == 0
 	})
 	for ms, t := range all {
-		if _, found := slices.BinarySearch(selected, ms); !found && t.Outcome == api.TimeFailed && fromMs <= ms && ms <= toMs {
+		_, found := slices.BinarySearch(selected, ms)
+		if !found && t.Outcome == api.TimeFailed && fromMs <= ms && ms <= toMs && !outcome.Extra(ms) {
 			older++
 		}
 	}
@@ -241,4 +274,27 @@ func recentFailures(s *fsm.Schedule, runs []*fsm.Driver) []int64 {
 	slices.Sort(times)
 	times = slices.Compact(times)
 	return times[max(len(times)-fsm.MaxRuns, 0):]
+}
+
+// BeforeRestore returns those of the missing times whose outcome is from before a restore or a recovery. They may have
+// been made up in the meantime.
+func BeforeRestore(v *fsm.View, s *fsm.Schedule, missing []time.Time) []time.Time {
+	restoredMs := s.RestoredFromMs
+	if restoredMs == 0 { // before command set 9, only the journal tells
+		v.Journal(func(e *fsm.ClusterEvent) bool {
+			if e.What == fsm.JournalSnapshotRestored {
+				restoredMs = e.LastMs
+			}
+			return restoredMs == 0
+		})
+	}
+	ranSince := map[int64]bool{}
+	for _, d := range Runs(v, s) {
+		if d.SubmittedMs > restoredMs {
+			ranSince[d.Run.TimeMs] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(missing), func(t time.Time) bool {
+		return t.UnixMilli() > restoredMs || ranSince[t.UnixMilli()]
+	})
 }

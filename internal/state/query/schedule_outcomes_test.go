@@ -33,3 +33,11 @@ func TestFailedTimesIncludeRegularRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestSupersededDaysAreSkippedWhole(t *testing.T) {
+	parts := interval{10, 100}.without([]interval{{0, 5}, {8, 19}, {40, 49}, {50, 59}, {90, 120}})
+	parts = slices.DeleteFunc(parts, func(i interval) bool { return i.firstMs > i.lastMs })
+	if want := []interval{{60, 89}, {20, 39}}; !slices.Equal(parts, want) {
+		t.Errorf("got %v, want %v", parts, want)
+	}
+}

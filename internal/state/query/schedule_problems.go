@@ -85,6 +85,18 @@ func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
 		MissingFile(v, s.Driver.GetUser(), s.Driver.GetFiles()) != ""
 }
 
+// failedBeforeRestore reports whether a failure that is flagged dates from before a restore or a recovery.
+func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
+	if !v.Framework().Restored {
+		return false
+	}
+	var flagged []time.Time
+	for _, ms := range outcome.Decode(s.Outcomes).Flagged(outcome.Failing|outcome.BackfillFailed, fsm.MaxRuns) {
+		flagged = append(flagged, time.UnixMilli(ms))
+	}
+	return len(BeforeRestore(v, s, flagged)) > 0
+}
+
 // problems describes everything about a schedule that needs attention.
 func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
@@ -112,6 +124,9 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	}
 	if n := len(FailedInBackfill(s)); n > 0 {
 		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'", wording.Count(float64(n), "run"), s.Name)
+	}
+	if failedBeforeRestore(v, s) {
+		add("a failure from before the restore may have been made up since the backup; check its output before you repeat it")
 	}
 	switch uncertain := Uncertain(s); len(uncertain) {
 	case 0:

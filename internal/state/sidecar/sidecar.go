@@ -30,6 +30,12 @@ type Host interface {
 	Handle(serve func(net.Conn))
 	// Dial opens a separate connection to a member's Raft port, with the same authentication as the log's.
 	Dial(ctx context.Context, id, addr string) (net.Conn, error)
+	// Process identifies the process of a member, as far as this node knows. It changes with every start.
+	Process(id string) string
+	// CannotWrite reports whether this node's disk keeps it from following the log.
+	CannotWrite() bool
+	// SnapshotFailure returns why the latest archive could not be made from a snapshot in the data directory, or nil.
+	SnapshotFailure() error
 }
 
 // Keys encrypts files if the log is encrypted.
@@ -44,7 +50,8 @@ type Keys interface {
 // readers that don't expect it never look.
 type ArchiveWriter struct {
 	io.Writer
-	Trailer func(io.Writer) error
+	// Trailer gets the archive's state if that is another member's, because this node is behind. Otherwise, it gets nil.
+	Trailer func(w io.Writer, fetched []byte) error
 }
 
 // ArchiveReader makes ReadArchive and RestoreSnapshot pass on the trailer, which may be empty. If Trailer

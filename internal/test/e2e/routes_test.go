@@ -104,6 +104,8 @@ var exposures = map[string]exposure{
 	"rest POST /v1/cluster/remove":                        forOperate,
 	"rest POST /v1/cluster/verify":                        forOperate,
 	"rest POST /v1/cluster/transfer":                      forOperate,
+	"rest POST /v1/cluster/retire":                        forOperate,
+	"rest POST /v1/cluster/reinstate":                     forOperate,
 	"rest POST /v1/cluster/reset-framework":               forOperate,
 	"rest POST /v1/cluster/restore":                       forOperate,
 	"rest GET /v1/cluster/snapshot":                       wholeState,

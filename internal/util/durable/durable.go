@@ -23,7 +23,26 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	err = SyncDir(filepath.Dir(path))
+	return syncParent(path)
+}
+
+// MkdirAll creates a directory and its missing parents, and syncs each in its own parent.
+func MkdirAll(path string, mode os.FileMode) error {
+	path = filepath.Clean(path)
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || path == filepath.Dir(path) {
+		return os.MkdirAll(path, mode) // it fails if path is no directory
+	}
+	if err := MkdirAll(filepath.Dir(path), mode); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(path, mode); err != nil {
+		return err
+	}
+	return syncParent(path)
+}
+
+func syncParent(path string) error {
+	err := SyncDir(filepath.Dir(path))
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) {
 		return nil // not every directory can be opened or synced
 	}

@@ -28,3 +28,14 @@ func TestAFailedWriteLeavesOnlyTheOldFile(t *testing.T) {
 		t.Errorf("the directory has %v (%v), want only the file", left, err)
 	}
 }
+
+func TestMkdirAllCreatesParentsAndRefusesAFile(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "b")
+	file := filepath.Join(dir, "file")
+	if err := errors.Join(MkdirAll(dir, 0o700), MkdirAll(dir, 0o700), WriteFile(file, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if MkdirAll(file, 0o700) == nil || MkdirAll(filepath.Join(file, "below"), 0o700) == nil {
+		t.Error("a file was taken for a directory")
+	}
+}

@@ -53,3 +53,10 @@ func startOfDay(date time.Time, zone *time.Location) time.Time {
 		return i+offset >= day
 	}))
 }
+
+// Day returns the first and the last moment of the day of t, in its zone.
+func Day(t time.Time) (first, last time.Time) {
+	date := End{Time: time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC), Date: true}
+	first, last, _ = Resolve(date, date, t.Location(), time.Time{})
+	return first, last
+}

@@ -10,21 +10,25 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // ErrConnected means that a list of deletions could be outdated by the time that the nodes stop.
 var ErrConnected = errors.New("the cluster can still reach Mesos, so more drivers can start or end, and would then run twice. " +
-	"Restart all nodes with --master mesos://127.0.0.1:1 and try again; for a preview, add --dry-run")
+	"Add --retire, or restart all nodes with --master mesos://127.0.0.1:1 and try again; for a preview, add --dry-run")
 
 // RollbackTarget is the cluster that hands its drivers back; *client.Client implements it.
 type RollbackTarget interface {
 	Target
+	Get(ctx context.Context, id string) (*api.Driver, error)
 	Schedules(ctx context.Context) (*api.ScheduleList, error)
 	Apps(ctx context.Context) (*api.AppList, error)
+	Retire(ctx context.Context, force bool) (*api.Cluster, error)
 }
 
-// PlanRollback works out what to delete from ZooKeeper so that the old dispatcher runs nothing twice. It changes
-// nothing. With DryRun, ErrConnected is only a warning.
+// PlanRollback works out what to delete from ZooKeeper so that the old dispatcher runs nothing twice. It retires the
+// cluster if that is cut off from Mesos, or with Options.Retire. A dry run changes nothing, and ErrConnected is then only
+// a warning.
 func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollback, error) {
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
@@ -44,10 +48,33 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 	} else if err != nil {
 		return nil, err
 	}
+	if o.Retire && !o.DryRun && c.complete() {
+		if c, err = retireConnected(ctx, o, target, plan); err != nil {
+			return nil, err
+		}
+	}
+	r, err := c.checkedRollback(ctx, o, target)
+	if err == nil && !o.DryRun && !r.Retired && c.complete() {
+		r, err = c.retireIfCutOff(ctx, o, target)
+	}
+	if err != nil && c.framework.Retired {
+		return nil, fmt.Errorf("%w. The cluster is retired; repeat the command to get the plan", err)
+	} else if err != nil {
+		return nil, err
+	}
+	r.Warnings = append(r.Warnings, checks.Warnings...)
+	if o.Source.User != "" && len(r.Deletions) > 0 {
+		r.warn("give zkCli.sh the line 'addauth digest %s:PASSWORD' before the deletions", printable(o.Source.User))
+	}
+	return r, errors.Join(r.addOtherWork(ctx, target), r.saveSubmissions(ctx, o, target))
+}
+
+// checkedRollback returns the rollback, or an error if the cluster or the old dispatcher can still outdate it.
+func (c *comparison) checkedRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollback, error) {
 	r := c.rollback()
-	r.Preview = o.DryRun
+	r.Preview, r.Retired = o.DryRun, c.framework.Retired
 	reach := ErrConnected
-	if r.Final && c.complete() && o.MasterOf != nil {
+	if r.Final && !r.Retired && c.complete() && o.MasterOf != nil {
 		cluster, err := target.Cluster(ctx)
 		if err != nil {
 			return nil, err
@@ -62,15 +89,13 @@ func PlanRollback(ctx context.Context, o Options, target RollbackTarget) (*Rollb
 		r.warn("while the cluster can reach Mesos, more drivers can start or end")
 	}
 	if o.Mesos != nil && c.framework.State != string(fsm.FrameworkSubscribed) {
-		if err := checkDead(ctx, o, plan.FrameworkID, checks); err != nil {
+		checks := new(Report)
+		if err := checkDead(ctx, o, c.plan.FrameworkID, checks); err != nil {
 			return nil, err
 		}
+		r.Warnings = append(r.Warnings, checks.Warnings...)
 	}
-	r.Warnings = append(r.Warnings, checks.Warnings...)
-	if o.Source.User != "" && len(r.Deletions) > 0 {
-		r.warn("give zkCli.sh the line 'addauth digest %s:PASSWORD' before the deletions", printable(o.Source.User))
-	}
-	return r, r.addOtherWork(ctx, target)
+	return r, nil
 }
 
 // compareMasters returns ErrConnected if only some members were cut off from Mesos. Stopping the leader could then
@@ -96,12 +121,15 @@ func (r *Rollback) compareMasters(ctx context.Context, o Options, members []api.
 func (c *comparison) rollback() *Rollback {
 	r := &Rollback{
 		FrameworkID: c.plan.FrameworkID, Final: true, Warnings: c.unchecked(),
-		Deletions: []Deletion{}, Unknown: []Line{}, Schedules: []string{}, Applications: []string{},
+		Deletions: []Deletion{}, Unknown: []Line{}, Launches: []Line{}, Schedules: []string{}, Applications: []string{},
 	}
 	kept := make(map[string]bool)
 	for _, id := range slices.Sorted(maps.Keys(c.now)) {
 		paths, why := c.plan.paths[id], c.whyDelete(id)
 		if why == "" {
+			if line, launches := c.launchByOldDispatcher(id); launches {
+				r.Launches = append(r.Launches, line)
+			}
 			if c.now[id].origin != imported {
 				continue
 			}
@@ -126,6 +154,9 @@ func (c *comparison) rollback() *Rollback {
 		default:
 			// A driver that is listed for resubmission must not start here afterward.
 			r.Final = c.framework.State != string(fsm.FrameworkSubscribed)
+			if d.State == string(fsm.DriverLaunching) {
+				r.warn("the launch of %s may not have reached Mesos; submit it again unless Mesos has its task", printable(id))
+			}
 			r.Unknown = append(r.Unknown, Line{
 				ID: id, State: d.State, Name: d.Name, TaskID: d.TaskID, AgentID: d.AgentID, Submitted: instant(d.SubmittedAt.UnixMilli()),
 			})
@@ -145,6 +176,28 @@ func (c *comparison) rollback() *Rollback {
 		}
 	}
 	return r
+}
+
+// launchByOldDispatcher describes a driver whose entry stays in ZooKeeper, and reports whether the old dispatcher
+// will launch it.
+func (c *comparison) launchByOldDispatcher(id string) (line Line, launches bool) {
+	e := c.now[id]
+	line = Line{ID: id, State: "UNKNOWN"}
+	switch e.origin {
+	case leftOut:
+		line.Reason = "it was quarantined; if you have submitted it again since, delete " + printable(c.plan.paths[id][0])
+	case added, uncertain:
+		line.Reason = "the cluster has not imported it"
+	case imported:
+	}
+	if e.driver == nil { // the old dispatcher may be able to read it
+		return line, true
+	}
+	line.State, line.Submitted = e.driver.State, instant(e.driver.SubmittedMs)
+	line.Name = e.driver.Submission.SparkProperties[sparkconf.AppName.Name]
+	// The cluster has killed the tasks of the drivers that it doesn't know.
+	stillRuns := !c.complete() || fsm.DriverState(c.known[id].State).Active()
+	return line, e.driver.State != string(fsm.DriverRunning) || e.driver.Supervise && !stillRuns
 }
 
 // endedByOldDispatcher reports whether an imported driver has lost an entry that a rollback would not have deleted.

@@ -15,8 +15,14 @@ type Rollback struct {
 	// Preview marks a dry run, which prints no commands.
 	Preview bool `json:"preview,omitempty"`
 	// Final is false if the cluster can still launch a driver, or learn of its end.
-	Final     bool       `json:"final"`
+	Final bool `json:"final"`
+	// Retired means that the cluster stays away from Mesos, even if its nodes are started again.
+	Retired   bool       `json:"retired,omitempty"`
 	Deletions []Deletion `json:"deletions"`
+	// Launches are the drivers that the old dispatcher will launch.
+	Launches []Line `json:"launches"`
+	// Saved are the files with the submissions that must be repeated.
+	Saved []string `json:"saved,omitempty"`
 	// Unknown are the drivers that have not ended and that the old dispatcher won't know.
 	Unknown      []Line   `json:"unknown"`
 	Schedules    []string `json:"schedules"`
@@ -81,17 +87,17 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 		}
 		list("entries that would be deleted", entries)
 	}
-	var drivers []string
-	for _, d := range r.Unknown {
-		drivers = append(drivers, fmt.Sprintf("%-9s %s  %s", d.State, printable(d.ID), printable(d.Name)))
-	}
-	list("drivers that the old dispatcher won't know", drivers)
+	list("drivers that the old dispatcher will launch", linesOf(r.Launches))
+	list("drivers that the old dispatcher won't know", linesOf(r.Unknown))
+	list("submissions to repeat", r.Saved)
 	list("schedules that will no longer run", r.Schedules)
 	list("applications that depend on the nodes for executors", r.Applications)
 	for _, text := range r.Warnings {
 		fmt.Fprintf(&b, "\nwarning: %s\n", text)
 	}
-	if r.Final { // an outage of Mesos looks the same as nodes that were cut off on purpose
+	if r.Retired {
+		b.WriteString("\nThe cluster is retired, and stays away from Mesos. 'ha-dispatcher cluster reinstate' undoes that.\n")
+	} else if r.Final { // an outage of Mesos looks the same as nodes that were cut off on purpose
 		b.WriteString("\nThis holds only as long as neither clients nor Mesos reach the nodes.\n")
 	}
 	switch {
@@ -100,10 +106,22 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 	case len(r.Deletions) == 0:
 		b.WriteString("\nNothing to delete.\n")
 	default:
-		fmt.Fprintf(&b, "\nEntries to delete: %d. Pass the commands to 'zkCli.sh -server HOST:PORT', without a chroot. Nothing was changed.\n", len(r.Deletions))
+		fmt.Fprintf(&b, "\nEntries to delete: %d. Pass the commands to 'zkCli.sh -server HOST:PORT', without a chroot. "+
+			"ZooKeeper was not changed.\n", len(r.Deletions))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func linesOf(drivers []Line) (lines []string) {
+	for _, d := range drivers {
+		line := fmt.Sprintf("%-9s %s  %s", d.State, printable(d.ID), printable(d.Name))
+		if d.Reason != "" {
+			line += "  (" + d.Reason + ")"
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // printable keeps a user's text on one line.

@@ -3,10 +3,15 @@ package zkmigrate
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
 func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
@@ -109,4 +114,78 @@ func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 			t.Errorf("%s: got warnings about the tasks %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestARollbackNamesWhatTheOldDispatcherWillLaunch(t *testing.T) {
+	c := &comparison{
+		plan:      &Plan{paths: map[string][]string{}},
+		framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, record: &api.ImportRecord{},
+		now: map[string]*entry{
+			"finished":    {origin: imported, driver: &api.ImportDriver{State: "QUEUED"}},
+			"killed":      {origin: leftOut, driver: &api.ImportDriver{State: "RUNNING", Supervise: true}},
+			"quarantined": {origin: leftOut, driver: &api.ImportDriver{State: "QUEUED"}},
+			"queued":      {origin: imported, driver: &api.ImportDriver{State: "QUEUED"}},
+			"running":     {origin: imported, driver: &api.ImportDriver{State: "RUNNING", Supervise: true}},
+			"unreadable":  {origin: leftOut},
+		},
+		known: map[string]api.Summary{"finished": {State: "FINISHED"}, "queued": {State: "QUEUED"}, "running": {State: "RUNNING"}},
+	}
+	for id := range c.now {
+		c.plan.paths[id] = []string{"/" + id}
+	}
+	var got []string
+	for _, d := range c.rollback().Launches {
+		got = append(got, d.ID)
+	}
+	if want := "killed quarantined queued unreadable"; strings.Join(got, " ") != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
+	server := zkfixture.Require(t)
+	mesos := startMesos(t, localmesos.Options{Resources: "cpus:0.05;mem:64"}) // too small for any driver
+	store(t, server, DefaultDir, sample(t, "3.5.1"))
+	n, c := startNode(t, mesos.Addr(), nil)
+	ctx, o := t.Context(), options(server, DefaultDir)
+	_, err := Run(ctx, o, c)
+	must(t, err)
+	subscribed := func() bool { return n.LeaderStatus().Subscribed }
+	wait.Until(t, "the subscription", subscribed)
+	job := api.CreateRequest{
+		Action: "CreateSubmissionRequest", ClientSparkVersion: "3.5.1", AppResource: "app.jar", MainClass: "Main",
+		AppArgs: []string{"a b"}, EnvironmentVariables: map[string]string{},
+		SparkProperties: map[string]string{"spark.app.name": "late", "spark.db.password": "secret"},
+	}
+	waiting, err := c.Submit(ctx, job, "")
+	must(t, err)
+
+	o.Retire, o.DryRun = true, true
+	o.Submissions = filepath.Join(t.TempDir(), "submissions")
+	if r, err := PlanRollback(ctx, o, c); err != nil || r.Retired || n.State().Framework().Retired || len(r.Saved) > 0 {
+		t.Fatalf("the dry run returned %+v, %v; want no change", r, err)
+	}
+	o.DryRun = false
+	r, err := PlanRollback(ctx, o, c)
+	if err != nil || !r.Retired || len(r.Saved) != 1 || !strings.Contains(strings.Join(r.Warnings, ""), "lacks its secrets") {
+		t.Fatalf("the rollback returned %+v, %v; want it to retire the cluster and save %s", r, err, waiting.SubmissionID)
+	}
+	if saved, err := os.ReadFile(r.Saved[0]); err != nil || !strings.Contains(string(saved), `"a b"`) {
+		t.Errorf("it has saved %s, %v", saved, err)
+	}
+	finished := filepath.Join(o.Submissions, "finished.json")
+	must(t, errors.Join(os.WriteFile(r.Saved[0], []byte("edited"), 0o600), os.WriteFile(finished, []byte(createAction), 0o600)))
+	_, err = PlanRollback(ctx, o, c)
+	must(t, err)
+	left, _ := filepath.Glob(filepath.Join(o.Submissions, "*.json"))
+	if saved, _ := os.ReadFile(r.Saved[0]); len(left) != 1 || string(saved) != "edited" {
+		t.Errorf("a repetition has left %v, with %s; want only the edited file", left, saved)
+	}
+	wait.Until(t, "the end of the subscription", func() bool { return !subscribed() })
+	if _, err := Run(ctx, o, c); !errors.Is(err, ErrInUse) {
+		t.Errorf("another migration returned %v, want ErrInUse", err)
+	}
+	_, err = c.Reinstate(ctx)
+	must(t, err)
+	wait.Until(t, "a new subscription", subscribed)
 }

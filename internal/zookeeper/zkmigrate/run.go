@@ -38,8 +38,12 @@ type Options struct {
 	DryRun bool
 	// Quarantine is the file for the drivers that cannot be taken over. If it is set, Run continues without them.
 	Quarantine string
-	// Force continues even if the old dispatcher seems to be running.
+	// Force continues even if the old dispatcher seems to be running, as a dry run always does.
 	Force bool
+	// Retire makes PlanRollback retire the cluster even if it is connected to Mesos.
+	Retire bool
+	// Submissions is the directory in which PlanRollback saves the submissions that must be repeated. Optional.
+	Submissions string
 	// Watch is how long the tree must remain unchanged. Default 3 s.
 	Watch time.Duration
 	// Mesos asks the master about the framework; nil skips the checks that need it.
@@ -78,6 +82,10 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	c, err := compare(ctx, target, plan)
 	if err != nil {
 		return r, err
+	}
+	if c.framework.Retired {
+		return r, fmt.Errorf("%w: it was retired by a rollback. "+
+			"Stop all nodes, empty their data directories, start them and run migrate again", ErrInUse)
 	}
 	if err := c.check(r); err != nil {
 		return r, err
@@ -156,7 +164,7 @@ func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 		return nil, err
 	}
 	if Changed(before, tree) {
-		if !o.Force {
+		if !o.Force && !o.DryRun {
 			return nil, fmt.Errorf("%w: its ZooKeeper nodes changed within %v", ErrAlive, o.Watch)
 		}
 		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed while they were read; the old dispatcher is still running")
@@ -179,7 +187,7 @@ func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) er
 	case framework.Connected:
 		err = fmt.Errorf("%w: a scheduler is connected to Mesos with its framework %s", ErrAlive, frameworkID)
 	}
-	if err != nil && o.Force {
+	if err != nil && o.Force || errors.Is(err, ErrAlive) && o.DryRun {
 		r.Warnings = append(r.Warnings, err.Error())
 		return nil
 	}

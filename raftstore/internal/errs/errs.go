@@ -64,3 +64,6 @@ func (e *KeyError) Error() string {
 	}
 	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
 }
+
+// CannotWrite begins the problem that a node reports to the others while its disk fails.
+const CannotWrite = "it cannot write its log: "

@@ -28,11 +28,14 @@ type Metadata struct {
 	// Voteless lists, sorted, the members that joined as non-voters. All others are promoted as soon as they
 	// have caught up.
 	Voteless []string `json:"voteless,omitempty"`
+	// RecoveredAt is the index of the state from which the cluster was last recovered, or 0.
+	RecoveredAt uint64 `json:"recoveredAt,omitempty"`
 }
 
 // Equal reports whether all fields are equal.
 func (c *Metadata) Equal(o *Metadata) bool {
-	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && slices.Equal(c.Voteless, o.Voteless)
+	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && c.RecoveredAt == o.RecoveredAt &&
+		slices.Equal(c.Voteless, o.Voteless)
 }
 
 // WithVote returns the metadata with id as a voter, or as a non-voter.

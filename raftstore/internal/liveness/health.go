@@ -3,8 +3,10 @@ package liveness
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
@@ -33,8 +35,14 @@ type Member struct {
 // Connects reports whether the member can connect to this node.
 func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter }
 
+// CannotWrite reports whether the member has said that it cannot write its log.
+func (st *Member) CannotWrite() bool { return strings.Contains(st.reported, errs.CannotWrite) }
+
 // ClockAhead returns how far the member's wall clock is ahead of one that reads now, or 0 if unknown.
 func (st *Member) ClockAhead(now time.Time) time.Duration { return st.clock.aheadOf(now) }
+
+// Joining is the problem of a member that is waiting for its vote.
+const Joining = "it gets its vote once it has caught up"
 
 // Health describes the member as the node self sees it. joining means that it is waiting for its vote.
 func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, problem string) {
@@ -52,7 +60,7 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:
-		return true, "it gets its vote once it has caught up"
+		return true, Joining
 	}
 	return true, st.problem
 }

@@ -16,7 +16,7 @@ import (
 func (m *Manager) Authorize(c network.Caller) error {
 	if !m.participating.Load() {
 		// This node has no member list, or an outdated one. All that other nodes can do is admit it.
-		if c.Kind != network.KindRaft && c.Kind != network.KindSidecar {
+		if c.Kind == network.KindRPC || c.Kind == network.KindLiveness {
 			return nil
 		}
 		if err := m.CheckAdmitted(); err != nil {

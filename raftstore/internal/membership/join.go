@@ -28,6 +28,11 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", errs.ErrTooOld)
 	}
 	err := m.changeMembers(ctx, func(ctx context.Context) error {
+		if !voter {
+			if err := m.CheckMajorityWithout(ctx, p.ID); err != nil {
+				return err
+			}
+		}
 		c := m.cfg.Metadata()
 		if next := c.WithVote(p.ID, voter); !next.Equal(c) {
 			if _, err := m.node.Commit(ctx, next.Entry()); err != nil {
@@ -115,6 +120,9 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) error {
 // Remove takes another node out of the cluster. This node must be the leader.
 func (m *Manager) Remove(ctx context.Context, id string) error {
 	return m.changeMembers(ctx, func(ctx context.Context) error {
+		if err := m.CheckMajorityWithout(ctx, id); err != nil {
+			return err
+		}
 		return m.node.Await(ctx, m.node.Raft.RemoveServer(raft.ServerID(id), 0, m.node.ChangeLimit(ctx)))
 	})
 }

@@ -22,6 +22,7 @@ const (
 	KindRPC      byte = 'C' // calls between stores, net/rpc
 	KindLiveness byte = 'L' // hello, then echo; see liveness/hello.go
 	KindSidecar  byte = 'S' // data that is kept beside the log
+	KindArchive  byte = 'A' // the state, for a backup; since release 0.6.0
 )
 
 const (
@@ -74,7 +75,7 @@ type Config struct {
 
 // Handlers connects a mux to the rest of the node.
 type Handlers struct {
-	Calls, Liveness, Sidecar func(conn net.Conn, from string) // serve a connection of that kind
+	Calls, Liveness, Sidecar, Archive func(conn net.Conn, from string) // serve a connection of that kind
 
 	MemberAt  func(addr string) string // id of the member at an address, or ""
 	Authorize func(Caller) error       // nil if the caller may connect
@@ -100,7 +101,9 @@ func NewMux(cfg Config) *Mux {
 // Handle sets the handlers, before any connection is opened.
 func (m *Mux) Handle(h Handlers) {
 	m.handlers = h
-	m.serve = map[byte]func(net.Conn, string){KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness, KindSidecar: h.Sidecar}
+	m.serve = map[byte]func(net.Conn, string){
+		KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
+	}
 }
 
 // Start begins to accept connections.

@@ -36,6 +36,9 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 		if err := tc.Handshake(); err != nil {
 			return nil, 0, "", fmt.Errorf("TLS: %w", err)
 		}
+		if tc.ConnectionState().ServerName == nextCertificateName { // it was checked against CAs that are not in use yet
+			return nil, 0, "", io.EOF
+		}
 		conn = tc
 	}
 	var head [2]byte

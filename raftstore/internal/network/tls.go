@@ -32,8 +32,9 @@ type TLSFiles struct {
 	// trusted is false if the node started with a certificate that its own CA file rejects. That can work, for
 	// example in a single-node cluster, so the CA file then says nothing about the next certificate.
 	trusted bool
-	// next is a certificate that waits for the other members to change their CA too, or nil.
-	next *tls.Certificate
+	// next is a certificate that waits for the other members to change their CA too, or nil. nextRoots come with it.
+	next      *tls.Certificate
+	nextRoots *x509.CertPool
 
 	// Used by Refresh.
 	files   filewatch.Files
@@ -74,8 +75,8 @@ func (f *TLSFiles) RequireHost(host func() string) {
 
 // Refresh reloads the files if they have changed. It reports unusable files once, and only if they are still
 // the same at the next check, since an operator may be in the middle of replacing them. It calls peers if the
-// CAs have changed.
-func (f *TLSFiles) Refresh(peers func() []PeerCertificate) (renewed bool, err error) {
+// CAs or the certificate have changed.
+func (f *TLSFiles) Refresh(peers AskPeers) (renewed bool, err error) {
 	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.use(contents, peers) })
 	if !renewed && err == nil {
 		err, f.refused = f.refused, nil
@@ -111,31 +112,38 @@ func (f *TLSFiles) setError(err error) {
 
 // use parses the contents of the files and makes them current. If it refuses the certificate, it still takes a CA
 // file that suits the old one, because the other nodes may be about to change their CA.
-func (f *TLSFiles) use(contents [][]byte, peers func() []PeerCertificate) error {
+func (f *TLSFiles) use(contents [][]byte, peers AskPeers) error {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(contents[2]) {
 		return fmt.Errorf("raftstore: TLS CA: no certificate in %s", f.cfg.CAFile)
 	}
-	peersErr := f.checkPeers(roots, peers)
+	cert, err := tls.X509KeyPair(contents[0], contents[1])
+	offered := f.Pair()
+	if err == nil {
+		offered = &cert
+	}
+	answers := sync.OnceValue(func() []PeerCertificate { return peers(offered) })
+	peersErr := f.checkPeers(roots, answers)
+	trustErr := f.checkTrusted(offered, answers)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.next = nil
-	cert, err := tls.X509KeyPair(contents[0], contents[1])
+	f.next, f.nextRoots = nil, nil
 	if err == nil && f.cert != nil {
 		err = f.checkRenewal(&cert, roots, signer(&cert, contents[2]))
 	}
-	if err == nil && peersErr != nil {
-		f.next = &cert
-		return peersErr
-	}
-	if err == nil {
+	wait := cmp.Or(peersErr, trustErr)
+	if err == nil && wait == nil {
 		f.set(&cert, roots, contents[2])
 		return nil
 	}
 	if f.cert != nil && peersErr == nil && certs.CheckTrust(f.cert, roots) == nil {
 		f.set(f.cert, roots, contents[2])
 	}
-	return fmt.Errorf("raftstore: TLS certificate: %w", err)
+	if err != nil {
+		return fmt.Errorf("raftstore: TLS certificate: %w", err)
+	}
+	f.next, f.nextRoots = &cert, roots
+	return wait
 }
 
 func (f *TLSFiles) set(cert *tls.Certificate, roots *x509.CertPool, caFile []byte) {
@@ -184,7 +192,7 @@ func (f *TLSFiles) server() *tls.Config {
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			cert, roots := f.current()
 			if hello.ServerName == nextCertificateName {
-				cert = f.upcoming()
+				cert, roots = f.upcoming()
 			}
 			return &tls.Config{
 				MinVersion:   tls.VersionTLS13,

@@ -5,7 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"io"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
@@ -20,32 +24,42 @@ type PeerCertificate struct {
 	ID    string
 	Voter bool
 	Chain []*x509.Certificate // empty if the member did not answer
+	// Trusts means that the member accepts the certificate that it was offered, or is waiting to.
+	Trusts bool
 }
 
-// PeerChain asks a member for its certificate, and returns nil if it does not answer. It sends nothing after the handshake.
-func (m *Mux) PeerChain(ctx context.Context, id, addr string) []*x509.Certificate {
+// AskPeers offers a certificate to the other members. It returns all members, including this node.
+type AskPeers func(offered *tls.Certificate) []PeerCertificate
+
+// AskPeer offers a certificate to a member, and asks for the member's. It sends nothing after the handshake.
+func (m *Mux) AskPeer(ctx context.Context, id, addr string, offered *tls.Certificate) (chain []*x509.Certificate, trusts bool) {
 	raw, err := m.connect(ctx, addr)
 	if err != nil {
-		return nil
+		return nil, false
 	}
 	defer raw.Close()
+	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	cfg := m.TLS.client(id)
+	cfg.Certificates = []tls.Certificate{*offered}
 	cfg.ServerName, cfg.VerifyConnection = nextCertificateName, nil // checkPeers verifies it
-	if conn := tls.Client(raw, cfg); conn.HandshakeContext(ctx) == nil {
-		return conn.ConnectionState().PeerCertificates
+	conn := tls.Client(raw, cfg)
+	if conn.HandshakeContext(ctx) != nil {
+		return nil, false
 	}
-	return nil
+	// The member checks the offer only now. It sends an alert, or else closes the connection. Release 0.5.0 keeps it open.
+	_, err = conn.Read(make([]byte, 1))
+	return conn.ConnectionState().PeerCertificates, errors.Is(err, io.EOF) || ctx.Err() != nil
 }
 
 func (p PeerCertificate) trustedBy(roots *x509.CertPool) bool {
 	return verifyServer(tls.ConnectionState{PeerCertificates: p.Chain}, roots, p.ID) == nil
 }
 
-// upcoming returns the certificate that this node is waiting to use, or else the one in use.
-func (f *TLSFiles) upcoming() *tls.Certificate {
+// upcoming returns the certificate and the CAs that this node is waiting to use, or else those in use.
+func (f *TLSFiles) upcoming() (*tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return cmp.Or(f.next, f.cert)
+	return cmp.Or(f.next, f.cert), cmp.Or(f.nextRoots, f.roots)
 }
 
 // Rejects reports whether a member answered with a certificate that the CAs in use reject.
@@ -82,4 +96,31 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 		return nil
 	}
 	return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s, which leaves no majority; %w", f.cfg.CAFile, rejected, filewatch.ErrTryAgain)
+}
+
+// checkTrusted returns an error if this node would drop out with a new certificate, because no majority trusts it yet.
+// Members that don't answer are assumed to trust the issuer of the certificate in use, and no other.
+func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
+	own := f.Pair()
+	if own == nil || offered.Leaf.Equal(own.Leaf) || filewatch.CheckValid(own.Certificate...) != nil {
+		return nil
+	}
+	_, ca := f.Certificates()
+	sameIssuer := ca != nil && signer(offered, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})) != nil
+	var voters int
+	var doubters []string
+	for _, p := range peers() {
+		if !p.Voter {
+			continue
+		}
+		voters++
+		if assumed := len(p.Chain) == 0 && sameIssuer; p.ID != f.id && !p.Trusts && !assumed {
+			doubters = append(doubters, p.ID)
+		}
+	}
+	if len(doubters) == 0 || voters-len(doubters) > voters/2 {
+		return nil
+	}
+	return fmt.Errorf("raftstore: no majority trusts the new certificate in %s yet; add its CA to the CA file of %s; %w",
+		f.cfg.CertFile, strings.Join(doubters, " and "), filewatch.ErrTryAgain)
 }

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // Retrier waits for a failing disk, for the writes whose failure raft or raft-wal cannot handle. It only waits
@@ -30,7 +32,7 @@ func (r *Retrier) Do(what string, write func() error) error {
 	r.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
 	defer r.problem.Store(nil)
 	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
-		r.problem.Store(new("it cannot write its log: " + err.Error()))
+		r.problem.Store(new(errs.CannotWrite + err.Error()))
 		select {
 		case <-r.closed:
 			return err

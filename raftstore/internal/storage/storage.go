@@ -130,7 +130,7 @@ func (s *Storage) Problem() string {
 		return *why
 	}
 	if err := s.Log.lastError.Load(); err != nil {
-		return "it cannot write its log: " + (*err).Error()
+		return errs.CannotWrite + (*err).Error()
 	}
 	return ""
 }

@@ -63,6 +63,7 @@ type Config struct {
 type Clock interface {
 	Now() time.Time
 	Observe(stamp time.Time)
+	Reset(stamp time.Time)
 }
 
 // NewMachine returns an empty machine.
@@ -112,7 +113,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 	m.value, m.bookkeeping, m.current.replaced = value, b, true
 	m.inUse.Store(new(b.Used))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
-	m.advance(m.TimeMs)
+	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))
 	m.setAlarm()
 	m.countKeys()
 	m.readers.wake()

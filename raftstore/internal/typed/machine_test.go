@@ -8,11 +8,21 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine {
+	if cfg.Clock == nil {
+		cfg.Clock = stoppedClock{}
+	}
 	return NewMachine(cfg, ProgramOf(apply))
 }
+
+type stoppedClock struct{}
+
+func (stoppedClock) Now() time.Time    { return time.UnixMilli(1) }
+func (stoppedClock) Observe(time.Time) {}
+func (stoppedClock) Reset(time.Time)   {}
 
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {

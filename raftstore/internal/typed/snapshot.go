@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -82,7 +83,8 @@ func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
 }
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
-func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, error) {
+// An archive of the same cluster continues at the log time nowMs, and any other at its own.
+func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader) ([]byte, error) {
 	stored, err := readSnapshot(state)
 	if err != nil || stored.Value == nil || stored.Writers == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
@@ -91,7 +93,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 		err = m.checkEmbedded(stored.EmbeddedVersion)
 	}
 	if err == nil && m.program.Embedded != nil {
-		stored.Embedded, err = m.program.Embedded.PrepareRestore(stored.Embedded)
+		stored.Embedded, err = m.program.Embedded.PrepareRestore(stored.Embedded, m.cfg.WallClock())
 	}
 	if err != nil {
 		return nil, err
@@ -100,6 +102,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 		if _, err := m.readState(stored.Value, stored.Notes); err != nil {
 			return nil, err
 		}
+		stored.TimeMs = max(stored.TimeMs, nowMs)
 		return m.encode(stored)
 	}
 	value, err := m.states.readWhole(stored.Value, stored.Notes)
@@ -117,4 +120,12 @@ func (m *Machine) PrepareRestore(sameCluster bool, state io.Reader) ([]byte, err
 	// These hold indexes of another log.
 	stored.Writers, stored.Lost = make(map[string]*writer), 0
 	return m.encode(stored)
+}
+
+// Recover implements raftstore.Recoverer.
+func (m *Machine) Recover(now time.Time) error {
+	if m.program.Embedded != nil {
+		m.program.Embedded.Recover(now)
+	}
+	return nil
 }

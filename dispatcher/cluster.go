@@ -1,0 +1,131 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/util/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// Cluster returns the members as this node sees them, combined with what each has announced about
+// itself through the log.
+func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
+	s.catchUp(ctx)
+	st := s.log.Status()
+	out := api.Cluster{
+		ID: st.Cluster, Leader: st.LeaderID, Term: st.Term, CommitIndex: st.Commit, AppliedIndex: st.Applied, Problem: st.Waiting,
+		Nodes: make([]api.ClusterNode, 0, len(st.Members)),
+	}
+	if st.Waiting != "" { // so that clients ask another node
+		out.Leader = ""
+	}
+	out.QueueFull = query.QueueFull(s.state.View())
+	fw := s.state.Framework()
+	out.Framework = api.Framework{
+		ID: fw.ID, State: string(fw.State), Master: fw.Master,
+		RefusesDrivers: s.unregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
+		Retired:        fw.Retired,
+	}
+	if fw.Retired {
+		out.Framework.Problem = fsm.RetiredReason
+	}
+	if st.LeaderID == "" && fw.State == fsm.FrameworkSubscribed { // only a leader can be subscribed
+		out.Framework.State = string(fsm.FrameworkDisconnected)
+	}
+	for _, m := range st.Members {
+		n := api.ClusterNode{ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(), Problem: m.Problem, Warning: wrongClock(m.ClockAhead, st.NodeID)}
+		if m.Differs {
+			n.Differs, n.Problem = true, m.Problem+"; "+wording.RepairDifference
+		}
+		if meta, found := s.state.Node(m.ID); found {
+			n.REST, n.WebUI, n.Version = meta.RestUrl, meta.WebuiUrl, meta.Version
+			n.Warning = query.Warning(meta, n.Warning)
+			out.Certificates = append(out.Certificates, query.Certificates(meta, m.Addr, s.cfg.Clock())...)
+		}
+		out.Nodes = append(out.Nodes, n)
+	}
+	return out, nil
+}
+
+// catchUp gives a newly started node up to SubmitWait to catch up with the log. Until then, its state may
+// wrongly suggest that the cluster refuses submissions.
+func (s *Service) catchUp(ctx context.Context) {
+	if s.caughtUp.Load() {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, s.started.Add(s.cfg.SubmitWait))
+	defer cancel()
+	if s.fresh(ctx, Linearizable) == nil {
+		s.caughtUp.Store(true)
+	}
+}
+
+// NodeURLs returns the REST URLs of all members, the leader's first. It omits removed nodes, which the
+// state still remembers.
+func (s *Service) NodeURLs() (urls []string) {
+	st := s.log.Status()
+	for _, m := range st.Members {
+		n, found := s.state.Node(m.ID)
+		if !found || n.RestUrl == "" {
+			continue
+		}
+		at := len(urls)
+		if m.ID == st.LeaderID {
+			at = 0
+		}
+		urls = slices.Insert(urls, at, n.RestUrl)
+	}
+	return urls
+}
+
+// Announce publishes this node's addresses to the cluster. It returns once they are committed, or with
+// ctx.Err().
+func (s *Service) Announce(ctx context.Context, n *fsm.Node) error {
+	return s.do(ctx, fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
+}
+
+// ResetFramework allows a new framework id after Mesos has removed the old one.
+// Drivers that were running under it are lost; supervised ones start again.
+func (s *Service) ResetFramework(ctx context.Context) error {
+	r, err := s.write(ctx, fsm.NumberFrameworkEvent, s.stamp("", ""),
+		&fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, Message: "reset by an operator"})
+	switch {
+	case err != nil:
+		return err
+	case fsm.Code(r.Code) == fsm.CodeIllegal:
+		r.Message = fmt.Sprintf("mesos has not removed the framework (it is %s), so there is nothing to reset", s.state.Framework().State)
+	}
+	return fsm.ResultError(r)
+}
+
+// SetRetired retires the cluster after its framework was handed back to another dispatcher, or reinstates it; see
+// fsm.Framework. Unless force is set, it refuses to retire a cluster that is connected to Mesos.
+func (s *Service) SetRetired(ctx context.Context, retired, force bool) error {
+	err := s.requireCommandSet(ctx, fsm.NumberSetRetired.Since(), "a retirement")
+	if refused, ok := errors.AsType[*fsm.RefusedError](err); ok {
+		refused.Code = fsm.CodeConflict // so that clients don't wait
+	}
+	if err != nil {
+		return err
+	}
+	return s.do(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: retired, EvenIfSubscribed: force})
+}
+
+// Leader returns the id of the leader as far as this node knows, or "".
+func (s *Service) Leader() string {
+	if store, ok := s.log.(*raftstore.Store); ok {
+		return store.LeaderID()
+	}
+	m, _, known := s.log.Leader()
+	if !known {
+		return ""
+	}
+	return m.ID
+}

@@ -1,0 +1,51 @@
+package dispatcher
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
+)
+
+// dayWithoutRun returns the date whose time is passed over if a schedule changes to other times now, or "" if there is
+// none. That is so if both expressions have a time on one day, but the old one's is still to come, and the new one's is
+// over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
+func dayWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) string {
+	if old == nil {
+		return ""
+	}
+	before, err := timesOf(old)
+	if err != nil {
+		return ""
+	}
+	dropped := before.After(now)
+	passed, coming := next.Before(now.Add(time.Millisecond)), next.After(now)
+	if dropped.IsZero() || passed.IsZero() {
+		return ""
+	}
+	periodOf := periodsOf(before.After(dropped).Sub(dropped), coming.Sub(passed))
+	period := periodOf(dropped)
+	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
+	hasRun := inPeriod(old.HandledMs) || old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs) ||
+		slices.ContainsFunc(outcome.Decode(old.Outcomes).Times, func(t outcome.Time) bool { return !outcome.Extra(t.Ms) && inPeriod(t.Ms) })
+	if hasRun || periodOf(passed) != period || periodOf(coming) == period {
+		return ""
+	}
+	return passed.Format(time.DateOnly)
+}
+
+// periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions with
+// these distances between their times.
+func periodsOf(a, b time.Duration) func(time.Time) string {
+	const day = 24 * time.Hour
+	between := func(least, most time.Duration) bool { return min(a, b) > least && max(a, b) < most }
+	switch {
+	case between(6*day, 8*day):
+		return func(t time.Time) string { return t.AddDate(0, 0, -(int(t.Weekday())+6)%7).Format(time.DateOnly) } // its Monday
+	case between(27*day, 63*day): // not every month has a 30th
+		return func(t time.Time) string { return t.Format("2006-01") }
+	}
+	return func(t time.Time) string { return t.Format(time.DateOnly) }
+}

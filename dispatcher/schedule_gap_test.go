@@ -1,0 +1,48 @@
+package dispatcher
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
+)
+
+func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
+	noon := time.Date(2026, 11, 4, 12, 0, 0, 0, time.UTC) // a Wednesday
+	for _, c := range []struct{ from, to, zone, want string }{
+		{"0 18 * * *", "0 6 * * *", "UTC", "2026-11-04"},
+		{"0 18 * * 3", "0 6 * * 3", "UTC", "2026-11-04"},
+		{"0 18 * * *", "0 18 * * *", "Asia/Tokyo", "2026-11-04"},
+		{"0 6 * * 4", "0 6 * * 1", "UTC", "2026-11-02"},
+		{"0 6 30 * *", "0 6 2 * *", "UTC", "2026-11-02"},
+		{"0 6 * * 2", "0 6 * * 1", "UTC", ""},
+		{"0 18 * * *", "0 18 * * *", "UTC", ""},
+		{"0 18 * * *", "0 13 * * *", "UTC", ""},
+		{"0 6 * * *", "0 5 * * *", "UTC", ""},
+		{"0 6,18 * * *", "0 7 * * *", "UTC", ""},
+		{"0 18 * * *", "0 6,20 * * *", "UTC", ""},
+		{"0 18 * * *", "0 6 * * 1", "UTC", ""},
+	} {
+		old := &fsm.Schedule{Cron: c.from, Timezone: "UTC"}
+		before, err := timesOf(old)
+		if err != nil {
+			t.Fatal(err)
+		}
+		old.HandledMs, old.NextMs = before.Before(noon).UnixMilli(), before.After(noon).UnixMilli()
+		next, err := schedule.Parse(c.to, c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := dayWithoutRun(old, next, noon); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+		backfilled := new(outcome.Record)
+		backfilled.Put(noon.Add(-time.Hour).UnixMilli(), outcome.Rule{}).Outcome = outcome.Succeeded
+		old.Outcomes = backfilled.Fit(nil)
+		if got := dayWithoutRun(old, next, noon); got != "" {
+			t.Errorf("%+v: got %q, although it was backfilled", c, got)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
+	n := subscribed(t)
+	id := n.submit(nil)
+	earlier := snapshot(t, n.s)
+	_, changed := n.s.Retirement()
+	wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
+	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+	<-changed
+	subscribe := &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: n.s.Framework().ID}
+	wantCode(t, n.do(NumberFrameworkEvent, subscribe).Code, CodeNotReady)
+	wantCode(t, n.kill(id).Code, CodeNotReady)
+	wantEqual(t, "retired after a restart", restored(t, snapshot(t, n.s)).Framework().Retired, true)
+
+	n.restoreAt(earlier, Present{State: n.s.View()})
+	if fw := n.s.Framework(); !fw.Retired || fw.State == FrameworkSubscribed {
+		t.Errorf("after a restore, the framework is %+v", fw)
+	}
+	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+	n.ok(NumberFrameworkEvent, subscribe)
+	n.launch(id)
+}
