@@ -2,6 +2,8 @@ package localmesos
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +18,7 @@ import (
 )
 
 // fetchAll downloads the URIs of a command into its sandbox, in order.
-func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox string) error {
+func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox, caFile string) error {
 	if len(uris) == 0 {
 		return nil
 	}
@@ -26,7 +28,7 @@ func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox string)
 	}
 	defer root.Close()
 	for i := range uris {
-		if err := fetch(ctx, &uris[i], root); err != nil {
+		if err := fetch(ctx, &uris[i], root, caFile); err != nil {
 			return fmt.Errorf("Failed to fetch all URIs: '%s': %w", redacted(uris[i].Value), err)
 		}
 	}
@@ -44,7 +46,7 @@ func redacted(uri string) string {
 	return u.Redacted()
 }
 
-func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root) error {
+func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, caFile string) error {
 	name, err := outputName(uri)
 	if err != nil {
 		return err
@@ -54,7 +56,7 @@ func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root) error
 			return err
 		}
 	}
-	source, err := openURI(ctx, uri.Value)
+	source, err := openURI(ctx, uri.Value, caFile)
 	if err != nil {
 		return err
 	}
@@ -95,7 +97,7 @@ func outputName(uri *mesos.CommandInfo_URI) (string, error) {
 	return name, nil
 }
 
-func openURI(ctx context.Context, value string) (io.ReadCloser, error) {
+func openURI(ctx context.Context, value, caFile string) (io.ReadCloser, error) {
 	scheme, rest, ok := strings.Cut(value, "://")
 	if !ok {
 		scheme, rest = "file", value
@@ -104,7 +106,7 @@ func openURI(ctx context.Context, value string) (io.ReadCloser, error) {
 	case "file":
 		return openLocal(strings.TrimPrefix(rest, "localhost"))
 	case "http", "https":
-		return openHTTP(ctx, value)
+		return openHTTP(ctx, value, caFile)
 	}
 	return nil, fmt.Errorf("the embedded Mesos fetches file, http and https URIs, not %q", scheme)
 }
@@ -123,13 +125,21 @@ func openLocal(p string) (io.ReadCloser, error) {
 	return os.Open(p)
 }
 
-func openHTTP(ctx context.Context, value string) (io.ReadCloser, error) {
+func openHTTP(ctx context.Context, value, caFile string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, value, nil)
 	if err != nil {
 		return nil, errors.New("not a valid URL") // err contains the URL with its secrets
 	}
 	// A separate transport leaves no idle connection open.
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if caFile != "" {
+		pem, err := os.ReadFile(caFile)
+		if err != nil {
+			return nil, err
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem)
+	}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if failed := (*url.Error)(nil); errors.As(err, &failed) {
 		return nil, failed.Err // omits the URL

@@ -43,6 +43,9 @@ type Options struct {
 	// removes.
 	WorkDir string
 
+	// FetchCAFile has the CAs that agents trust when they fetch over HTTPS. It is read for each file. Default: those of the system.
+	FetchCAFile string
+
 	// HeartbeatInterval is the time between HEARTBEAT events. Default 15 s.
 	HeartbeatInterval time.Duration
 	// AllocationInterval is the minimum time between two rounds of offers. A

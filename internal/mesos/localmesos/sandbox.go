@@ -69,7 +69,7 @@ func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, inf
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 		defer cancel()
-		err = fetchAll(ctx, command.GetURIs(), c.sandbox)
+		err = fetchAll(ctx, command.GetURIs(), c.sandbox, c.agent.m.opts.FetchCAFile)
 	}
 	return err
 }

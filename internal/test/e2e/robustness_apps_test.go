@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -26,16 +28,21 @@ type session struct {
 	id     string
 	block  string // a shuffle file
 
-	live  map[string]bool // executors
-	ended chan error      // of the events
+	live     map[string]bool      // executors
+	launches map[string]time.Time // of every executor that it has heard of
+	ended    chan error           // of the events
 }
 
 const executors = 2
 
-func (c *campaign) startSession(t *testing.T) *session {
+// skippedByARestore is the least gap in the numbers of events when a cluster goes back in time.
+const skippedByARestore = 1 << 19
+
+func (c *campaign) startSession(t *testing.T) {
 	t.Helper()
 	cl := c.cluster.client(t)
-	s := &session{c: c, id: "session", live: make(map[string]bool), ended: make(chan error, 1)}
+	s := &session{c: c, id: "session", live: make(map[string]bool), launches: make(map[string]time.Time), ended: make(chan error, 1)}
+	c.session = s
 	port := c.startShuffleService(t)
 	app, closeDriver, err := application(s.id)
 	if err != nil {
@@ -52,9 +59,9 @@ func (c *campaign) startSession(t *testing.T) *session {
 	}
 	s.client = cl.ForApp(st)
 	ctx, stop := context.WithCancel(context.Background())
-	go func() { s.ended <- s.follow(ctx) }()
+	go func() { s.ended <- c.acrossMoves(ctx, s.follow) }()
 	all := make(chan error)
-	go func() { all <- c.followAll(ctx, cl) }()
+	go func() { all <- c.acrossMoves(ctx, c.followAll) }()
 	t.Cleanup(func() {
 		stop()
 		<-s.ended
@@ -63,7 +70,30 @@ func (c *campaign) startSession(t *testing.T) *session {
 		}
 	})
 	s.shuffle(t, net.JoinHostPort(c.net.Gateway(), port), st.ApplicationID)
-	return s
+	s.check(t)
+}
+
+// acrossMoves follows events, and begins again if they end because a new cluster doesn't have the state yet.
+func (c *campaign) acrossMoves(ctx context.Context, follow func(context.Context) error) error {
+	for ; ; pause(ctx, 100*time.Millisecond) {
+		before := c.moves.Load()
+		err := follow(ctx)
+		if ctx.Err() != nil || before%2 == 0 && c.moves.Load() == before {
+			return err
+		}
+	}
+}
+
+// replaceAnExecutor makes the session use another executor id, if the cluster is available.
+func (s *session) replaceAnExecutor(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	s.c.mu.Lock()
+	ids := slices.Sorted(maps.Keys(s.live))
+	s.c.mu.Unlock()
+	if len(ids) > 0 {
+		s.c.note("executor %s is killed: %v", ids[0], s.client.KillExecutors(ctx, s.id, ids[0]))
+	}
 }
 
 // client returns the project's client, as in users' programs.
@@ -137,11 +167,20 @@ func (s *session) shuffle(t *testing.T, addr, app string) {
 // follow keeps track of the executors until the application or ctx ends.
 func (s *session) follow(ctx context.Context) error {
 	var last uint64
+	s.c.mu.Lock()
+	clear(s.live)
+	s.c.mu.Unlock()
 	for e, err := range s.client.AppEvents(ctx, s.id, 0) {
 		if err != nil {
 			return err
 		}
 		s.c.mu.Lock()
+		if x := e.Executor; x != nil {
+			if at, known := s.launches[x.ID]; known && !at.Equal(x.LaunchedAt) {
+				s.c.blame(fmt.Errorf("the executor id %s was used at %v, and again at %v", x.ID, at, x.LaunchedAt))
+			}
+			s.launches[x.ID] = x.LaunchedAt
+		}
 		switch {
 		case e.Type == api.EventReset:
 			clear(s.live)
@@ -160,9 +199,9 @@ func (s *session) follow(ctx context.Context) error {
 
 // followAll checks that the events of the cluster have no gap and no repetition, unless an earlier state
 // was restored.
-func (c *campaign) followAll(ctx context.Context, cl *client.Client) error {
+func (c *campaign) followAll(ctx context.Context) error {
 	var last uint64
-	for e, err := range cl.Events(ctx, 0) {
+	for e, err := range c.api.Events(ctx, 0) {
 		if err != nil {
 			return err
 		}
@@ -170,7 +209,7 @@ func (c *campaign) followAll(ctx context.Context, cl *client.Client) error {
 		switch {
 		case e.Type == api.EventReset:
 			c.record("events start anew after %d with %d", last, e.Change)
-			if e.Change >= last {
+			if gap := e.Change - last; e.Change >= last && gap < skippedByARestore && c.moves.Load()%2 == 0 {
 				c.blame(fmt.Errorf("events after %d were missed", last))
 			}
 		case last != 0 && e.Change != last+1:
@@ -212,6 +251,11 @@ func (s *session) check(t *testing.T) {
 	if _, err := os.Stat(s.block); err != nil {
 		t.Error("the shuffle service has deleted files of a running application:", err)
 	}
+	check(t, s.c.complaint())
+}
+
+func (s *session) stop(t *testing.T) {
+	t.Helper()
 	if err := s.client.StopApp(t.Context(), s.id, "done"); err != nil {
 		t.Error(err)
 	}

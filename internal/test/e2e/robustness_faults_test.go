@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -223,27 +224,12 @@ func (c *campaign) setClock(victim, ahead int) error {
 // replace replaces a node with a new one; in half of the cases, it is the
 // leader.
 func (c *campaign) replace(ctx context.Context, victim int, _ *rand.Rand) (func() error, error) {
-	c.mu.Lock()
+	members := c.members()
 	added := 0
-	for c.machines[added].member {
+	for slices.Contains(members, added) {
 		added++
 	}
-	c.machines[added].member = true
-	c.mu.Unlock()
-	if err := c.persist(ctx, "ha-dispatcher cluster join "+c.id(added)+" "+c.cluster.Info().Nodes[added].Raft); err != nil {
-		return nil, err
-	}
-	return func() error {
-		if err := c.persist(ctx, "ha-dispatcher cluster remove "+c.id(victim)); err != nil {
-			return err
-		}
-		c.mu.Lock()
-		c.machines[victim].member = false
-		c.mu.Unlock()
-		c.hold(victim, syscall.SIGTERM)
-		defer c.release(victim)
-		return c.wipe(victim)
-	}, nil
+	return func() error { return c.leave(ctx, victim) }, c.join(ctx, added)
 }
 
 func (c *campaign) restartAll(ctx context.Context, victim int, _ *rand.Rand) (func() error, error) {
@@ -288,6 +274,12 @@ func (c *campaign) disconnectAgent(_ context.Context, _ int, dice *rand.Rand) (f
 
 // restoreArchive creates a backup and restores it later.
 func (c *campaign) restoreArchive(ctx context.Context, _ int, _ *rand.Rand) (func() error, error) {
+	r, err := c.saveArchive(ctx)
+	return func() error { return c.restoreFromArchive(ctx, r) }, err
+}
+
+// beforeGoingBack notes what any state from now on has.
+func (c *campaign) beforeGoingBack(ctx context.Context) (restore, error) {
 	r := restore{over: make(map[string]bool)}
 	for {
 		listed, err := c.observer.drivers(ctx, c.cluster.up(), "linearizable")
@@ -295,28 +287,38 @@ func (c *campaign) restoreArchive(ctx context.Context, _ int, _ *rand.Rand) (fun
 			for id, d := range listed {
 				r.over[id] = d.FinishedAt != nil
 			}
-			break
+			r.saved = c.history.now()
+			return r, nil
 		}
 		if pause(ctx, 100*time.Millisecond); ctx.Err() != nil {
-			return nil, err
+			return r, err
 		}
 	}
-	r.saved = c.history.now()
-	if err := c.persist(ctx, "ha-dispatcher cluster snapshot save archive"); err != nil {
-		return nil, err
+}
+
+func (c *campaign) saveArchive(ctx context.Context) (restore, error) {
+	r, err := c.beforeGoingBack(ctx)
+	if err != nil {
+		return r, err
 	}
-	return func() error {
-		return c.persistently(ctx, "ha-dispatcher cluster snapshot restore archive --yes", func(began time.Duration, err error) {
-			var exit *exec.ExitError
-			if errors.As(err, &exit) && exit.ExitCode() == exitUnavailable {
-				return // nothing was done
-			}
-			r.began, r.ended, r.known = began, c.history.now(), err == nil
-			c.story.mu.Lock()
-			defer c.story.mu.Unlock()
-			c.restores = append(c.restores, r)
-		})
-	}, nil
+	return r, c.persist(ctx, "ha-dispatcher cluster snapshot save --with-files archive")
+}
+
+func (c *campaign) restoreFromArchive(ctx context.Context, r restore) error {
+	return c.persistently(ctx, "ha-dispatcher cluster snapshot restore archive --yes", func(began time.Duration, err error) {
+		var exit *exec.ExitError
+		if errors.As(err, &exit) && exit.ExitCode() == exitUnavailable {
+			return // nothing was done
+		}
+		r.began, r.ended, r.known = began, c.history.now(), err == nil
+		c.noteRestore(r)
+	})
+}
+
+func (c *campaign) noteRestore(r restore) {
+	c.story.mu.Lock()
+	defer c.story.mu.Unlock()
+	c.restores = append(c.restores, r)
 }
 
 // exitUnavailable is the exit code of a command that definitely had no effect.

@@ -9,29 +9,38 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/mesos/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
 // campaign is a cluster with selectable faults: three nodes on their own hosts, and
 // two spare hosts for new nodes.
 type campaign struct {
 	*story
-	t        *testing.T
-	net      *netns.Network
-	mesos    *localmesos.Mesos
-	program  string
-	observer *user
-	began    time.Time
+	t           *testing.T
+	net         *netns.Network
+	mesos       *localmesos.Mesos
+	program     string
+	observer    *user
+	began       time.Time
+	api         *client.Client
+	session     *session
+	longDriver  string
+	lastRelease string       // its program, if the cluster is held
+	moves       atomic.Int64 // odd while the cluster is being moved
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex    // guards the fields below
+	uploads  []*submission // those that were acknowledged
 	machines []machine
 	problem  error // the first violation
 }
@@ -45,8 +54,15 @@ type machine struct {
 	logged  int64 // offset of the last start in the log
 }
 
-// newCampaign starts a cluster, on whose disks each sync takes longer by syncDelay.
-func newCampaign(t *testing.T, seed uint64, readme bool, syncDelay time.Duration) *campaign {
+// setup describes the cluster of a campaign.
+type setup struct {
+	readme    bool          // installed by the manual, with TLS and tokens
+	held      bool          // at the command set of the last release
+	syncDelay time.Duration // by how much each sync takes longer
+}
+
+// newCampaign starts a cluster that waits for an import.
+func newCampaign(t *testing.T, seed uint64, with setup) *campaign {
 	t.Helper()
 	fixture.RequireStrace(t)
 	const nodes, reserve = 3, 2
@@ -58,8 +74,13 @@ func newCampaign(t *testing.T, seed uint64, readme bool, syncDelay time.Duration
 	dir := shortDir(t)
 	spark := installSpark(t, dir)
 	here := localmesos.AgentOptions{Hostname: net.Gateway()} // where nodes reach the shuffle service
+	var agentsCA string
+	if with.readme {
+		agentsCA = filepath.Join(dir, "certs", "ca.pem")
+	}
 	mesos := localmesos.ForTest(t, localmesos.Options{
 		Resources: agentResources, WorkDir: dir + "/mesos", AgentOptions: []localmesos.AgentOptions{here, here},
+		FetchCAFile: agentsCA,
 	})
 	forward, err := netns.Forward(net.Second(), address(mesos.URL()))
 	if err != nil {
@@ -70,15 +91,23 @@ func newCampaign(t *testing.T, seed uint64, readme bool, syncDelay time.Duration
 	opts := devcluster.Options{
 		Binary: program, DataDir: dir, MesosURL: "http://" + forward.Addr(), Nodes: nodes, Reserve: reserve,
 		Place: func(k int) (string, []string) {
-			return net.Addr(k), slices.Concat(net.Command(k), []string{"env", clockEnv + "=" + c.clock(dir, k)}, fixture.SlowSyncs(syncDelay))
+			return net.Addr(k), slices.Concat(net.Command(k), []string{"env", clockEnv + "=" + c.clock(dir, k)}, fixture.SlowSyncs(with.syncDelay))
 		},
+		PropertiesFile: propertiesIn(dir), Awaiting: true,
 	}
-	if readme {
+	check(t, writeProperties(dir, with.held))
+	if with.held { // not in t.TempDir, because env would take a path with SEED= for a variable
+		c.lastRelease = fixture.Require(t, func() (string, error) {
+			return released.Build(shortDir(t), released.Last.Commit, "./cmd/ha-dispatcher")
+		})
+	}
+	if with.readme {
 		opts = byTheDocuments(t, opts, net.Prefix())
 	} else {
 		opts.NodeArgs = []string{"--allow-unauthenticated"} // unlike dev's, its hosts have a network
 	}
 	cl := start(t, opts)
+	c.api = cl.client(t)
 	c.observer = cl.user(t)
 	c.observer.http.Timeout = 5 * time.Second // the node may be cut off
 	t.Cleanup(func() {
@@ -149,6 +178,36 @@ func (c *campaign) release(i int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.machines[i].held--
+}
+
+func (c *campaign) setMember(i int, member bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.machines[i].member = member
+}
+
+// use sets the program that a node runs from its next start.
+func (c *campaign) use(i int, program string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cluster.Use(i, program)
+}
+
+// join starts a node on a spare host, and adds it.
+func (c *campaign) join(ctx context.Context, i int) error {
+	c.setMember(i, true)
+	return c.persist(ctx, "ha-dispatcher cluster join "+c.id(i)+" "+c.cluster.Info().Nodes[i].Raft)
+}
+
+// leave removes a node, and makes its host a spare one.
+func (c *campaign) leave(ctx context.Context, i int) error {
+	if err := c.persist(ctx, "ha-dispatcher cluster remove "+c.id(i)); err != nil {
+		return err
+	}
+	c.setMember(i, false)
+	c.hold(i, syscall.SIGTERM)
+	defer c.release(i)
+	return c.wipe(i)
 }
 
 func (c *campaign) id(i int) string   { return fmt.Sprintf("n%d", i+1) }

@@ -128,40 +128,58 @@ func runCampaign(t *testing.T, seed uint64) {
 	for _, s := range plan {
 		t.Log(s)
 	}
-	t.Run("dev", func(t *testing.T) { newCampaign(t, seed, false, 0).run(t, plan, 0, rounds/2) })
-	t.Run("readme", func(t *testing.T) { newCampaign(t, seed, true, 0).run(t, plan, rounds/2, rounds) })
+	deck := []procedure{upgrade}
+	for _, k := range rand.New(rand.NewPCG(seed, 2)).Perm(len(procedures)) {
+		deck = append(deck, procedures[k])
+	}
+	const half = rounds / 2
+	t.Run("dev", func(t *testing.T) { newCampaign(t, seed, setup{held: true}).run(t, plan, 0, deck[:half]) })
+	t.Run("readme", func(t *testing.T) { newCampaign(t, seed, setup{readme: true}).run(t, plan, half, deck[half:rounds]) })
 
 	// A process can have only one tracer, so the faults that need another are left out.
 	untraced := slices.DeleteFunc(slices.Clone(plan), func(s step) bool { return s.traces })
 	delay := syncDelays[seed%uint64(len(syncDelays))]
-	t.Run(fmt.Sprint("syncs of ", delay), func(t *testing.T) { newCampaign(t, seed, false, delay).run(t, untraced, 0, slowRounds) })
+	t.Run(fmt.Sprint("syncs of ", delay), func(t *testing.T) {
+		newCampaign(t, seed, setup{syncDelay: delay}).run(t, untraced, 0, slices.Concat(deck[rounds:], deck[1:])[:slowRounds])
+	})
 }
 
 // syncDelays are those of the clusters whose disks are all slow throughout.
 var syncDelays = []time.Duration{200 * time.Millisecond, 100 * time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond}
 
-// run takes the steps of the rounds from first to end.
-func (c *campaign) run(t *testing.T, plan []step, first, end int) {
+// run plays one round of the plan for each procedure, beginning with first. The procedure follows the round's faults.
+func (c *campaign) run(t *testing.T, plan []step, first int, deck []procedure) {
 	t.Helper()
-	s := c.startSession(t)
+	c.storeEverything(t)
 	c.underTraffic(t, func() {
-		for round := first; round < end; round++ {
-			c.note("round %d", round+1)
-			var steps errgroup.Group
-			for _, s := range plan {
-				if s.round == round {
-					steps.Go(func() error { return c.take(t.Context(), s) })
-				}
-			}
-			if err := steps.Wait(); err != nil {
-				t.Fatal(err)
-			}
-			c.heals(t)
+		for i, p := range deck {
+			c.note("round %d", first+i+1)
+			steps := slices.DeleteFunc(slices.Clone(plan), func(s step) bool { return s.round != first+i })
+			c.together(t, steps, nil)
+			c.note("procedure: %s", p.name)
+			harmless := slices.DeleteFunc(steps, func(s step) bool { return s.forgetful || !p.overlaps })
+			c.together(t, harmless[:min(len(harmless), 1)], p.do)
 		}
 	})
 	c.heals(t)
-	s.check(t)
+	c.killTheRest(t, c.cluster.user(t)) // they may hold the room of the guaranteed jobs
+	c.checkEverything(t)
+	c.endEverything(t)
 	c.verdict(t)
+}
+
+// together takes steps during a procedure, which may be nil, and then waits for the cluster to heal.
+func (c *campaign) together(t *testing.T, steps []step, procedure func(*campaign, context.Context) error) {
+	t.Helper()
+	var all errgroup.Group
+	for _, s := range steps {
+		all.Go(func() error { return c.take(t.Context(), s) })
+	}
+	if procedure != nil {
+		all.Go(func() error { return procedure(c, t.Context()) })
+	}
+	check(t, all.Wait())
+	c.heals(t)
 }
 
 // verdict compares what clients were told, what nodes report, and what ran.
@@ -179,7 +197,7 @@ func (c *campaign) verdict(t *testing.T) {
 	})
 }
 
-// underTraffic calls harm while clients submit, kill and query.
+// underTraffic calls harm while clients submit, kill, query and upload.
 func (c *campaign) underTraffic(t *testing.T, harm func()) {
 	t.Helper()
 	var all []int
@@ -192,6 +210,11 @@ func (c *campaign) underTraffic(t *testing.T, harm func()) {
 		for i := range clients {
 			readers.Go(func() { c.query(ctx, t, i) })
 		}
+		readers.Go(func() {
+			for ; ctx.Err() == nil; pause(ctx, 2*time.Second) {
+				_ = c.upload(t.Context()) // it may fail during a fault
+			}
+		})
 		defer func() { // also if harm fails the test
 			stop()
 			readers.Wait()
@@ -205,8 +228,10 @@ func (c *campaign) query(ctx context.Context, t *testing.T, me int) {
 	u, dice := c.user(t), rand.New(rand.NewPCG(c.seed, uint64(me)))
 	for ; ctx.Err() == nil; pause(ctx, c.think) {
 		members := c.members()
-		if id := c.anyDriver(dice); id != "" {
+		if id := c.anyDriver(dice); id != "" && len(members) > 0 {
+			c.clientsBlocked.RLock()
 			u.look(t.Context(), c.cluster.rest(members[dice.IntN(len(members))]), id)
+			c.clientsBlocked.RUnlock()
 		}
 	}
 }

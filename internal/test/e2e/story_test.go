@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -46,6 +47,8 @@ type story struct {
 	spark   string        // from installSpark; empty: only shell commands
 	history *history      // nil: not recorded
 
+	clientsBlocked sync.RWMutex // clients hold it for reading during each of their turns
+
 	mu       sync.Mutex
 	subs     []*submission
 	restores []restore
@@ -73,23 +76,30 @@ func (s *story) add(sub *submission) {
 func (s *story) client(ctx context.Context, t *testing.T, me int, nodes []int) error {
 	u := s.user(t)
 	for n := 0; ctx.Err() == nil; n++ {
-		sub := s.plan(me, n)
-		node := nodes[n%len(nodes)]
-		sub.called = s.history.now()
-		if me%2 == 1 {
-			s.insist(t, u, sub, nodes, n)
-		} else {
-			// Always wait for a request in flight: only the server may lose it.
-			sub.id, sub.outcome, sub.err = u.submit(t.Context(), s.cluster.forSpark(node), sub.command, "")
-		}
-		sub.answered = s.history.now()
-		s.add(sub)
-		if sub.kind == killed && sub.outcome == acknowledged {
-			if err := u.kill(t.Context(), s.cluster, sub.id); err != nil {
-				return err
-			}
+		if err := s.turn(t, u, me, n, nodes); err != nil {
+			return err
 		}
 		pause(ctx, s.think)
+	}
+	return nil
+}
+
+// turn submits the n-th driver of a client, and kills it if that is its kind.
+func (s *story) turn(t *testing.T, u *user, me, n int, nodes []int) error {
+	s.clientsBlocked.RLock()
+	defer s.clientsBlocked.RUnlock()
+	sub := s.plan(me, n)
+	sub.called = s.history.now()
+	if me%2 == 1 {
+		s.insist(t, u, sub, nodes, n)
+	} else {
+		// Always wait for a request in flight: only the server may lose it.
+		sub.id, sub.outcome, sub.err = u.submit(t.Context(), s.cluster.forSpark(nodes[n%len(nodes)]), sub.command, "")
+	}
+	sub.answered = s.history.now()
+	s.add(sub)
+	if sub.kind == killed && sub.outcome == acknowledged {
+		return u.kill(t.Context(), s.cluster, sub.id)
 	}
 	return nil
 }
@@ -133,6 +143,7 @@ func (s *story) check(t *testing.T) {
 	u := s.cluster.user(t)
 	s.killTheRest(t, u)
 	listed := s.waitAllEnded(t, u)
+	maps.DeleteFunc(listed, func(_ string, d api.Summary) bool { return d.Schedule != "" || strings.HasPrefix(d.Name, storedPrefix) })
 	notes := s.journal.read(t)
 	byName := make(map[string]api.Summary)
 	for id, d := range listed {
@@ -172,8 +183,8 @@ func (s *story) check(t *testing.T) {
 }
 
 // retained is the smallest number of ended drivers that the nodes have by default before they
-// delete one.
-const retained = 180
+// delete one, apart from the two that storeEverything adds.
+const retained = 178
 
 // done reports whether a driver has done what it should, so that its record may be gone. After a
 // restore, it may have done it twice, or failed because the archive lacked its application.

@@ -1,0 +1,299 @@
+package e2e_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+// stored is one kind of thing that a cluster stores.
+type stored struct {
+	records string                          // the fields of a snapshot that hold it
+	create  func(c *campaign, t *testing.T) // nil if every cluster has it
+	check   func(c *campaign, t *testing.T) // that it is there, that it works, and that no work was repeated
+}
+
+var everythingStored = []stored{
+	{"imports", (*campaign).importADriver, (*campaign).checkImport},
+	{"framework policy node event", nil, (*campaign).checkCluster},
+	{"driver request", (*campaign).startLongDriver, (*campaign).checkLongDriver},
+	{"token", (*campaign).createToken, (*campaign).checkToken},
+	{"app executor", (*campaign).startSession, func(c *campaign, t *testing.T) { c.session.check(t) }},
+	{"schedule further_run", (*campaign).startTicking, (*campaign).checkTicks},
+	{"files", func(c *campaign, t *testing.T) { check(t, c.upload(t.Context())) }, (*campaign).checkUploads},
+	{"quota claims", (*campaign).guarantee, (*campaign).checkGuarantee},
+}
+
+func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
+	covered := []string{"actual"} // it only wraps another kind
+	for _, row := range everythingStored {
+		covered = append(covered, strings.Fields(row.records)...)
+	}
+	for _, message := range []protoreflect.ProtoMessage{new(fsmpb.Header), new(fsmpb.Record)} {
+		fields := message.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			f := fields.Get(i)
+			if isRecord := f.Message() != nil || f.IsList(); isRecord && !slices.Contains(covered, string(f.Name())) {
+				t.Errorf("%s has no row in everythingStored", f.FullName())
+			}
+		}
+	}
+}
+
+func (c *campaign) storeEverything(t *testing.T) {
+	t.Helper()
+	for _, row := range everythingStored {
+		if row.create != nil {
+			row.create(c, t)
+		}
+	}
+}
+
+func (c *campaign) checkEverything(t *testing.T) {
+	t.Helper()
+	for _, row := range everythingStored {
+		row.check(c, t)
+	}
+}
+
+// endEverything ends the work that storeEverything has started.
+func (c *campaign) endEverything(t *testing.T) {
+	t.Helper()
+	c.session.stop(t)
+	c.must(t, "schedule pause tick")
+	c.must(t, "schedule pause urgent")
+	c.must(t, "kill "+c.longDriver)
+}
+
+// must runs a command of the program until it succeeds, and returns its standard output.
+func (c *campaign) must(t *testing.T, command string) (out string) {
+	t.Helper()
+	eventually(t, command, func() string {
+		var err error
+		out, err = c.operator(t.Context(), "ha-dispatcher "+command+" 2>stderr || { cat stderr; false; }")
+		if err != nil {
+			return fmt.Sprint(err, ": ", out)
+		}
+		return ""
+	})
+	return strings.TrimSpace(out)
+}
+
+// lines returns what jobs have appended to a file.
+func (c *campaign) lines(name string) []string {
+	data, _ := os.ReadFile(filepath.Join(c.cluster.dir, name)) // missing until the first has run
+	return strings.Fields(string(data))
+}
+
+// storedPrefix begins the names of the drivers that are not part of a story.
+const storedPrefix = "stored-"
+
+const (
+	importedFramework = "imported-framework"
+	importedDriver    = storedPrefix + "import"
+	small             = "--cores 0.1 --memory 32m"
+)
+
+func (c *campaign) importADriver(t *testing.T) {
+	job := api.ImportDriver{ID: importedDriver, State: "QUEUED", Digest: "digest", Submission: api.ImportSubmission{
+		SparkProperties: map[string]string{
+			"spark.app.name": importedDriver, "spark.mesos.dispatcher.command": "echo ran >> " + c.cluster.dir + "/imported",
+		},
+	}}
+	for _, r := range []api.ImportRequest{{Drivers: []api.ImportDriver{job}}, {Complete: true}} {
+		r.FrameworkID = importedFramework
+		_, err := c.api.Import(t.Context(), r)
+		check(t, err)
+	}
+	c.heals(t)
+}
+
+func (c *campaign) checkImport(t *testing.T) {
+	record, err := c.api.ImportRecord(t.Context())
+	check(t, err)
+	if ran := c.lines("imported"); len(record.Entries) != 1 || record.Entries[0].Digest != "digest" || len(ran) != 1 {
+		t.Errorf("the imported driver ran %d times, and the record of the import is %+v", len(ran), record)
+	}
+}
+
+func (c *campaign) checkCluster(t *testing.T) {
+	eventually(t, "the nodes to describe the cluster", func() string {
+		cluster, err := c.api.Cluster(t.Context())
+		if err != nil {
+			return err.Error()
+		}
+		unannounced := slices.ContainsFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.REST == "" })
+		if unannounced || cluster.Framework.ID != importedFramework || cluster.Framework.State != "SUBSCRIBED" {
+			return fmt.Sprintf("%+v", cluster)
+		}
+		return ""
+	})
+	if events := c.must(t, "cluster events"); events == "" {
+		t.Error("the journal is empty")
+	}
+}
+
+func (c *campaign) submitLongDriver(t *testing.T) (id string) {
+	return c.must(t, fmt.Sprintf("submit --name %slong --idempotency-key long %s --command 'echo started >> %s/long; sleep 3600'",
+		storedPrefix, small, c.cluster.dir))
+}
+
+func (c *campaign) startLongDriver(t *testing.T) {
+	c.longDriver = c.submitLongDriver(t)
+	c.awaitState(t, c.longDriver, "RUNNING")
+}
+
+func (c *campaign) checkLongDriver(t *testing.T) {
+	if id := c.submitLongDriver(t); id != c.longDriver {
+		t.Errorf("the repeated submission of %s has created %s", c.longDriver, id)
+	}
+	c.awaitState(t, c.longDriver, "RUNNING")
+	if starts := len(c.lines("long")); starts != 1 {
+		t.Errorf("%s has started %d times", c.longDriver, starts)
+	}
+}
+
+func (c *campaign) awaitState(t *testing.T, id, state string) {
+	t.Helper()
+	eventually(t, id+" to be "+state, func() string {
+		d, err := c.api.Get(t.Context(), id)
+		switch {
+		case err != nil:
+			return err.Error()
+		case d.State == state:
+			return ""
+		case d.FinishedAt != nil:
+			t.Fatalf("%s is %s, not %s: %s", id, d.State, state, d.Reason)
+		}
+		return fmt.Sprintf("%s %+v", d.State, d.Waiting)
+	})
+}
+
+func (c *campaign) createToken(t *testing.T) {
+	if c.cluster.ca != "" {
+		c.must(t, "token create ci --role read > ci.token")
+	}
+}
+
+func (c *campaign) checkToken(t *testing.T) {
+	if c.cluster.ca != "" {
+		c.must(t, "list --token-file ci.token")
+	}
+}
+
+func (c *campaign) startTicking(t *testing.T) {
+	script := "echo $HA_DISPATCHER_SCHEDULED_TIME >> " + c.cluster.dir + "/ticks\n"
+	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "tick.sh"), []byte(script), 0o644))
+	c.must(t, "schedule set tick --cron '@every 2s' --timezone UTC --overlap allow -- "+
+		"--upload --files tick.sh "+small+" --command 'sh tick.sh'")
+}
+
+// checkTicks compares the outcomes of a frequent schedule with what has run.
+func (c *campaign) checkTicks(t *testing.T) {
+	before := len(c.lines("ticks"))
+	eventually(t, "the schedule to go on", func() string {
+		if len(c.lines("ticks")) == before {
+			return c.must(t, "schedule status tick")
+		}
+		return ""
+	})
+	var times []api.TimeOutcome
+	check(t, json.Unmarshal([]byte(c.must(t, "schedule times tick --json --from "+c.began.Format(time.RFC3339))), &times))
+	runs := map[string]int{}
+	for _, at := range c.lines("ticks") {
+		runs[at]++
+		if runs[at] > 1 {
+			t.Errorf("the time %s has run twice", at)
+		}
+	}
+	outcomes := map[string]int{}
+	for _, o := range times {
+		outcomes[o.Outcome]++
+		ran := runs[o.Time.UTC().Format(time.RFC3339)] > 0
+		missing := slices.Contains([]string{api.TimeFailed, api.TimeKilled, api.TimeSkipped, api.TimeMissed, api.TimePaused}, o.Outcome)
+		if ran && missing || !ran && o.Outcome == api.TimeSucceeded {
+			t.Errorf("the time %+v has run: %t", o, ran)
+		}
+	}
+	c.note("the outcomes of the schedule: %v", outcomes)
+}
+
+// upload stores a new file for a schedule that is never due.
+func (c *campaign) upload(ctx context.Context) error {
+	c.clientsBlocked.RLock()
+	defer c.clientsBlocked.RUnlock()
+	u := &submission{command: command{name: fmt.Sprint("upload-", c.history.now().Milliseconds())}, called: c.history.now()}
+	out, err := c.operator(ctx, fmt.Sprintf("echo %s > %[1]s; ha-dispatcher schedule set %[1]s --cron '0 0 29 2 *' -- "+
+		"--upload --files %[1]s %s --command 'cat %[1]s >> %[3]s/uploads'", u.name, small, c.cluster.dir))
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", u.name, err, out)
+	}
+	u.answered = c.history.now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.uploads = append(c.uploads, u)
+	return nil
+}
+
+// checkUploads runs a job with each file, whether or not its upload was acknowledged.
+func (c *campaign) checkUploads(t *testing.T) {
+	list, err := c.api.Schedules(t.Context())
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "uploads"), nil, 0o666))
+	var names, runs []string
+	for _, s := range list.Schedules {
+		if strings.HasPrefix(s.Name, "upload-") {
+			run, err := c.api.RunScheduleNow(t.Context(), s.Name)
+			check(t, err)
+			names, runs = append(names, s.Name), append(runs, run.DriverID)
+		}
+	}
+	for _, id := range runs {
+		c.awaitState(t, id, "FINISHED")
+	}
+	if read := slices.Sorted(slices.Values(c.lines("uploads"))); !slices.Equal(read, slices.Sorted(slices.Values(names))) {
+		t.Errorf("the jobs have read %v, want %v", read, names)
+	}
+	for _, u := range c.uploads {
+		if !slices.Contains(names, u.name) && !c.forgotten(u) {
+			t.Errorf("%s was acknowledged, but is lost", u.name)
+		}
+	}
+	c.note("%d uploaded files were read", len(names))
+}
+
+const guaranteedQueue = "etl"
+
+// guarantee starts a schedule whose runs need almost a whole agent, so that they preempt an executor of the session.
+func (c *campaign) guarantee(t *testing.T) {
+	c.must(t, "queue limit "+guaranteedQueue+" --guaranteed-cores 64")
+	c.must(t, fmt.Sprintf("schedule set urgent --cron '@every 10s' --timezone UTC -- --queue %s --cores 63.5 --memory 32m "+
+		"--command 'echo $HA_DISPATCHER_SCHEDULED_TIME >> %s/urgent'", guaranteedQueue, c.cluster.dir))
+}
+
+func (c *campaign) checkGuarantee(t *testing.T) {
+	if queues := c.must(t, "queue list --json"); !strings.Contains(queues, `"guaranteedCores": 64`) {
+		t.Errorf("the guarantee is lost: %s", queues)
+	}
+	before := len(c.lines("urgent"))
+	eventually(t, "a guaranteed job to get its room", func() string {
+		if len(c.lines("urgent")) == before {
+			return c.must(t, "queue list")
+		}
+		return ""
+	})
+	if ran := slices.Sorted(slices.Values(c.lines("urgent"))); len(slices.Compact(slices.Clone(ran))) < len(ran) {
+		t.Errorf("a guaranteed job has run twice: %v", ran)
+	}
+}
