@@ -9,31 +9,32 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/outcome"
 )
 
-// dayWithoutRun returns the date whose time is passed over if a schedule changes to other times now, or "" if there is
-// none. That is so if both expressions have a time on one day, but the old one's is still to come, and the new one's is
-// over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
-func dayWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) string {
+// daysWithoutRun returns the first and the last date that are passed over if a schedule changes to other times now, or ""
+// if none is. A day is passed over if both expressions have a time on it, but the old one's is still to come, and the new
+// one's is over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
+func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (first, last string) {
 	if old == nil {
-		return ""
+		return "", ""
 	}
 	before, err := timesOf(old)
 	if err != nil {
-		return ""
+		return "", ""
 	}
 	dropped := before.After(now)
 	passed, coming := next.Before(now.Add(time.Millisecond)), next.After(now)
 	if dropped.IsZero() || passed.IsZero() {
-		return ""
+		return "", ""
 	}
 	periodOf := periodsOf(before.After(dropped).Sub(dropped), coming.Sub(passed))
 	period := periodOf(dropped)
 	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
 	hasRun := inPeriod(old.HandledMs) || old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs) ||
 		slices.ContainsFunc(outcome.Decode(old.Outcomes).Times, func(t outcome.Time) bool { return !outcome.Extra(t.Ms) && inPeriod(t.Ms) })
-	if hasRun || periodOf(passed) != period || periodOf(coming) == period {
-		return ""
+	if hasRun || periodOf(passed) < period || periodOf(coming) <= period {
+		return "", ""
 	}
-	return passed.Format(time.DateOnly)
+	last = passed.Format(time.DateOnly)
+	return min(dropped.Format(time.DateOnly), last), last
 }
 
 // periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions with

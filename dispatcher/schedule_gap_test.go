@@ -35,14 +35,26 @@ func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := dayWithoutRun(old, next, noon); got != c.want {
+		if got, _ := daysWithoutRun(old, next, noon); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 		backfilled := new(outcome.Record)
 		backfilled.Put(noon.Add(-time.Hour).UnixMilli(), outcome.Rule{}).Outcome = outcome.Succeeded
 		old.Outcomes = backfilled.Fit(nil)
-		if got := dayWithoutRun(old, next, noon); got != "" {
+		if got, _ := daysWithoutRun(old, next, noon); got != "" {
 			t.Errorf("%+v: got %q, although it was backfilled", c, got)
 		}
+	}
+}
+
+func TestAChangeOfTheZoneCanPassOverTwoDays(t *testing.T) {
+	now := time.Date(2026, 11, 5, 4, 0, 0, 0, time.UTC)
+	old := &fsm.Schedule{Cron: "0 23 * * *", Timezone: "America/Los_Angeles", NextMs: now.Add(3 * time.Hour).UnixMilli()}
+	next, err := schedule.Parse("0 2 * * *", "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first, last := daysWithoutRun(old, next, now); first != "2026-11-04" || last != "2026-11-05" {
+		t.Errorf("got %q to %q", first, last)
 	}
 }

@@ -84,9 +84,9 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 	for _, w := range schedule.Warnings(when.Cron) {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
 	}
-	if day := dayWithoutRun(draft.old, times, s.scheduleTime()); day != "" {
-		text := fmt.Sprintf("this change leaves %s without a run; "+
-			"to run it, use 'ha-dispatcher schedule backfill %s --from %[1]s --to %[1]s'", day, name)
+	if first, last := daysWithoutRun(draft.old, times, s.scheduleTime()); first != "" {
+		text := fmt.Sprintf("this change leaves %s without a run; to make up for that, use 'ha-dispatcher schedule backfill %s --from %s --to %s'",
+			strings.Join(slices.Compact([]string{first, last}), " and "), name, first, last)
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: text})
 	}
 	if schedule.Lenient(when.Cron) {

@@ -97,6 +97,7 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
+		s.node.Leadership.Stop()
 		s.leader.stamps.close() // until the next epoch, by which the entry has been applied
 		s.node.Background.Go(func() {
 			defer s.leader.stamps.open()

@@ -87,7 +87,7 @@ func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
 
 // failedBeforeRestore reports whether a failure that is flagged dates from before a restore or a recovery.
 func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
-	if !v.Framework().Restored {
+	if s.RestoredFromMs == 0 && !v.Framework().Restored {
 		return false
 	}
 	var flagged []time.Time

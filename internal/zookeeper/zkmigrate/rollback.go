@@ -120,7 +120,7 @@ func (r *Rollback) compareMasters(ctx context.Context, o Options, members []api.
 
 func (c *comparison) rollback() *Rollback {
 	r := &Rollback{
-		FrameworkID: c.plan.FrameworkID, Final: true, Warnings: c.unchecked(),
+		FrameworkID: c.plan.FrameworkID, Final: true, Warnings: c.unchecked(), known: c.known,
 		Deletions: []Deletion{}, Unknown: []Line{}, Launches: []Line{}, Schedules: []string{}, Applications: []string{},
 	}
 	kept := make(map[string]bool)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
 // Rollback says how to return to the old dispatcher.
@@ -28,6 +30,8 @@ type Rollback struct {
 	Schedules    []string `json:"schedules"`
 	Applications []string `json:"applications"` // that have not stopped
 	Warnings     []string `json:"warnings,omitempty"`
+
+	known map[string]api.Summary // the cluster's drivers
 }
 
 // Deletion is a node that has to be deleted from ZooKeeper.

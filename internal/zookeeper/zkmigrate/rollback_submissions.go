@@ -68,8 +68,9 @@ func (r *Rollback) setOutdatedAside(dir string, current map[string]string) error
 		if _, wanted := current[file]; wanted || !strings.HasSuffix(file, toRepeat) && !strings.HasSuffix(file, unlessLaunched) {
 			continue
 		}
-		if data, _ := os.ReadFile(file); !bytes.Contains(data, []byte(createAction)) {
-			r.warn("%s is not one of the submissions; move it elsewhere", file)
+		id, _ := url.PathUnescape(strings.TrimSuffix(strings.TrimSuffix(e.Name(), unlessLaunched), toRepeat))
+		if _, known := r.known[id]; !known {
+			r.warn("%s is not part of this plan; check whether it has run before you submit it", file)
 			continue
 		}
 		err = errors.Join(err, os.Rename(file, file+outdated))
@@ -77,8 +78,6 @@ func (r *Rollback) setOutdatedAside(dir string, current map[string]string) error
 	}
 	return err
 }
-
-const createAction = "CreateSubmissionRequest"
 
 // saveSubmission keeps a file that exists, because the operator may have filled in its secrets.
 func (r *Rollback) saveSubmission(ctx context.Context, target RollbackTarget, id, file string) error {
@@ -107,7 +106,7 @@ func requestFor(ctx context.Context, target RollbackTarget, id string) ([]byte, 
 		return nil, err
 	}
 	data, err := json.MarshalIndent(api.CreateRequest{
-		Action: createAction, ClientSparkVersion: "3.5.0", // Spark's dispatcher requires a version, but ignores it
+		Action: "CreateSubmissionRequest", ClientSparkVersion: "3.5.0", // Spark's dispatcher requires a version, but ignores it
 		AppResource: d.AppResource, MainClass: d.MainClass, AppArgs: append([]string{}, d.AppArgs...),
 		SparkProperties: orEmpty(d.Properties), EnvironmentVariables: orEmpty(d.Environment),
 	}, "", "  ")

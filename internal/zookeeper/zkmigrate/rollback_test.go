@@ -173,13 +173,14 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 	if saved, err := os.ReadFile(r.Saved[0]); err != nil || !strings.Contains(string(saved), `"a b"`) {
 		t.Errorf("it has saved %s, %v", saved, err)
 	}
-	finished := filepath.Join(o.Submissions, "finished.json")
-	must(t, errors.Join(os.WriteFile(r.Saved[0], []byte("edited"), 0o600), os.WriteFile(finished, []byte(createAction), 0o600)))
+	for _, name := range []string{filepath.Base(r.Saved[0]), queuedID + ".json", "another-cluster.json"} {
+		must(t, os.WriteFile(filepath.Join(o.Submissions, name), []byte("edited"), 0o600))
+	}
 	_, err = PlanRollback(ctx, o, c)
 	must(t, err)
 	left, _ := filepath.Glob(filepath.Join(o.Submissions, "*.json"))
-	if saved, _ := os.ReadFile(r.Saved[0]); len(left) != 1 || string(saved) != "edited" {
-		t.Errorf("a repetition has left %v, with %s; want only the edited file", left, saved)
+	if saved, _ := os.ReadFile(r.Saved[0]); len(left) != 2 || string(saved) != "edited" {
+		t.Errorf("a repetition has left %v, with %s; want the edited file and that of the other cluster", left, saved)
 	}
 	wait.Until(t, "the end of the subscription", func() bool { return !subscribed() })
 	if _, err := Run(ctx, o, c); !errors.Is(err, ErrInUse) {

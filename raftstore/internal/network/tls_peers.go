@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/util/filewatch"
@@ -46,9 +47,11 @@ func (m *Mux) AskPeer(ctx context.Context, id, addr string, offered *tls.Certifi
 	if conn.HandshakeContext(ctx) != nil {
 		return nil, false
 	}
-	// The member checks the offer only now. It sends an alert, or else closes the connection. Release 0.5.0 keeps it open.
+	// The member checks the offer only now. It sends an alert, or else closes the connection. Release 0.5.0 waits for
+	// our end first. Sending that at once could reset the connection of a later release.
+	defer time.AfterFunc(time.Second/2, func() { _ = conn.CloseWrite() }).Stop() // a failure shows in Read
 	_, err = conn.Read(make([]byte, 1))
-	return conn.ConnectionState().PeerCertificates, errors.Is(err, io.EOF) || ctx.Err() != nil
+	return conn.ConnectionState().PeerCertificates, errors.Is(err, io.EOF)
 }
 
 func (p PeerCertificate) trustedBy(roots *x509.CertPool) bool {
