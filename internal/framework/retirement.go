@@ -6,11 +6,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// leaderTask is what a leader does during its term.
-type leaderTask = func(ctx context.Context, term uint64) error
+// LeaderTask is what a leader does during its term.
+type LeaderTask = func(ctx context.Context, term uint64) error
 
 // UnlessRetired wraps a leader's task, so that it ends when the cluster is retired, and begins again when it is reinstated.
-func UnlessRetired(state *fsm.State, task leaderTask) leaderTask {
+func UnlessRetired(state *fsm.State, task LeaderTask) LeaderTask {
 	return func(ctx context.Context, term uint64) error {
 		for ctx.Err() == nil {
 			retired, changed := state.Retirement()

@@ -29,7 +29,7 @@ const (
 // because equal arguments may be encoded differently.
 type Encoded struct{}
 
-func (Encoded) encoded() {}
+func (Encoded) encoded() {} //nolint:unused // found by reflection
 
 type command interface {
 	encoded()

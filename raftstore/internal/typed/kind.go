@@ -62,9 +62,9 @@ func CheckKind(name string, others []*Kind) error {
 // Command is the content of a raftstore.Command. It is plain data, so that timers can store it. Like Timers, it has
 // no exported methods, and its fields are exported only for encoding/json.
 type Command struct {
-	comparedByArgs
-	StoredKind string          `json:"commandKind"`
-	StoredArgs json.RawMessage `json:"args"`
+	comparedByArgs                 //nolint:unused // found by reflection
+	StoredKind     string          `json:"commandKind"`
+	StoredArgs     json.RawMessage `json:"args"`
 	// These are the parts of roundtrip.Notes that a message has, apart from its shape.
 	StoredZero   []string `json:"zero,omitempty"`
 	StoredSet    []string `json:"set,omitempty"`
@@ -83,7 +83,7 @@ func (c *Command) notes(shape string) roundtrip.Notes {
 	return roundtrip.Notes{Shape: shape, Zero: c.StoredZero, Set: c.StoredSet, Binary: c.StoredBinary}
 }
 
-type comparedByArgs = fingerprint.Encoded
+type comparedByArgs = fingerprint.Encoded //nolint:unused // found by reflection
 
 // detach makes a command forget its decoded arguments, which apply may change, unless it has no others.
 func (c *Command) detach() {
