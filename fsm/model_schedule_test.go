@@ -252,7 +252,7 @@ func (m *trial) check(before, after *View, r *fsmpb.Result, changes []Change) {
 func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 	p := v.Policy()
 	switch state := v.Framework().State; {
-	case state != FrameworkSubscribed && state != FrameworkDisconnected:
+	case state != FrameworkSubscribed && state != FrameworkDisconnected, v.Framework().Retired:
 		return false
 	case v.Counts().Limited(p) < int(p.MaxDrivers):
 		return true

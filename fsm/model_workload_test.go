@@ -36,6 +36,10 @@ func (c *workload) command(s *State) (Number, proto.Message) {
 		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: cmp.Or(s.Framework().ID, "fw-a")}
 	case (state == FrameworkRemoved || state == FrameworkTornDown) && c.oneIn(3):
 		return NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkReset}
+	case s.Framework().Retired && c.oneIn(5):
+		return NumberSetRetired, &fsmpb.SetRetired{}
+	case c.count%97 == 0 && c.set() >= NumberSetRetired.Since():
+		return NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true}
 	case v.Policy().MaxDrivers > 5 && c.oneIn(4):
 		return NumberSetPolicy, c.policy()
 	}
