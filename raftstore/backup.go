@@ -57,7 +57,9 @@ func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
 		return archiveSource{}, err
 	}
 	id, err := s.takeSnapshot(ctx)
-	s.snapshotFailure.Store(&err)
+	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
+		s.snapshotFailure.Store(&err)
+	}
 	if err != nil && ctx.Err() == nil && s.node.Gate.Open.Err() == nil && s.applier.snapshotErr.Load() == nil { // the disk may be full
 		return s.archiveFromMemory(ctx)
 	}
