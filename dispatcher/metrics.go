@@ -23,7 +23,8 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() i
 	opts := func(name, help string) prometheus.GaugeOpts {
 		return prometheus.GaugeOpts{Namespace: "ha_dispatcher", Name: name, Help: help}
 	}
-	m := &metrics{common, prometheus.NewGauge(opts("unplaced_drivers", "Drivers that were due but did not fit on any agent at this leader's last decision."))}
+	m := &metrics{common, prometheus.NewGauge(opts("unplaced_drivers",
+		"Drivers that were ready to launch but fit on no agent when this leader last tried to place them."))}
 	if reg == nil {
 		return m, nil
 	}
@@ -35,8 +36,9 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() i
 		{"waiting_drivers", "Drivers in the queue.", func(v *fsm.View) int { return v.Counts().Waiting }},
 		{"launched_drivers", "Drivers launched and not finished.", func(v *fsm.View) int { return v.Counts().Active }},
 		{"retry_drivers", "Supervised drivers waiting for their next attempt.", func(v *fsm.View) int { return v.Counts().Retrying }},
-		{"finished_drivers", "Finished drivers retained.", func(v *fsm.View) int { return v.Counts().Finished }},
-		{"impossible_drivers", "Drivers in the queue that no known agent could ever run, or that are larger than a limit, among a sample of at most 2000; 0 on followers.", func(*fsm.View) int { return impossible() }},
+		{"finished_drivers", "Drivers that have ended and are still retained.", func(v *fsm.View) int { return v.Counts().Finished }},
+		{"impossible_drivers", "Queued drivers that no known agent could ever run, or that are larger than a limit. " +
+			"At most 2000 drivers are checked. Followers report 0.", func(*fsm.View) int { return impossible() }},
 	} {
 		all = append(all, prometheus.NewGaugeFunc(opts(g.name, g.help), func() float64 { return float64(g.value(state.View())) }))
 	}

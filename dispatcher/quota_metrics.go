@@ -30,7 +30,8 @@ type quotaGauge struct {
 func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	const mib = 1 << 20
 	m := &quotaMetrics{state: state, room: prometheus.NewDesc("ha_dispatcher_queue_room",
-		"Drivers that can be submitted before spark.mesos.maxDrivers is reached, apart from those that a limit or a pause holds back.", nil, nil)}
+		"How many more drivers the cluster accepts before it reaches spark.mesos.maxDrivers. "+
+			"Drivers that are held back by a limit or a pause do not use up this room.", nil, nil)}
 	add := func(name, help string, value func(*api.Usage) float64) {
 		m.gauges = append(m.gauges, quotaGauge{prometheus.NewDesc("ha_dispatcher_quota_"+name, help, []string{"kind", "name"}, nil), value})
 	}
@@ -43,7 +44,8 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	add("limit_cores", "The --total-cores limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return u.Quota.TotalCores })
 	add("limit_memory_bytes", "The --total-memory limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return float64(u.Quota.TotalMemoryMiB) * mib })
 	add("waiting_drivers", "Queued drivers of the queue or user.", func(u *api.Usage) float64 { return float64(u.Waiting) })
-	add("held_drivers", "Queued drivers that a limit or the pause of the queue or user holds back.", func(u *api.Usage) float64 { return float64(u.Held) })
+	add("held_drivers", "Queued drivers that are held back because the queue or user is at a limit or is paused.",
+		func(u *api.Usage) float64 { return float64(u.Held) })
 	add("paused", "1 if the queue or user is paused.", func(u *api.Usage) float64 {
 		if u.Quota.Paused {
 			return 1

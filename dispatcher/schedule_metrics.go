@@ -62,11 +62,14 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Skipped) })
 	add("failed_runs_total", "Runs that failed, were lost or reached a time limit.", counter, zerosUpTo,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Failures) })
-	add("failing", "1 if a run outside a backfill has failed and no success has made up for it, or if a run is being retried.", gauge, zerosUpTo,
+	add("failing", "1 while a run is being retried, or after a run outside a backfill has failed. "+
+		"A failure is cleared when a later regular run succeeds, or when every failed time has been repeated successfully.",
+		gauge, zerosUpTo,
 		func(v *fsm.View, s *fsm.Schedule) float64 { return oneIf(m.failing(v, s)) })
-	add("backfill_failed_times", "Times whose run failed in a backfill and that have not been run again.", gauge, zerosUpTo,
+	add("backfill_failed_times", "Scheduled times whose backfill run failed and has not been repeated.", gauge, zerosUpTo,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(len(schedulequery.FailedInBackfill(s))) })
-	add("uncertain_times", "Times that may or may not have run after a restored backup was made.", gauge, zerosUpTo,
+	add("uncertain_times", "Scheduled times that may or may not have run, because a restore or a recovery lost recent history.",
+		gauge, zerosUpTo,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(len(schedulequery.Uncertain(s))) })
 	add("owner_revoked", "1 if the schedule keeps running although its owner's last token was revoked.", gauge, zerosUpTo,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return oneIf(schedulequery.Orphaned(s)) })

@@ -42,17 +42,19 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	}
 	m := &metrics{
 		proposals: prometheus.NewCounterVec(prometheus.CounterOpts(name("proposals_total",
-			"Commands proposed on this node, by outcome and route (local, forwarded).")), []string{"outcome", "way"}),
-		proposeTime: histogram("propose_seconds", "Time from Propose to its answer."),
+			"Commands that this node proposed for the log. The outcome is ok, refused or unknown. "+
+				"The way is local if this node was the leader, or else forwarded.")), []string{"outcome", "way"}),
+		proposeTime: histogram("propose_seconds", "Time from proposing a command on this node to getting its result or an error."),
 		diskWrite:   histogram("disk_write_seconds", "Time of one append to the raft log."),
 		diskStalls:  counter("disk_stalls_total", "Writes to the raft log that missed their deadline."),
 		readRounds:  counter("read_rounds_total", "Leadership checks for linearizable reads; many reads share one."),
 		terms:       counter("leaderships_total", "Times this node became leader."),
-		takeovers:   counter("crash_takeovers_total", "Elections started because the leader's process was proven dead."),
+		takeovers:   counter("crash_takeovers_total", "Elections that this node started early because the leader's process had died."),
 		differs: prometheus.NewGaugeVec(prometheus.GaugeOpts(name("state_differs",
 			"1 for a member whose state was found to differ from that of the others.")), []string{"member"}),
 		mismatches: prometheus.NewCounterVec(prometheus.CounterOpts(name("result_mismatches_total",
-			"Log entries of a Replicated that had another outcome on this member; for the node itself, in a replay.")), []string{"member"}),
+			"Log entries whose results differed between this node and the member. If the member is this node, it counts differences "+
+				"from a replay of its own log. Only programs that use raftstore.Replicate make these checks.")), []string{"member"}),
 		verified: prometheus.NewGauge(prometheus.GaugeOpts(name("verified_timestamp_seconds",
 			"When the states of all members were last compared; 0 if not since this node started."))),
 		unregister: func() {},

@@ -16,7 +16,7 @@ type metrics struct{ expired prometheus.Counter }
 func newMetrics(reg prometheus.Registerer, state *fsm.State) (*metrics, error) {
 	m := &metrics{expired: prometheus.NewCounter(prometheus.CounterOpts{
 		Namespace: "ha_dispatcher", Subsystem: "host", Name: "applications_expired_total",
-		Help: "Applications that this node ended because their drivers stayed away.",
+		Help: "Applications that this node ended because their drivers were out of contact for too long.",
 	})}
 	if reg == nil {
 		return m, nil
@@ -24,9 +24,10 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State) (*metrics, error) {
 	return m, errors.Join(reg.Register(m.expired), reg.Register(&gauges{
 		state: state,
 		apps: prometheus.NewDesc("ha_dispatcher_host_applications",
-			"Hosted applications that this node knows, by state.", []string{"state"}, nil),
+			"Applications that get their executors from the nodes, by state. Includes ended ones that are still retained.",
+			[]string{"state"}, nil),
 		executors: prometheus.NewDesc("ha_dispatcher_host_executors",
-			"Executors of hosted applications that are not over, by state.", []string{"state"}, nil),
+			"Executors that the nodes run for applications, by state. Executors that have ended are not counted.", []string{"state"}, nil),
 	}))
 }
 

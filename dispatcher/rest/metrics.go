@@ -42,13 +42,13 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 		m.requests, latency,
 		gauge("ha_dispatcher_rest_in_flight_requests", "Requests being processed.",
 			func() float64 { return float64(s.inFlight.count()) }),
-		gauge("ha_dispatcher_rest_event_streams", "Readers of the event stream.",
+		gauge("ha_dispatcher_rest_event_streams", "Open connections that follow the cluster's events.",
 			func() float64 { return float64(s.streams.count()) }),
-		gauge("ha_dispatcher_rest_app_streams", "Readers of the events of one application.",
+		gauge("ha_dispatcher_rest_app_streams", "Open connections that follow the events of a single application.",
 			func() float64 { return float64(s.appStreams.count()) }),
-		gauge("ha_dispatcher_rest_log_streams", "Readers of the output of drivers and executors.",
+		gauge("ha_dispatcher_rest_log_streams", "Open connections that read the output of a driver or an executor.",
 			func() float64 { return float64(s.logStreams.count()) }),
-		gauge("ha_dispatcher_rest_live_pages", "Open pages that update themselves.",
+		gauge("ha_dispatcher_rest_live_pages", "Open pages of the web UI that receive live updates.",
 			func() float64 { return float64(s.livePages.count()) }),
 	}
 	if reg == nil {

@@ -30,16 +30,19 @@ func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
 		})
 	}
 	m := &Metrics{
-		offers:   prometheus.NewCounter(opts("offers_received_total", "Offers received from Mesos.")),
-		revives:  prometheus.NewCounter(opts("offers_revived_total", "REVIVE calls sent.")),
-		kills:    prometheus.NewCounter(opts("kills_sent_total", "KILL calls sent, including repeats.")),
-		asked:    prometheus.NewCounter(opts("reconciled_tasks_total", "Tasks that Mesos was asked about.")),
-		statuses: prometheus.NewCounterVec(opts("statuses_total", "Task statuses committed, by Mesos state and outcome."), []string{"state", "outcome"}),
-		Launches: prometheus.NewCounter(opts("launches_total", "Launch intents committed.")),
+		offers:  prometheus.NewCounter(opts("offers_received_total", "Offers received from Mesos.")),
+		revives: prometheus.NewCounter(opts("offers_revived_total", "Requests to Mesos to resume its offers (REVIVE calls).")),
+		kills:   prometheus.NewCounter(opts("kills_sent_total", "Requests to Mesos to kill a task (KILL calls), including repeats.")),
+		asked:   prometheus.NewCounter(opts("reconciled_tasks_total", "Tasks whose current state was requested from Mesos.")),
+		statuses: prometheus.NewCounterVec(opts("statuses_total",
+			"Task status updates committed to the Raft log, by Mesos state and by the outcome of applying them, such as ok or duplicate."),
+			[]string{"state", "outcome"}),
+		Launches: prometheus.NewCounter(opts("launches_total", "Decisions to launch a task that were committed to the Raft log.")),
 		Declines: prometheus.NewCounterVec(opts("offers_declined_total", "Offers declined, by reason."), []string{"reason"}),
 
-		recordSeconds: seconds("status_commit_seconds", "Time to commit a batch of statuses."),
-		IntentSeconds: seconds("intent_commit_seconds", "Time to commit the launch intents of one step."),
+		recordSeconds: seconds("status_commit_seconds", "Time to commit a batch of task status updates to the Raft log."),
+		IntentSeconds: seconds("intent_commit_seconds",
+			"Time to commit a batch of driver launches to the Raft log, before they are sent to Mesos. Executor launches are not timed."),
 	}
 	if reg == nil {
 		return m, nil

@@ -16,13 +16,13 @@ const costResolution = 250 * time.Millisecond
 
 var (
 	queueCoreSeconds = prometheus.NewDesc("ha_dispatcher_queue_core_seconds_total",
-		"Cores that a queue's drivers and executors have held, times the seconds. Each node counts while it leads.", []string{"queue"}, nil)
+		"Core-seconds held by a queue's drivers and executors while this node was the leader.", []string{"queue"}, nil)
 	queueByteSeconds = prometheus.NewDesc("ha_dispatcher_queue_memory_byte_seconds_total",
-		"Memory that a queue's drivers and executors have held, times the seconds. Each node counts while it leads.", []string{"queue"}, nil)
+		"Byte-seconds of memory held by a queue's drivers and executors while this node was the leader.", []string{"queue"}, nil)
 	userCoreSeconds = prometheus.NewDesc("ha_dispatcher_user_core_seconds_total",
-		"Cores that a user's drivers and executors have held, times the seconds. Each node counts while it leads.", []string{"user"}, nil)
+		"Core-seconds held by a user's drivers and executors while this node was the leader.", []string{"user"}, nil)
 	userByteSeconds = prometheus.NewDesc("ha_dispatcher_user_memory_byte_seconds_total",
-		"Memory that a user's drivers and executors have held, times the seconds. Each node counts while it leads.", []string{"user"}, nil)
+		"Byte-seconds of memory held by a user's drivers and executors while this node was the leader.", []string{"user"}, nil)
 )
 
 // costMetrics adds up what each queue and user holds over time.

@@ -45,7 +45,7 @@ func (d *deadlocks) all() []api.Deadlock {
 func (d *deadlocks) answer() ([]byte, error) { return json.Marshal(deadlockReport{d.all()}) }
 
 var deadlockedDrivers = prometheus.NewDesc("ha_dispatcher_deadlocked_drivers",
-	"Drivers and applications in client mode that are deadlocked; certainty is certain or probable.", []string{"certainty"}, nil)
+	"Deadlocked drivers and client-mode applications. The certainty is either certain or probable.", []string{"certainty"}, nil)
 
 // Describe sends the description of the metric.
 func (*deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDrivers }

@@ -47,7 +47,8 @@ func (n *Node) registerGuaranteeMetrics(declared map[string]float64) error {
 }
 
 var claims = prometheus.NewDesc("ha_dispatcher_claims",
-	"Jobs that claim room: under a guarantee, for the first executor of a running job, or for a queued driver. Only the leader has any.",
+	"Jobs for which resources are being set aside: under a guarantee, for the first executor of a running job, or for a queued driver. "+
+		"Only the leader has any.",
 	[]string{"stage"}, nil)
 
 // claimMetrics counts the claims of the latest plan.
