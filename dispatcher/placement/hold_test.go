@@ -97,6 +97,27 @@ func TestDriversThatFitNoAgentHoldNone(t *testing.T) {
 	}
 }
 
+// A plan looks at only so many agents for its claims. Drivers that fit none of them must not use that up.
+func TestDriversThatFitNoAgentLeaveTheTurnToALaterOne(t *testing.T) {
+	c := newHoldCase(t)
+	var offers []mesos.Offer
+	for i := range 1000 {
+		o := offer(fmt.Sprint("o", i), fmt.Sprint("a", i), scalars(1, 1000)...)
+		o.Attributes = []mesos.Attribute{{Name: "zone", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "z"}}}
+		offers = append(offers, o)
+	}
+	c.launch(c.submit(3), "a7")
+	for i := range 300 {
+		oversized := needs(float64(1000+i), 10)
+		oversized.Constraints = mesosutil.Constraints{{Attribute: "zone"}}
+		c.queue.submit(0, oversized)
+	}
+	large := c.submit(4)
+	c.pass(time.Minute)
+	c.plan(offers...)
+	c.wantHold(large, "a7")
+}
+
 func (c *holdCase) wantHold(driver, agent string) {
 	c.tb.Helper()
 	if c.hold.DriverID != driver || c.hold.AgentID != agent {

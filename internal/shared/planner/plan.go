@@ -142,6 +142,7 @@ type planning struct {
 
 	// What bounds the searches.
 	hopeless hopeless
+	idle     *index.Amounts // see whenIdle
 	tooSmall map[exhausted]index.Set
 
 	guarantees map[string]guarantee

@@ -345,6 +345,9 @@ func (s *search) withEndingWork(l *launch, among index.Set, first bool) iter.Seq
 		if h.looked > searchBudget || ordinary && h.most != nil && h.to == l.Audience && h.sinceMs <= s.job.SinceMs && !h.most.Holds(l.Size) {
 			return
 		}
+		if s.whenIdle().Next(among, 0, l.Size) < 0 { // jobs that fit nowhere must not use up the budget
+			return
+		}
 		var most room.Size
 		for i := range among.All() {
 			in := s.agentAt(i)
