@@ -37,7 +37,6 @@ func small(t testing.TB) *node {
 		Certificates: []*Certificate{{File: "f", RenewMs: 1, ExpiresMs: 2, Remedy: "r"}}, PluginSha256: []byte{7}, Warnings: []string{"w"}}})
 	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n2"}})
 	n.ok(NumberRemoveNode, &fsmpb.RemoveNode{Id: "n2"})
-	n.ok(NumberSetRetired, &fsmpb.SetRetired{}) // cluster_retirement_test.go has the rest
 	n.token("kept", RoleSubmit, 1000)
 	n.ok(NumberMarkTokens, &fsmpb.MarkTokens{Hashes: [][]byte{secretOf("kept"), secretOf("unknown"), nil}})
 	n.token("revoked", RoleRead, 0)
@@ -89,8 +88,37 @@ func small(t testing.TB) *node {
 	smallApps(n)
 	n.everyTask()
 	smallLimits(n)
+	smallSet9(n)
 	smallSchedules(n)
+	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	return n
+}
+
+// smallSet9 uses the fields that command set 9 has added to older commands and records.
+func smallSet9(n *node) {
+	n.quota(&Quota{Queue: "firm", GuaranteedCores: 2, Firm: true})
+
+	n.app("workers", 1)
+	options := &fsmpb.AppOptions{MaxBackoffMs: 5000, ReportRunning: true, FirstRelease: 3}
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "workers", Options: options})
+	n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "workers", Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a1", Uploads: true}}})
+
+	n.ok(NumberLaunchTasks, &fsmpb.LaunchTasks{
+		AppId:     n.tasksApp("servers"),
+		Launches:  []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a1", Cpus: 1, Gpus: 1, Executor: 1, Ports: []uint32{31000, 31001}}},
+		Executors: []*AgentExecutor{{AgentId: "a1", First: 1, Cpus: 1, MemMib: 32}},
+	})
+
+	n.hostFor("costly", "fw-"+n.launch(n.submit(nil)), false)
+	n.executor("costly", "a1")
+	n.now += 1000
+	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "costly", Force: true})
+
+	n.scheduled("s", OverlapForbid)
+	n.setRule(nightly)
+	n.status(n.launch(n.backfill("s", 3).DriverId), TaskFailed)
+	n.setRule(weekly)
+	n.backfillPeriod(1, 2, 3)
 }
 
 // fillStatus sets every field of a status.
