@@ -35,6 +35,12 @@ var everythingStored = []stored{
 	{"quota claims", (*campaign).guarantee, (*campaign).checkGuarantee},
 }
 
+// storedAfterTheUpgrade lists the fields that a cluster stores only once it uses the latest command set.
+var storedAfterTheUpgrade = []stored{
+	{"quota", (*campaign).guaranteeFirmly, (*campaign).checkFirmGuarantee},
+	{"app", (*campaign).runCostlyDriver, (*campaign).checkCost},
+}
+
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
 	for _, row := range everythingStored {
@@ -295,5 +301,42 @@ func (c *campaign) checkGuarantee(t *testing.T) {
 	})
 	if ran := slices.Sorted(slices.Values(c.lines("urgent"))); len(slices.Compact(slices.Clone(ran))) < len(ran) {
 		t.Errorf("a guaranteed job has run twice: %v", ran)
+	}
+}
+
+func (c *campaign) guaranteeFirmly(t *testing.T) {
+	c.must(t, "queue limit reports --guaranteed-cores 0.25 --firm")
+}
+
+func (c *campaign) checkFirmGuarantee(t *testing.T) {
+	if queues := c.must(t, "queue list --json"); !strings.Contains(queues, `"firm": true`) {
+		t.Errorf("the firm guarantee is lost: %s", queues)
+	}
+}
+
+// runCostlyDriver runs a driver with an executor, and notes what both have cost.
+func (c *campaign) runCostlyDriver(t *testing.T) {
+	job := c.journal.runsOnSpark(c.spark, storedPrefix+"costly", "1")
+	id, _, err := c.observer.submit(t.Context(), c.cluster.up(), job, "costly")
+	check(t, err)
+	c.awaitState(t, id, "FINISHED")
+	eventually(t, "the executors of "+id+" to end", func() string {
+		if app := c.must(t, "apps status --json "+id); !strings.Contains(app, `"state": "STOPPED"`) {
+			return app
+		}
+		return ""
+	})
+	c.costlyDriver, err = c.api.Get(t.Context(), id)
+	check(t, err)
+	if cost := c.costlyDriver.Cost; cost == nil || cost.CoreHours <= cost.DriverCoreHours {
+		t.Fatalf("%s has cost %v, want more than the driver's part", id, cost)
+	}
+}
+
+func (c *campaign) checkCost(t *testing.T) {
+	d, err := c.api.Get(t.Context(), c.costlyDriver.ID)
+	check(t, err)
+	if want := c.costlyDriver.Cost; d.Cost == nil || *d.Cost != *want {
+		t.Errorf("%s has cost %v, want %v", d.ID, d.Cost, want)
 	}
 }

@@ -44,6 +44,12 @@ func TestRealEverythingStoredSurvivesEveryProcedure(t *testing.T) {
 			check(t, p.do(c, t.Context()))
 			c.heals(t)
 			c.checkEverything(t)
+			for _, row := range storedAfterTheUpgrade {
+				if p.name == upgrade.name {
+					row.create(c, t)
+				}
+				row.check(c, t)
+			}
 		})
 		if !survived {
 			return

@@ -27,17 +27,18 @@ import (
 // two spare hosts for new nodes.
 type campaign struct {
 	*story
-	t           *testing.T
-	net         *netns.Network
-	mesos       *localmesos.Mesos
-	program     string
-	observer    *user
-	began       time.Time
-	api         *client.Client
-	session     *session
-	longDriver  string
-	lastRelease string       // its program, if the cluster is held
-	moves       atomic.Int64 // odd while the cluster is being moved
+	t            *testing.T
+	net          *netns.Network
+	mesos        *localmesos.Mesos
+	program      string
+	observer     *user
+	began        time.Time
+	api          *client.Client
+	session      *session
+	longDriver   string
+	costlyDriver *api.Driver
+	lastRelease  string       // its program, if the cluster is held
+	moves        atomic.Int64 // odd while the cluster is being moved
 
 	mu       sync.Mutex    // guards the fields below
 	uploads  []*submission // those that were acknowledged
