@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -47,6 +48,17 @@ func TestTheCommandLineChangesTheMembers(t *testing.T) {
 	s.Nodes[2].Crash()
 	fourth.Crash()
 	s.online(3, "n2 cannot serve", "remove", "n3", "-wait", "0")
+}
+
+// The first server answers, and no longer follows the cluster once it has been removed.
+func TestRemovingTheFirstServerShowsTheStatusOfAnother(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	s.online(0, "leader", "status", "-wait", "1m")
+	s.online(0, "n1", "transfer", "n1")
+	s.Nodes[0].Disk.Slow(100 * time.Millisecond)
+	if out := s.online(0, "leader", "remove", "n1"); strings.Contains(out, "n1") || strings.Contains(out, "does not respond") {
+		t.Errorf("got this status, want that of n2 or n3:\n%s", out)
+	}
 }
 
 func TestTheCommandLineBacksUpAndRestores(t *testing.T) {

@@ -132,6 +132,11 @@ func (s *session) change(set *flag.FlagSet, newRequest func(args []string) reque
 		if err := c.call(ctx, q); err != nil {
 			return err
 		}
+		if st.NotReady != "" || st.own() == nil { // it may have removed itself, and the others then know better
+			if best, err := c.choose(ctx); err == nil {
+				st = *best.status
+			}
+		}
 		return printTable(s.out, st.print)
 	})
 }
