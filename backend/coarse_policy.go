@@ -319,10 +319,12 @@ func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, upload
 		}
 	}
 	slices.SortFunc(body.Launches, func(a, b *fsmpb.ExecutorLaunch) int { return int(int64(a.Number) - int64(b.Number)) })
+	began := time.Now()
 	r, err := p.session.Writer().Write(ctx, fsm.NumberLaunchExecutors, body)
 	if err != nil {
 		return nil, fmt.Errorf("commit launch intents: %w", err)
 	}
+	p.app.m.IntentSeconds.Observe(time.Since(began).Seconds())
 	committed := make(map[string]bool)
 	for i, l := range r.Launches {
 		if fsm.Code(l.Code).Refused() {

@@ -232,10 +232,12 @@ func (f *finePolicy) commit(ctx context.Context, a *fsm.App, p *finePlan, infos 
 }
 
 func (f *finePolicy) commitChunk(ctx context.Context, body *fsmpb.LaunchTasks, committed map[string]bool) error {
+	began := time.Now()
 	r, err := f.session.Writer().Write(ctx, fsm.NumberLaunchTasks, body)
 	if err != nil {
 		return fmt.Errorf("commit launch intents: %w", err)
 	}
+	f.fine.m.IntentSeconds.Observe(time.Since(began).Seconds())
 	for i, l := range body.Launches {
 		refused := fsm.ResultError(r)
 		if i < len(r.Launches) {

@@ -46,6 +46,20 @@ func gauge(t *testing.T, reg prometheus.Gatherer, name string) string {
 	return strings.Join(out, " ")
 }
 
+func wantTimedLaunches(t *testing.T, reg prometheus.Gatherer) {
+	t.Helper()
+	families, err := reg.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range families {
+		if f.GetName() == "ha_dispatcher_backend_intent_commit_seconds" && f.Metric[0].GetHistogram().GetSampleCount() > 0 {
+			return
+		}
+	}
+	t.Error("no launch was timed")
+}
+
 func TestAnOperatorIsToldApartFromTheOwner(t *testing.T) {
 	f := newFixture(t, func(*Config) {})
 	for id, c := range map[string]struct {
@@ -99,6 +113,7 @@ func TestAnApplicationRegistersScalesAndStops(t *testing.T) {
 	if got := gauge(t, reg, "ha_dispatcher_host_executors"); got != "RUNNING:1" {
 		t.Errorf("executors gauge = %q, want RUNNING:1", got)
 	}
+	wantTimedLaunches(t, reg)
 	f.do(f.Exclude(t.Context(), "pi", api.AppExclude{Host: "x"}, api.Request{User: "ann"}))
 	if x := f.status("pi").Exclusions; len(x) != 1 || x[0].Reason != "excluded on request of ann" {
 		t.Errorf(`exclusions = %+v, want one with the reason "excluded on request of ann"`, x)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -99,7 +100,8 @@ func (d *taskDriver) ended(want map[int64]string) {
 }
 
 func TestTheDriverLaunchesTasksAndConfirmsTheirEnds(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
+	reg := prometheus.NewPedanticRegistry()
+	f := newFixture(t, func(c *Config) { c.TaskExecutor, c.Registerer = []byte("jar"), reg })
 	f.register(app("a", "spark.mesos.coarse", "false"))
 	if err := f.SetTotals(t.Context(), "a", executors(1), api.Request{}); code(err) != fsm.CodeMalformed {
 		t.Errorf("totals of an application in fine-grained mode: %v", err)
@@ -110,6 +112,7 @@ func TestTheDriverLaunchesTasksAndConfirmsTheirEnds(t *testing.T) {
 	wait.Until(t, "the driver", func() bool { a, _ := f.state.App("a"); return f.entry(a).tasks.HasTasks() })
 	f.offer("a", "o1")
 	wait.Until(t, "two tasks", func() bool { return f.status("a").Running == 2 })
+	wantTimedLaunches(t, reg)
 	end := func(task string) {
 		f.mesos["a"].Update(task, "a", mesos.TASK_FINISHED, func(st *mesos.TaskStatus) { st.Data = []byte(" result") })
 	}

@@ -41,8 +41,7 @@ func NewMetrics(reg prometheus.Registerer, subsystem string) (*Metrics, error) {
 		Declines: prometheus.NewCounterVec(opts("offers_declined_total", "Offers declined, by reason."), []string{"reason"}),
 
 		recordSeconds: seconds("status_commit_seconds", "Time to commit a batch of task status updates to the Raft log."),
-		IntentSeconds: seconds("intent_commit_seconds",
-			"Time to commit a batch of driver launches to the Raft log, before they are sent to Mesos. Executor launches are not timed."),
+		IntentSeconds: seconds("intent_commit_seconds", "Time to commit a batch of launches to the Raft log, before they are sent to Mesos."),
 	}
 	if reg == nil {
 		return m, nil
