@@ -15,6 +15,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// The messages of audit lines. Scripts take every line with the first for a change or a snapshot.
+const (
+	changeMessage = "audit"
+	accessMessage = "access"
+)
+
 // audit logs who requested a change or was refused a download, from where, and the outcome. It logs only the ids in
 // the request, because anything else may be secret. Only the first call for a request has an effect.
 func (x *exchange) audit() {
@@ -23,7 +29,7 @@ func (x *exchange) audit() {
 	case x.auditedAsChange():
 		x.audited = true
 		x.record()
-		x.writeAudit(x.r.Method+" "+x.route.path, x.auditTarget(), x.result(), x.status)
+		x.writeAudit(changeMessage, x.r.Method+" "+x.route.path, x.auditTarget(), x.result(), x.status)
 	case x.downloads():
 		x.audited = true
 		x.auditAccess(x.s.access.refusedDownloads, notExecuted, x.status)
@@ -49,12 +55,12 @@ func (x *exchange) auditTarget() string {
 	return wording.Clip(x.arg)
 }
 
-func (x *exchange) writeAudit(action, target string, outcome api.Outcome, status int, more ...slog.Attr) {
+func (x *exchange) writeAudit(message, action, target string, outcome api.Outcome, status int, more ...slog.Attr) {
 	ctx, log := context.Background(), x.s.log.Handler()
 	if !log.Enabled(ctx, slog.LevelInfo) {
 		return
 	}
-	line := slog.NewRecord(time.Now(), slog.LevelInfo, "audit", 0) // a Logger would also walk the stack
+	line := slog.NewRecord(time.Now(), slog.LevelInfo, message, 0) // a Logger would also walk the stack
 	line.AddAttrs(slog.String("action", action), slog.String("target", target),
 		slog.String("user", x.user), slog.String("auth", cmp.Or(x.auth, "none")), slog.String("from", x.r.RemoteAddr),
 		slog.String("outcome", string(outcome)), slog.Int("status", status), slog.String("request", x.requestID()))

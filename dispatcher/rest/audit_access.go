@@ -75,7 +75,7 @@ func (l *auditLimit) summarize() {
 		l.summary = nil
 	}
 	if l.omitted > 0 {
-		l.log.Info("audit", "kind", "omitted", "of", l.kind, "lines", l.omitted)
+		l.log.Info(accessMessage, "kind", "omitted", "of", l.kind, "lines", l.omitted)
 		l.omitted = 0
 	}
 }
@@ -132,5 +132,5 @@ func (x *exchange) auditAccess(limit *auditLimit, outcome api.Outcome, status in
 	if x.route.download && (uploadref.ValidSHA256(x.arg) || x.arg == fetch.BundleID) {
 		target = x.arg
 	}
-	x.writeAudit(methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limit.kind))
+	x.writeAudit(accessMessage, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limit.kind))
 }

@@ -27,11 +27,11 @@ func auditedServer(t *testing.T, n *node, authReads bool) (*Server, *logbuffer.B
 	return s, out
 }
 
-// auditOf returns the audit lines that a function causes, without their beginning.
+// auditOf returns the audit lines that a function causes, from their message on.
 func auditOf(out *logbuffer.Buffer, f func()) string {
 	before := len(out.String())
 	f()
-	return strings.TrimSpace(regexp.MustCompile(`(?m)^.* msg=audit `).ReplaceAllString(out.String()[before:], ""))
+	return strings.TrimSpace(regexp.MustCompile(`(?m)^.*? msg=`).ReplaceAllString(out.String()[before:], ""))
 }
 
 func TestRejectedTokensAndRefusedDownloadsAreInTheAuditLog(t *testing.T) {
@@ -71,7 +71,13 @@ func TestRejectedTokensAndRefusedDownloadsAreInTheAuditLog(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(c.request, " ")
 		got := auditOf(out, func() { do(c.to, method, path, "", "Authorization", c.sends, "X-Request-Id", `a"b`) })
-		wantEqual(t, c.request, got, c.logged)
+		want := c.logged
+		if strings.Contains(want, " kind=") {
+			want = "access " + want // scripts take every line with msg=audit for a change
+		} else if want != "" {
+			want = "audit " + want
+		}
+		wantEqual(t, c.request, got, want)
 	}
 	for _, secret := range []string{"hunter2", "aHVudGVy", annsToken, bobsToken, revoked} {
 		if out.Contains(secret) {
@@ -87,7 +93,8 @@ func TestAWrongTokenIsInTheAuditLogEvenIfTheRequestNeedsNone(t *testing.T) {
 		wantEqual(t, "status", w.Code, http.StatusOK)
 	})
 	wantEqual(t, "line", got,
-		`action="GET /v1/drivers" target="" user="" auth=none from=192.0.2.1:1234 outcome=token_ignored status=0 request=1 kind=rejected_token`)
+		`access action="GET /v1/drivers" target="" user="" auth=none from=192.0.2.1:1234 `+
+			`outcome=token_ignored status=0 request=1 kind=rejected_token`)
 }
 
 func TestATokenOfTheFileInPlaceOfAnIDIsNotInTheAuditLog(t *testing.T) {
@@ -106,7 +113,7 @@ func TestAStreamThatLosesItsTokenIsInTheAuditLog(t *testing.T) {
 		s, out := auditedServer(t, n, true)
 		go do(s, "GET", "/v1/events", "", "Authorization", "Bearer "+secret)
 		time.Sleep(time.Minute)
-		wantEqual(t, "lines while the token is valid", strings.Count(out.String(), "msg=audit"), 0)
+		wantEqual(t, "lines while the token is valid", strings.Count(out.String(), "msg=access"), 0)
 		must(t, n.RevokeToken(t.Context(), "ci", dispatcher.Request{}))
 		time.Sleep(time.Minute)
 		wantEqual(t, "lines after the revocation", strings.Count(out.String(), "kind=rejected_token"), 1)
@@ -123,7 +130,7 @@ func TestAFloodIsCountedAndHidesNoOtherAuditLines(t *testing.T) {
 		}
 		written := func() int { return strings.Count(out.String(), "kind=rejected_token") }
 		omitted := func() (sum int) {
-			for _, m := range regexp.MustCompile(`kind=omitted of=rejected_token lines=(\d+)`).FindAllStringSubmatch(out.String(), -1) {
+			for _, m := range regexp.MustCompile(`msg=access kind=omitted of=rejected_token lines=(\d+)`).FindAllStringSubmatch(out.String(), -1) {
 				lines, _ := strconv.Atoi(m[1])
 				sum += lines
 			}

@@ -35,7 +35,7 @@ func TestDownloadsOfUploadedFilesAreInTheAuditLog(t *testing.T) {
 	}
 	awaitLine := func(pattern string) {
 		t.Helper()
-		line := regexp.MustCompile(`msg=audit node=n1 ` + pattern)
+		line := regexp.MustCompile(`msg=access node=n1 ` + pattern)
 		wait.Until(t, "a line with "+pattern, func() bool { return line.MatchString(log.String()) })
 	}
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("hello")))
