@@ -226,10 +226,13 @@ func (v *pageRequest) submission(body *scheduleBody, s *fsm.Schedule) {
 		v.command(&shown, d, desc)
 	}
 	body.Env, body.Conf = shown.Environment, shown.Scheduler
+	if !v.isUnnamedCommand(d) {
+		body.Submission = []pair{{Name: "Application", Value: d.Name}}
+	}
 	// The Java options would only repeat the properties.
-	body.Submission = slices.Concat([]pair{{Name: "Application", Value: d.Name}},
+	body.Submission = slices.Concat(body.Submission,
 		slices.DeleteFunc(shown.Command, func(p pair) bool { return p.Value == "" || p.Name == "Java options" }), []pair{
-			{Name: "Cores", Value: decimal(c.Cores)}, {Name: "Memory", Value: memory(float64(c.MemMib))},
+			{Name: "Cores", Value: number(c.Cores)}, {Name: "Memory", Value: memory(float64(c.MemMib))},
 			{Name: "Queue", Value: query.Queue(d), Link: v.driversWith("queue", query.Queue(d))},
 			{Name: "Run time limit", Value: length(c.TimeLimits.GetRunMs())}, {Name: "Queue time limit", Value: length(c.TimeLimits.GetQueueMs())},
 			{Name: "Supervise", Value: strconv.FormatBool(c.Supervise)},

@@ -157,3 +157,29 @@ func TestAScheduleHasAChartOfDurations(t *testing.T) {
 		"median 3 min, longest 5 min", "<li>10 min</li><li>5 min</li><li>0</li>",
 		"1970-01-02 01:00:00 CET: 1 min, FINISHED", `height="10"`, `<a class="failed"`, `height="100"`, "5 min, FINISHED", `height="50"`)
 }
+
+func TestAScheduleShowsWhatItSubmits(t *testing.T) {
+	const command = "find /data/tmp -delete"
+	for name, named := range map[string]bool{command: false, "command": false, "Clean up": true} {
+		b := newBackend(t)
+		spec, err := dispatcher.EncodeSpec(&launch.Description{Name: name, Command: command, Cores: 1, MemoryMiB: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.daily("tidy", &fsmpb.SubmitDriver{Name: name, Cores: 1, MemMib: 1, Spec: spec})
+		table := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=tidy"), `<h2 id="submission">`, "</table>")
+		wantAll(t, table, "Cores</th><td>1</td>", "Shell command</th><td>"+command)
+		if named {
+			wantAll(t, table, "Application</th><td>"+name)
+		} else {
+			wantNone(t, table, "Application</th>")
+		}
+	}
+}
+
+// daily adds a schedule that submits a driver.
+func (b *backend) daily(name string, d *fsmpb.SubmitDriver) {
+	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
+		Name: name, Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: d,
+	}})
+}
