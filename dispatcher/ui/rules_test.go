@@ -115,3 +115,21 @@ func TestNamesAreLinks(t *testing.T) {
 	wantAll(t, getOK(t, b.pages(cfg), "/driver/"+id), `on <a href="../agents?q=`+testAgent+`">agent-0.example</a>`, `q=`+testAgent+`">`+testAgent+` (agent-0.example)</a>`)
 	wantAll(t, getOK(t, b.pages(cfg), "/timeline"), `id="life-`+id+`"`, `href="./driver?id=`+id+`"`, "a&amp;b")
 }
+
+func TestTheMenuHighlightsTheListThatAPageBelongsTo(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.schedules()
+	id := b.submit(description("job"))
+	cfg.Applications = someApps()
+	p := b.pages(cfg)
+	for target, want := range map[string]string{
+		"/driver?id=" + id: `"true">Drivers<`, "/schedule?id=weekly": `"true">Schedules<`, "/app?id=served": `"true">Applications<`,
+		"/drivers": `"page">Drivers<`, "/schedules": `"page">Schedules<`, "/apps": `"page">Applications<`,
+	} {
+		menu := between(t, getOK(t, p, target), `<nav aria-label="Pages">`, "</nav>")
+		wantAll(t, menu, "aria-current="+want)
+		if n := strings.Count(menu, "aria-current"); n != 1 {
+			t.Errorf("%s: got %d highlighted items, want 1", target, n)
+		}
+	}
+}
