@@ -2,12 +2,16 @@ package ui
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
 // schedules adds three: one with runs, one whose latest run failed, and one that is paused.
@@ -182,4 +186,34 @@ func (b *backend) daily(name string, d *fsmpb.SubmitDriver) {
 	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
 		Name: name, Cron: "@daily", Overlap: fsm.OverlapForbid, Keep: 1, Driver: d,
 	}})
+}
+
+func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
+	chromium := fixture.Require(t, findChromium)
+	b := newBackend(t)
+	b.daily("tidy", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1})
+	id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "tidy", Kind: string(fsm.RunBackfill), TimesMs: []int64{1000}}).DriverId
+	b.report(b.launch(id), fsm.TaskFailed, strings.Repeat("the input directory is empty; ", 6), 0)
+	pages := actingPages(b)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/measure.js":
+			w.Header().Set("Content-Type", "text/javascript")
+			fmt.Fprint(w, `const cell = document.querySelector(".runs td.detail");
+				document.body.dataset.clipped = cell.scrollWidth > cell.clientWidth || cell.scrollHeight > cell.clientHeight;
+				document.body.dataset.narrow = cell.clientWidth < 200;`)
+		case "/":
+			_, page := get(t, pages, "/schedule?id=tidy&live=off")
+			fmt.Fprint(w, strings.Replace(page, "</body>", `<script src="/measure.js" defer></script></body>`, 1))
+		default:
+			pages.ServeHTTP(w, r)
+		}
+	}))
+	defer server.Close()
+	for _, width := range []string{"500", "1140", "1500"} {
+		t.Run(width, func(t *testing.T) {
+			dom, _ := browse(t, chromium, server.URL, "--dump-dom", "--window-size="+width+",800")
+			wantAll(t, between(t, dom, "<body", ">"), `data-clipped="false"`, `data-narrow="false"`)
+		})
+	}
 }
