@@ -54,7 +54,7 @@ func (v *pageRequest) apps() (any, error) {
 	for i := range all {
 		a := &all[i]
 		r := row{
-			State: a.State, Link: v.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: a.Reason,
+			State: a.State, Link: v.root() + "app?id=" + url.QueryEscape(a.ID), ID: a.ID, Name: a.Name, Detail: stopReason(a),
 			Resources: wording.Count(float64(a.Cores), "cpu"), Since: v.at(a.RegisteredAt.UnixMilli()),
 			Action: v.stopAction(a), cores: float64(a.Cores),
 		}
@@ -96,6 +96,16 @@ func urgency(a *api.AppStatus) int {
 		return 0
 	}
 	return 1
+}
+
+// stopReason returns why an application was stopped. Only the reason for an expiry is known to be the nodes' own text,
+// and later reasons may follow it.
+func stopReason(a *api.AppStatus) string {
+	if !a.Expired {
+		return a.Reason
+	}
+	expiry, _, _ := strings.Cut(a.Reason, ";")
+	return restyled(expiry) + a.Reason[len(expiry):]
 }
 
 func executorsOf(a *api.AppStatus) string {
@@ -145,6 +155,7 @@ func (v *pageRequest) app() (any, error) {
 	list.Executors = append(list.Executors, list.AgentExecutors...)
 	v.title, v.about = "Application "+a.ID, a.ID
 	body := &appBody{AppStatus: a, Executors: executorsOf(&a), Total: len(list.Executors), Action: v.stopAction(&a)}
+	body.Reason = stopReason(&a)
 	if a.MayLack() {
 		if p := v.d.WaitingApp(v.r.Context(), a.ID); p != nil {
 			body.Wait = restyled(p.Reason)

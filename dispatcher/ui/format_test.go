@@ -109,3 +109,33 @@ func TestSharedSentencesGetTheFormatsOfThePages(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTimeLimitOfAFailedRunIsFormatted(t *testing.T) {
+	b := newBackend(t)
+	run := func(name string) string {
+		b.daily(name, &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1, TimeLimits: &fsm.TimeLimits{QueueMs: 3_600_000}})
+		return b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: name, TimesMs: []int64{1000}}).DriverId
+	}
+	late := run("late")
+	b.nowMs += 3_600_000
+	b.apply(fsm.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{late}})
+	b.report(b.launch(run("broken")), fsm.TaskFailed, "gave up, code 1h0m0s", 0)
+	p := b.pages(testConfig())
+	for _, target := range []string{"/", "/schedules", "/schedule?id=late"} {
+		wantAll(t, getOK(t, p, target), "failed: it has waited for its maximum time of 1 h<")
+	}
+	wantAll(t, getOK(t, p, "/schedules"), "failed: gave up, code 1h0m0s<")
+}
+
+func TestTheTimeoutOfAnExpiredApplicationIsFormatted(t *testing.T) {
+	cfg := testConfig()
+	cfg.Applications = hosted{apps: []api.AppStatus{
+		{ID: "silent", State: api.AppStopped, Expired: true, Reason: "its driver was not heard of for 10m0s; stopped by job 30s"},
+		{ID: "stopped", State: api.AppStopped, Reason: "idle for 10m0s"},
+	}}
+	p := newBackend(t).pages(cfg)
+	for id, want := range map[string]string{"silent": "not heard of for 10 min; stopped by job 30s<", "stopped": "idle for 10m0s<"} {
+		wantAll(t, getOK(t, p, "/apps"), want)
+		wantAll(t, getOK(t, p, "/app?id="+id), want)
+	}
+}

@@ -88,6 +88,11 @@ func (v *pageRequest) scheduleRow(s *fsm.Schedule) scheduleRow {
 	if v.isUnnamedCommand(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec}) {
 		r.AppName = ""
 	}
+	if run, found := v.view.Driver(d.FailedRun); found && run.TimedOut { // any other cause may be a task's own text
+		for i, text := range r.Problems {
+			r.Problems[i] = strings.Replace(text, run.Reason, restyled(run.Reason), 1)
+		}
+	}
 	if s.Backfill.InProgress() {
 		r.Progress = wording.Backfill(d.Backfill, d.Paused)
 	}
