@@ -213,6 +213,7 @@ func (v *pageRequest) executors(body *appBody, all []api.AppExecutor) {
 		}
 		return 1
 	})
+	body.Lines.Rows = make([]row, len(all))
 	for i := range all {
 		e := &all[i]
 		since := e.LaunchedAt
@@ -221,12 +222,16 @@ func (v *pageRequest) executors(body *appBody, all []api.AppExecutor) {
 				since = *later
 			}
 		}
-		r := row{
-			State: e.State, ID: e.ID, Name: e.Host, Detail: e.Reason, Resources: room(float64(e.Cores), e.MemMiB),
-			cores: float64(e.Cores), memMiB: e.MemMiB,
-			Since: v.at(since.UnixMilli()), Link: v.root() + v.with("executor", e.ID) + "#output",
+		body.Lines.Rows[i] = row{ // only what sorting needs
+			State: e.State, ID: e.ID, Name: e.Host, Detail: e.Reason,
+			cores: float64(e.Cores), memMiB: e.MemMiB, Since: stamp{ms: since.UnixMilli()},
 		}
-		body.Lines.Rows = append(body.Lines.Rows, r)
 	}
 	v.keepFirst(&body.Lines, "executors")
+	for i := range body.Lines.Rows {
+		r := &body.Lines.Rows[i]
+		r.Resources = room(r.cores, r.memMiB)
+		r.Since = v.at(r.Since.ms)
+		r.Link = v.root() + v.with("executor", r.ID) + "#output"
+	}
 }

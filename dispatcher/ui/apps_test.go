@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -112,4 +113,27 @@ func TestExecutorCountsAreSummarized(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+func TestExecutorsThatAreNotShownAreSortedButNotFormatted(t *testing.T) {
+	pagesWith := func(executors int) *Pages {
+		cfg := testConfig()
+		many := hosted{apps: someApps().apps}
+		for i := range int64(executors) {
+			many.executors = append(many.executors,
+				api.AppExecutor{ID: strconv.FormatInt(i, 10), Cores: 1, MemMiB: 512, LaunchedAt: time.UnixMilli(testStart + 1000*i)})
+		}
+		cfg.Applications = many
+		return newBackend(t).pages(cfg)
+	}
+	allocations := func(p *Pages) float64 {
+		return testing.AllocsPerRun(3, func() { getOK(t, p, "/app?id=served") })
+	}
+	const hidden = 5000
+	p := pagesWith(appRows + hidden)
+	if extra := allocations(p) - allocations(pagesWith(appRows)); extra > hidden {
+		t.Errorf("got %v allocations for %d executors that are not shown, want fewer than one each", extra, hidden)
+	}
+	page := getOK(t, p, "/app?id=served&sort-executors=since")
+	wantOrder(t, page, "executor=0&", "1 cpu, 512 MiB", ">2026-11-22 11:24:17<", "executor=199&", "Showing 200 of 5,200")
 }
