@@ -139,7 +139,8 @@ func gaugeOf(r api.AgentResource, shares []share) gauge {
 	}
 	g := gauge{Name: resourceNames[r.Name], Used: amount(r.Name, used)}
 	if r.Total > 0 {
-		g.Total, g.Percent = amount(r.Name, r.Total), int(100*min(used/r.Total, 1))
+		const slack = 1e-9 // for the errors of floating point, since the percentage is rounded down
+		g.Total, g.Percent = amount(r.Name, r.Total), int(100*min(used/r.Total, 1)+slack)
 		held := max(min(r.Total-r.Ours-r.Others-r.Free, r.Total-used), 0)
 		shares = append(shares,
 			share{Name: "unavailable", Class: "held", value: held},
