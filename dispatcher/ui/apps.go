@@ -118,6 +118,8 @@ func executorsOf(a *api.AppStatus) string {
 	}
 	running := wording.Count(float64(a.Running), "executor") + " running"
 	switch {
+	case a.Over():
+		return running
 	case wanted >= fsm.Unlimited:
 		return running + ", any number wanted"
 	case int64(a.Running) > wanted || wanted == 0: // it keeps its executors but gets no more

@@ -137,3 +137,10 @@ func TestExecutorsThatAreNotShownAreSortedButNotFormatted(t *testing.T) {
 	page := getOK(t, p, "/app?id=served&sort-executors=since")
 	wantOrder(t, page, "executor=0&", "1 cpu, 512 MiB", ">2026-11-22 11:24:17<", "executor=199&", "Showing 200 of 5,200")
 }
+
+func TestAStoppedApplicationWantsNoExecutors(t *testing.T) {
+	a := api.AppStatus{State: api.AppStopped, Totals: []api.ProfileTotal{{Total: fsm.Unlimited}}}
+	if got, want := executorsOf(&a), "0 executors running"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
