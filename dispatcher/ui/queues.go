@@ -95,7 +95,7 @@ func (v *pageRequest) queues() (any, error) {
 	body.Default = restyled(query.Limits(v.view.Quota("", fsm.AnyUser)))
 	v.finishAccounts(&body.Queues, "queues")
 	v.finishAccounts(&body.Users, "users")
-	if v.mayOperate() {
+	if v.cfg.AppAndQueueActions && v.mayOperate() {
 		body.Queues.Acts = v.root()
 	}
 	return body, nil

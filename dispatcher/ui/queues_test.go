@@ -63,3 +63,9 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 		t.Errorf("status %d for a long search", code)
 	}
 }
+
+func TestQueuesWithoutButtonsHaveNoColumnForThem(t *testing.T) {
+	b := newBackend(t)
+	b.sharing()
+	wantNone(t, getOK(t, actingPages(b), "/queues"), `class="act"`, "Without JavaScript")
+}
