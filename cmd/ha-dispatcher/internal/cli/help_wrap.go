@@ -68,13 +68,23 @@ func wrapDescription(text string, width int) string {
 		}
 		flush()
 		if term := listedTerm.FindString(line); term != "" {
-			b.WriteString(wrap(term, strings.Repeat(" ", columns(term)), line[len(term):], width))
+			b.WriteString(wrapTerm(term, line[len(term):], width))
 		} else {
 			b.WriteString(line + "\n")
 		}
 	}
 	flush()
 	return b.String()
+}
+
+// wrapTerm puts the meaning of a term beside it, or below it if there is too little room.
+func wrapTerm(term, meaning string, width int) string {
+	const leastRoom = 20
+	if width-columns(term) < leastRoom {
+		const indent = "      "
+		return strings.TrimRight(term, " ") + "\n" + wrap(indent, indent, meaning, width)
+	}
+	return wrap(term, strings.Repeat(" ", columns(term)), meaning, width)
 }
 
 // wrapExamples wraps only the comments, so that the commands can be copied.
