@@ -97,25 +97,60 @@ func TestDriversThatFitNoAgentHoldNone(t *testing.T) {
 	}
 }
 
-// A plan looks at only so many agents for its claims. Drivers that fit none of them must not use that up.
-func TestDriversThatFitNoAgentLeaveTheTurnToALaterOne(t *testing.T) {
-	c := newHoldCase(t)
+// A plan looks at only so many agents for its claims. Drivers that can expect room on none of them must not use that up.
+func TestHopelessDriversLeaveTheTurnToALaterOne(t *testing.T) {
 	var offers []mesos.Offer
 	for i := range 1000 {
 		o := offer(fmt.Sprint("o", i), fmt.Sprint("a", i), scalars(1, 1000)...)
 		o.Attributes = []mesos.Attribute{{Name: "zone", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "z"}}}
 		offers = append(offers, o)
 	}
-	c.launch(c.submit(3), "a7")
-	for i := range 300 {
-		oversized := needs(float64(1000+i), 10)
-		oversized.Constraints = mesosutil.Constraints{{Attribute: "zone"}}
-		c.queue.submit(0, oversized)
+	for name, cores := range map[string]float64{"too large for every agent": 1000, "room only where a service runs": 100} {
+		t.Run(name, func(t *testing.T) {
+			c := newHoldCase(t)
+			c.launch(c.submit(500), "a9") // the service
+			c.pass(time.Hour)
+			c.launch(c.submit(3), "a7")
+			for i := range 300 {
+				hopeless := needs(cores+float64(i), 10)
+				hopeless.Constraints = mesosutil.Constraints{{Attribute: "zone"}}
+				c.queue.submit(0, hopeless)
+			}
+			large := c.submit(4)
+			c.pass(time.Minute)
+			c.plan(offers...)
+			c.wantHold(large, "a7")
+		})
+	}
+}
+
+// What a young driver finds on one agent must not make the next old one look at all agents again.
+func TestOldAndYoungHopelessDriversLeaveTheTurnToALaterOne(t *testing.T) {
+	var offers []mesos.Offer
+	for i := range 5000 {
+		offers = append(offers, offer(fmt.Sprint("o", i), fmt.Sprint("a", i), scalars(1, 1000)...))
+	}
+	offers[9].Attributes = []mesos.Attribute{{Name: "zone", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "z"}}}
+	const priorities = 60
+	c := newHoldCase(t)
+	for i := range priorities {
+		c.queue.submit(float64(1+i), needs(1000, 10))
 	}
 	large := c.submit(4)
+	c.pass(2 * time.Hour)
+	c.launch(c.submit(500), "a9")
+	c.pass(time.Hour)
+	c.launch(c.submit(3), "a7")
+	young := needs(100, 10)
+	young.Constraints = mesosutil.Constraints{{Attribute: "zone"}}
+	for i := range priorities {
+		c.queue.submit(float64(1+i), young)
+	}
 	c.pass(time.Minute)
 	c.plan(offers...)
-	c.wantHold(large, "a7")
+	if c.hold.DriverID != large {
+		t.Errorf("hold = %+v, want one for %s", c.hold, large)
+	}
 }
 
 func (c *holdCase) wantHold(driver, agent string) {

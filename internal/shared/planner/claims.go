@@ -202,7 +202,7 @@ func (p *planning) claimLimit(j *job, lacks *limit) bool {
 	}
 	// Offers may be old, because a job that a limit holds back gets few.
 	s := search{planning: p, job: j, reach: mayEnd, stale: true}
-	if p.Agents.Inventory().Silent == 0 && p.hopeless.looked <= searchBudget && s.best(p.onAgentsFor(j)) == nil {
+	if p.Agents.Inventory().Silent == 0 && p.prospects.looked <= searchBudget && s.best(p.onAgentsFor(j)) == nil {
 		return false
 	}
 	j.Lacks = lacks.account

@@ -141,9 +141,8 @@ type planning struct {
 	sorted    int    // how many holdings are listed under their limits
 
 	// What bounds the searches.
-	hopeless hopeless
-	idle     *index.Amounts // see whenIdle
-	tooSmall map[exhausted]index.Set
+	prospects prospects
+	tooSmall  map[exhausted]index.Set
 
 	guarantees map[string]guarantee
 	claimants  []*job               // in the order of Plan.Claims
@@ -164,14 +163,14 @@ func Make(s Snapshot) *Plan {
 	p := newPlanning(&s)
 	running := p.runningJobs()
 	p.planGuarantees(running)
-	p.hopeless = hopeless{}
+	p.prospects = prospects{}
 	for _, j := range running {
 		if len(j.start) > 0 && !j.hasClaim {
 			p.planRunning(j)
 			p.awaitAgentsFor(j)
 		}
 	}
-	p.hopeless = hopeless{}
+	p.prospects = prospects{}
 	p.planQueue()
 	p.answerOffers()
 	out := p.out

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
@@ -103,25 +102,6 @@ func (p *planning) quotasOf(role string) (all []*pool) {
 		all = append(all, leftover)
 	}
 	return all
-}
-
-// whenIdle returns an index of the most that each agent could give once all our work on it has ended. Call
-// readHoldings first.
-func (p *planning) whenIdle() *index.Amounts {
-	if p.idle == nil {
-		free := p.Agents.Vacancies.most()
-		p.idle = index.NewAmounts(len(p.agents), func(place int) room.Size {
-			in, most := p.agents[place], free.Of(place)
-			if in == nil {
-				return most
-			}
-			if in.offer != nil {
-				most = most.Max(in.offer.size)
-			}
-			return most.Plus(in.ours)
-		})
-	}
-	return p.idle
 }
 
 // reindex tells the indexes the most that any search can find on an agent without taking anything. No search may be

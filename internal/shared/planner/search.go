@@ -9,12 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-const (
-	// maxCandidates is how many agents on which room can be made are compared for each launch.
-	maxCandidates = 64
-	// searchBudget limits how many holdings each stage of a plan looks at, to find work that may end.
-	searchBudget = 250_000
-)
+// maxCandidates is how many agents on which room can be made are compared for each launch.
+const maxCandidates = 64
 
 // reach says which room a search may count on. Each includes the free room.
 type reach int
@@ -289,15 +285,6 @@ func (s *search) cheapest(l *launch, among index.Set, best candidate, first bool
 	return best
 }
 
-// hopeless bounds the searches for work that may end.
-type hopeless struct {
-	looked int // at this many holdings
-	// No job that has waited since this time or a later one can expect more on any agent.
-	sinceMs int64
-	to      Audience
-	most    *room.Size
-}
-
 // exhausted identifies searches for which the same agents are too small.
 type exhausted struct {
 	room.Size
@@ -335,30 +322,6 @@ func (s *search) occupied(l *launch, among index.Set, first bool, best *candidat
 			case !yield(in):
 				return
 			}
-		}
-	}
-}
-
-func (s *search) withEndingWork(l *launch, among index.Set, first bool) iter.Seq[*pool] {
-	return func(yield func(*pool) bool) {
-		h, ordinary := &s.hopeless, !s.stale && s.reach == mayEnd && s.job.Stage != Guaranteed
-		if h.looked > searchBudget || ordinary && h.most != nil && h.to == l.Audience && h.sinceMs <= s.job.SinceMs && !h.most.Holds(l.Size) {
-			return
-		}
-		if s.whenIdle().Next(among, 0, l.Size) < 0 { // jobs that fit nowhere must not use up the budget
-			return
-		}
-		var most room.Size
-		for i := range among.All() {
-			in := s.agentAt(i)
-			expected := s.expected(in, l.Audience)
-			h.looked += 1 + len(in.holdings)
-			if most = most.Max(expected); expected.Holds(l.Size) && !yield(in) {
-				return
-			}
-		}
-		if ordinary && first && len(l.Constraints) == 0 && s.job.holdsNothing() {
-			*h = hopeless{h.looked, s.job.SinceMs, l.Audience, &most}
 		}
 	}
 }
