@@ -10,10 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
-
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
@@ -22,17 +19,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
-
-// shell runs the tasks on an agent.
-type shell struct{}
-
-func (shell) Run(ctx context.Context, t *executor.Task) executor.Result {
-	out, err := exec.CommandContext(ctx, "/bin/sh", "-c", string(t.Info.Data)).CombinedOutput()
-	if err != nil {
-		return executor.Result{State: mesos.TASK_FAILED, Data: out, Message: err.Error()}
-	}
-	return executor.Result{State: mesos.TASK_FINISHED, Data: out}
-}
 
 func main() {
 	id := flag.String("id", "", "this node, and the prefix of its directories")
@@ -44,7 +30,7 @@ func main() {
 	if flag.Parse(); flag.Arg(0) == "worker" {
 		cfg, err := agent.ConfigFromEnv(os.Getenv)
 		check(err)
-		check(executor.Run(ctx, executor.Config{Mesos: cfg}, shell{}))
+		check(executor.Run(ctx, executor.Config{Mesos: cfg}, executor.Commands{Dir: cfg.Sandbox, MaxOutput: backend.MaxTaskResult}))
 		return
 	}
 	node, err := raftstore.Replicate(ctx, raftstore.Config{

@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"log"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -51,7 +53,8 @@ func (s *scheduler) ResourceOffers(_ context.Context, offers []backend.WorkerOff
 				break
 			}
 			offers[0].Cores--
-			tasks = append(tasks, backend.TaskDescription{ID: s.nextID, Name: name, ExecutorID: offers[0].ExecutorID, Data: []byte(b.Jobs[name].Script)})
+			data, _ := json.Marshal(executor.Command{Shell: "exec 2>&1; " + b.Jobs[name].Script})
+			tasks = append(tasks, backend.TaskDescription{ID: s.nextID, Name: name, ExecutorID: offers[0].ExecutorID, Data: data})
 			launch[s.nextID] = name
 			s.nextID++
 		}
