@@ -48,6 +48,7 @@ func (e *enforcement) readCommitted(running []*job) {
 		for _, at := range r.Rooms {
 			c.Rooms = append(c.Rooms, Room{sizeOfRoom(at), at.AgentId, e.RoleOf(at.Role), at.Driver})
 		}
+		e.followDriver(c)
 		if last := e.Previous[c.key()]; len(c.Rooms) == 0 && c.problem == "" && last != nil && last.Stage == Guaranteed {
 			c.Rooms = last.Rooms // there were too many to commit
 		}
@@ -64,6 +65,19 @@ func (e *enforcement) readCommitted(running []*job) {
 	}
 }
 
+// followDriver swaps the agents of a claim's two rooms if its driver was launched on that of the executor, and the
+// executor fits in the driver's room. The plan that did so may not have been committed.
+func (e *enforcement) followDriver(c *Claim) {
+	w, found := e.View.Driver(c.Driver)
+	if !found || !w.State.Active() || len(c.Rooms) != 2 || !c.Rooms[0].Driver {
+		return
+	}
+	driver, executor := &c.Rooms[0], &c.Rooms[1]
+	if executor.Agent == w.Current().AgentID && driver.Holds(executor.Size) {
+		driver.Agent, executor.Agent = executor.Agent, driver.Agent
+	}
+}
+
 // RoleOf returns a Mesos role as an Audience has it.
 func (r *Rules) RoleOf(name string) string {
 	if name == r.Role {
@@ -77,9 +91,16 @@ func (e *enforcement) stays(c *Claim, j *job) bool {
 	if _, guaranteed := e.guarantees[c.Queue]; !guaranteed {
 		return false
 	}
+	isNewLeader := e.Now.Sub(e.Connected) < reconnectsWithin
 	if c.App == "" {
 		w, found := e.View.Driver(c.Driver)
-		return found && !w.State.Terminal() && (!e.Settled || !e.runs("")) && (j == nil || j.App == "" || !e.Settled)
+		if !found || w.State.Terminal() {
+			return false
+		}
+		if isNewLeader && !w.State.Active() && w.Seq <= e.Unreconciled {
+			return true
+		}
+		return !e.Settled || !e.runs("") && (j == nil || j.App == "")
 	}
 	a, found := e.View.App(c.App)
 	if !found || a.Stopped {
@@ -88,7 +109,7 @@ func (e *enforcement) stays(c *Claim, j *job) bool {
 	if !e.Settled || !e.runs(c.App) {
 		return true
 	}
-	return e.Now.Sub(e.Connected) < reconnectsWithin && (e.App(a) == nil || a.FineGrained && j == nil)
+	return isNewLeader && (e.App(a) == nil || a.FineGrained && j == nil)
 }
 
 // keepAsItIs claims the rooms of a committed claim that its job has not used since. j is as for stays.

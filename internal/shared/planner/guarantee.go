@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// reconnectsWithin is how long an application may take to tell a new leader what it wants.
+	// reconnectsWithin is how long a new leader waits for applications to say what they want, and for Mesos to report the drivers.
 	reconnectsWithin = 15 * time.Second
 	// blockedPerGroup is how many drivers of one size are tried in vain before the others are passed over.
 	blockedPerGroup = 64

@@ -2,6 +2,7 @@ package planner
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -328,5 +329,39 @@ func TestADriverWhoseApplicationsHadTwoClaimsGetsOne(t *testing.T) {
 	}})
 	if claims := Make(w.situation()).Claims; len(claims) != 1 {
 		t.Errorf("claims = %v, want one", claims)
+	}
+}
+
+// The master may list the agents before it has reported the tasks, and until then a new leader launches no driver.
+func TestANewLeaderKeepsTheClaimOfADriverThatItCannotLaunchYet(t *testing.T) {
+	w := full(t)
+	w.submit("job", "etl", 1, 2)
+	w.run(delay + 1)
+	w.failOver()
+	s := w.situation()
+	s.Connected, s.Unreconciled = s.Now, math.MaxUint64
+	if p := Make(s); len(p.Claims) != 1 || p.Enforce != nil {
+		t.Errorf("claims = %v, decision = %v, want the claim to stay as it is", p.Claims, p.Enforce)
+	}
+	s.Connected = s.Now.Add(-reconnectsWithin)
+	if p := Make(s); len(p.Claims) != 0 {
+		t.Errorf("claims = %v, want none if Mesos takes that long", p.Claims)
+	}
+}
+
+// The offer for its executor's room came first, and the plan that swapped the two rooms was never committed.
+func TestADriverThatStartsInItsExecutorsRoomLeavesItsOwnToTheExecutor(t *testing.T) {
+	w := newWorld(t, 1, 1, 1)
+	w.guarantee("etl", 2)
+	w.notebook("ann", "", 3, 1)
+	w.submit("job", "etl", 1, 1)
+	w.run(delay + 2)
+	rooms := w.state.View().Claims()[0].Rooms
+	ofDriver, ofExecutor := rooms[0].AgentId, rooms[1].AgentId
+	w.do(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
+		{DriverId: "job", TaskId: "job", AgentId: ofExecutor, FrameworkId: "fw-job"},
+	}})
+	if got := Make(w.situation()).Claims[0].Rooms; len(got) != 1 || got[0].Agent != ofDriver {
+		t.Errorf("rooms = %+v, want one on agent %s", got, ofDriver)
 	}
 }
