@@ -60,7 +60,10 @@ func (p *process) start() error {
 	go func() {
 		defer close(done)
 		defer func() { _ = log.Close() }()
-		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
+		// The kernel kills a child when the thread that started it ends. This thread may have started others before, such
+		// as ZooKeeper, so it must not end with the goroutine.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		started <- err
 		if err == nil {
