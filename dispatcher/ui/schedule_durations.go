@@ -46,8 +46,8 @@ func (v *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c 
 	for i, d := range runs {
 		height := max(100*all[i]/top, 2) // keep short runs visible
 		c.Bars = append(c.Bars, durationBar{
-			Class: runClass(d.State), Link: v.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
-			Text: v.atIn(d.Run.TimeMs, zone).Text + ": " + span(0, all[i]) + ", " + string(d.State),
+			Class: runClass(d), Link: v.root() + "driver?id=" + url.QueryEscape(d.ID), Top: 100 - height, Height: height,
+			Text: v.atIn(d.Run.TimeMs, zone).Text + ": " + span(0, all[i]) + ", " + runState(d),
 		})
 	}
 	c.First, c.Last = v.atIn(runs[0].Run.TimeMs, zone), v.atIn(runs[len(runs)-1].Run.TimeMs, zone)
@@ -68,16 +68,24 @@ func (v *pageRequest) ranFor(d *fsm.Driver) int64 {
 	return max(end-cmp.Or(a.StartedMs, a.LaunchedMs), 0)
 }
 
-func runClass(s fsm.DriverState) string {
+// runClass returns the color of a run. For a schedule, a run that was killed at a time limit has failed.
+func runClass(d *fsm.Driver) string {
 	switch {
-	case s == fsm.DriverFinished:
+	case d.State == fsm.DriverFinished:
 		return "succeeded"
-	case failed(s):
+	case failed(d.State), d.Failed():
 		return "failed"
-	case s.Active():
+	case d.State.Active():
 		return "ran"
 	}
 	return "others"
+}
+
+func runState(d *fsm.Driver) string {
+	if d.State == fsm.DriverKilled && d.TimedOut {
+		return string(d.State) + " at its time limit"
+	}
+	return string(d.State)
 }
 
 // durationTick returns a round number of milliseconds, two of which cover the longest run.

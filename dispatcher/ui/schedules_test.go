@@ -162,6 +162,19 @@ func TestAScheduleHasAChartOfDurations(t *testing.T) {
 		"1970-01-02 01:00:00 CET: 1 min, FINISHED", `height="10"`, `<a class="failed"`, `height="100"`, "5 min, FINISHED", `height="50"`)
 }
 
+func TestARunThatReachedItsTimeLimitIsChartedAsFailed(t *testing.T) {
+	b := newBackend(t)
+	b.daily("slow", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1, TimeLimits: &fsm.TimeLimits{RunMs: 60_000}})
+	id := b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "slow", TimesMs: []int64{1000}}).DriverId
+	task := b.launch(id)
+	b.report(task, fsm.TaskRunning, "", -1)
+	b.nowMs += 60_000
+	b.apply(fsm.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
+	b.report(task, fsm.TaskKilled, "", -1)
+	chart := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=slow"), `<h2 id="durations">`, "</section>")
+	wantAll(t, chart, `<a class="failed"`, "KILLED at its time limit")
+}
+
 func TestAScheduleShowsWhatItSubmits(t *testing.T) {
 	const command = "find /data/tmp -delete"
 	for name, named := range map[string]bool{command: false, "command": false, "Clean up": true} {
