@@ -46,10 +46,12 @@ func check(t *testing.T, err error) {
 
 func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()) {
 	s, dir := tasks.Subscribe(t, master), t.TempDir()
-	file := func(name string) string { return filepath.Join(dir, name) }                                             // tells a task to continue, or is written by it
-	program := tasks.Executor("commands", []string{binary(t), "executor"}, "MESOS_SUBSCRIPTION_BACKOFF_MAX", "50ms") // shorter than the agent's wait for it
+	file := func(name string) string { return filepath.Join(dir, name) } // tells a task to continue, or is written by it
+	executorID := "commands"
 	launch := func(id string, c executor.Command) {
 		t.Helper()
+		// The backoff is shorter than the agent's wait for the executor.
+		program := tasks.Executor(executorID, []string{binary(t), "executor"}, "MESOS_SUBSCRIPTION_BACKOFF_MAX", "50ms")
 		s.Launch(id, mesos.TaskInfo{Executor: program, Data: tasks.JSON(c)})
 	}
 
@@ -112,10 +114,12 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		return ""
 	})
 
-	// The next task starts a new executor, which ends gracefully.
+	// The next task starts a new executor, which ends gracefully. It needs another ID: the agent drops tasks for the
+	// old one until it has processed the last acknowledgement, and nothing tells a framework when that is.
+	executorID = "successor"
 	launch("last", executor.Command{Argv: []string{"true"}})
 	s.Reaches("last", mesos.TASK_FINISHED)
-	check(t, s.Shutdown(context.Background(), "commands", s.Agent))
+	check(t, s.Shutdown(context.Background(), executorID, s.Agent))
 	if f := s.Failure(); f.Status == nil || *f.Status != 0 {
 		t.Errorf("failure event after the shutdown = %+v, want exit status 0", f)
 	}
