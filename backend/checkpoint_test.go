@@ -35,7 +35,7 @@ func TestOnlyCoarseGrainedApplicationsCheckpointByDefault(t *testing.T) {
 
 func TestALaterLeaderKeepsTheRecordedCheckpointChoice(t *testing.T) {
 	for first, later := range map[string]string{"true": "false", "false": "true"} {
-		s := suiteWith(t, func(c *Config) { c.Log = &fake.Log{State: c.State, Clocked: true} }, checkpointKey, first)
+		s := suiteWith(t, func(c *Config) { c.Log.(*fake.Log).Clocked.Store(true) }, checkpointKey, first)
 		s.Close()
 		next := suiteWith(t, func(c *Config) { c.State, c.Log = s.cfg.State, s.cfg.Log }, checkpointKey, later)
 		wait.Until(t, "a subscription", func() bool { return next.Status().Subscribed })

@@ -53,7 +53,8 @@ func large(cpus ...float64) []mesos.Offer {
 // The leader changes while an application waits for a preferred host.
 func TestTheNextLeaderContinuesTheWaitForPreferredHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := suiteWith(t, func(c *Config) { c.Log.(*fake.Log).Clocked = true }, "spark.dynamicAllocation.enabled", "true", "spark.locality.wait", "1h")
+		clocked := func(c *Config) { c.Log.(*fake.Log).Clocked.Store(true) }
+		s := suiteWith(t, clocked, "spark.dynamicAllocation.enabled", "true", "spark.locality.wait", "1h")
 		s.do(s.RequestTotalExecutors(t.Context(), Totals{
 			Profiles: []Profile{{ID: 1, Total: 1}}, ProfileHosts: map[uint32]map[string]int{1: {"hosts9": 1}},
 		}))

@@ -33,7 +33,7 @@ func TestTheShuffleServiceOfAnAgentKnowsTheApplication(t *testing.T) {
 		services := make(registrations, 10)
 		s := suiteWith(t, func(c *Config) {
 			c.Shuffle = services
-			c.Log.(*fake.Log).Clocked = true
+			c.Log.(*fake.Log).Clocked.Store(true)
 		}, "spark.shuffle.service.enabled", "true", "spark.shuffle.service.port", "7447", "spark.executor.cores", "1")
 		s.offer(offerOf("1", 2*execMem, 2))
 		s.launched("o1")

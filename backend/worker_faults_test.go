@@ -26,7 +26,7 @@ func saying(reason mesos.TaskStatus_Reason, message string) func(*mesos.TaskStat
 func launchedPool(t *testing.T) (s *suite, task string) {
 	s = suiteWith(t, func(c *Config) {
 		withWorker(Worker{Args: []string{"/worker"}})(c)
-		c.Log.(*fake.Log).Clocked = true
+		c.Log.(*fake.Log).Clocked.Store(true)
 	})
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1}))
 	s.offer(offerOf("1", 1000, 8))

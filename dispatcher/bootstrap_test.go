@@ -42,7 +42,7 @@ func bootstrapping(stderr *string) func(*dispatcher.Config) {
 // members sets the members, and has commands stamped with their command set.
 func (s *stage) members(ids ...string) {
 	synctest.Wait()
-	s.log.Clocked = true
+	s.log.Clocked.Store(true)
 	s.log.SetMembers(ids...)
 }
 

@@ -136,7 +136,7 @@ func TestALateImportIsRefusedInTheWordsThatMigrateExpects(t *testing.T) {
 
 func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
-	log.Clocked = true
+	log.Clocked.Store(true)
 	if err := s.do(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: strings.Repeat("a", 64), User: "ann"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 
 func TestEveryFieldOfAQuotaIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
-	log.Clocked = true
+	log.Clocked.Store(true)
 	all := fill.New[api.QuotaChange]()
 	all.User = ""
 	// The second change omits every limit, so it must keep them all.

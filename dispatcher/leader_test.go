@@ -114,7 +114,7 @@ func TestEachDueRetryRevivesOffers(t *testing.T) {
 func TestCommitsPrecedeAcceptAndAcknowledge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, nil)
-		s.onCall = func(c fake.Call) error {
+		s.onCall(func(c fake.Call) error {
 			switch c.Name {
 			case "ACCEPT":
 				if d, _ := s.state.Driver(c.IDs[0]); d.State != fsm.DriverLaunching || d.Current().TaskID != c.IDs[0] {
@@ -126,7 +126,7 @@ func TestCommitsPrecedeAcceptAndAcknowledge(t *testing.T) {
 				}
 			}
 			return nil
-		}
+		})
 		m := s.subscribed()
 		id := s.launch(m, nil)
 		for _, st := range []mesos.TaskState{mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FINISHED} {
@@ -149,7 +149,7 @@ func TestAFailedAcceptIsRetriedOrReconciled(t *testing.T) {
 		}
 	}
 	t.Run("surely not taken", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
-		s.onCall = fails(mesosutil.ErrMasterGone)
+		s.onCall(fails(mesosutil.ErrMasterGone))
 		id := s.submit(nil)
 		offers(m, "o")
 		if c := s.want(m, "DECLINE"); c.IDs[0] != "o" { // Mesos still counts it as used
@@ -165,7 +165,7 @@ func TestAFailedAcceptIsRetriedOrReconciled(t *testing.T) {
 		}
 	}))
 	t.Run("nobody knows", staged(nil, func(t *testing.T, s *stage, m *fake.Mesos) {
-		s.onCall = fails(mesosutil.ErrCallOutcomeUnknown)
+		s.onCall(fails(mesosutil.ErrCallOutcomeUnknown))
 		id := s.submit(nil)
 		offers(m, "o")
 		next := s.session() // the fence
@@ -280,7 +280,7 @@ func TestStatusThatWasNotCommittedIsNotAcknowledged(t *testing.T) {
 func TestAcknowledgementsStopWhenMesosIsAway(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
 		var tried, away = make(chan string, 100), make(chan bool, 100)
-		s.onCall = func(c fake.Call) error {
+		s.onCall(func(c fake.Call) error {
 			if c.Name != "ACKNOWLEDGE" {
 				return nil
 			}
@@ -289,7 +289,7 @@ func TestAcknowledgementsStopWhenMesosIsAway(t *testing.T) {
 				return &mesosutil.CallError{Call: "ACKNOWLEDGE", Kind: mesosutil.ErrCallOutcomeUnknown}
 			}
 			return nil
-		}
+		})
 		for i := range 50 {
 			m.Update(fmt.Sprint("t", i), "agent", mesos.TASK_RUNNING)
 		}

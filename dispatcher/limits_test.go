@@ -39,7 +39,7 @@ func TestARetriedDriverFreesItsQuota(t *testing.T) {
 
 func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
-		s.log.Clocked = true
+		s.log.Clocked.Store(true)
 		for _, key := range []string{"resume", "pause", "resume"} {
 			must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")}, dispatcher.Request{Key: key}))
 		}

@@ -51,13 +51,13 @@ func handedOut(m *fake.Mesos) {
 // during calls f before the first ACCEPT returns.
 func during(s *stage, f func()) {
 	first := true
-	s.onCall = func(c fake.Call) error {
+	s.onCall(func(c fake.Call) error {
 		if c.Name == "ACCEPT" && first {
 			first = false
 			f()
 		}
 		return nil
-	}
+	})
 }
 
 // A plan is one decision but takes several log entries. Each agent still gets a

@@ -12,7 +12,7 @@ import (
 
 func TestQuotaMetricsAreBounded(t *testing.T) {
 	s, log := serviceWithQueue()
-	log.Clocked = true
+	log.Clocked.Store(true)
 	changes := []api.QuotaChange{
 		{Queue: "urgent", Paused: new(true), Running: new(uint32(3)), Cores: new(4.0)},
 		{User: "*", TotalCores: new(8.0), TotalMemoryMiB: new(int64(2))},

@@ -11,7 +11,8 @@ import (
 
 func TestAGuaranteeIsMadeFirmOnceAllMembersKnowTheOption(t *testing.T) {
 	s, log := serviceWithQueue()
-	s.log, log.Clocked = loneLog{log}, true
+	s.log = loneLog{log}
+	log.Clocked.Store(true)
 	const earlier, current = commandset.FirmSince - 1, commandset.FirmSince
 	for i, step := range []struct {
 		set             uint32

@@ -32,7 +32,8 @@ func TestAWrongReplacementIsRefusedAndKillsNothing(t *testing.T) {
 		"old member":          {"job", "", 7, "upgrade all nodes"},
 	} {
 		s, log := serviceWithQueue()
-		s.log, log.Clocked = loneLog{log}, true
+		s.log = loneLog{log}
+		log.Clocked.Store(true)
 		log.Version.Store(c.set)
 		if err := s.do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}); err != nil {
 			t.Fatal(err)

@@ -176,13 +176,13 @@ func TestNothingOvertakesAnAccept(t *testing.T) {
 			accepting, hold := make(chan struct{}), make(chan struct{})
 			release := sync.OnceFunc(func() { close(hold) })
 			t.Cleanup(release)
-			s.onCall = func(c fake.Call) error {
+			s.onCall(func(c fake.Call) error {
 				if c.Name == "ACCEPT" {
 					close(accepting)
 					<-hold
 				}
 				return nil
-			}
+			})
 			id := s.submit(nil)
 			offers(m, "o")
 			<-accepting

@@ -14,7 +14,7 @@ import (
 
 // everyMinute sets a schedule in the queue etl, and returns it after its first time.
 func (s *stage) everyMinute() func() *fsm.Schedule {
-	s.log.Clocked = true
+	s.log.Clocked.Store(true)
 	_, err := s.svc.SetSchedule(s.t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@every 1m"}, launch.Submission{Properties: map[string]string{
 		"spark.app.name": "job", "spark.mesos.dispatcher.command": "true", "spark.mesos.dispatcher.queue": "etl",
 	}}, 0, dispatcher.Request{})

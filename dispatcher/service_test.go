@@ -233,7 +233,7 @@ func TestADriverIsSubmittedAgainAsItWas(t *testing.T) {
 func TestResubmissionsAreRememberedOnceAllMembersCan(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		synctest.Wait()
-		s.log.Clocked = true
+		s.log.Clocked.Store(true)
 		first := s.submit(nil)
 		once := func() dispatcher.Receipt {
 			out, err := s.svc.ResubmitOnce(t.Context(), first, dispatcher.Request{})

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,7 +32,7 @@ type stage struct {
 	leader   *dispatcher.Leader
 	depose   func() // ends the leadership, and returns when the leader has stopped
 	sessions chan *fake.Mesos
-	onCall   func(fake.Call) error
+	react    atomic.Pointer[func(fake.Call) error]
 }
 
 // newStage creates a stage and makes it lead.
@@ -52,8 +53,8 @@ func newStageWith(t *testing.T, state *fsm.State, tune func(*dispatcher.Config))
 		NewMesos: func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
 			m := fake.NewMesos(scheduler.Framework{ID: id}, gate)
 			m.React(func(c fake.Call) error {
-				if s.onCall != nil {
-					return s.onCall(c)
+				if react := s.react.Load(); react != nil {
+					return (*react)(c)
 				}
 				return nil
 			})
@@ -100,6 +101,9 @@ func onStage(t *testing.T, tune func(*dispatcher.Config), test func(*testing.T, 
 func staged(tune func(*dispatcher.Config), test func(*testing.T, *stage, *fake.Mesos)) func(*testing.T) {
 	return func(t *testing.T) { onStage(t, tune, test) }
 }
+
+// onCall sets how Mesos answers the calls of all sessions. The leader may already be making calls.
+func (s *stage) onCall(react func(fake.Call) error) { s.react.Store(&react) }
 
 // session waits for the next scheduler client.
 func (s *stage) session() *fake.Mesos { return <-s.sessions }

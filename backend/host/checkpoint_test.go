@@ -12,7 +12,7 @@ const checkpointKey = "spark.mesos.executor.checkpoint"
 
 func TestCoarseGrainedApplicationsCheckpointUnlessTheyOptOut(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
-	f.log.Clocked = true
+	f.log.Clocked.Store(true)
 	defer f.lead()()
 	for id, props := range map[string][]string{"default": nil, "off": {checkpointKey, "false"}, "fine": {"spark.mesos.coarse", "false"}} {
 		a := app(id, props...)

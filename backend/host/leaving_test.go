@@ -25,7 +25,7 @@ func TestTheNextLeaderReplacesALeavingExecutorOnlyIfItMovesItsData(t *testing.T)
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, nil)
-			f.log.Clocked = true
+			f.log.Clocked.Store(true)
 			current := func() *fake.Mesos {
 				f.mu.Lock()
 				defer f.mu.Unlock()

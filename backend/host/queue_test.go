@@ -19,7 +19,7 @@ const (
 
 func withDefaultQueue(t *testing.T, name string) *fixture {
 	f := newFixture(t, func(c *Config) { c.Queues, c.DefaultQueue = map[string]float64{"etl": 1, "notebooks": 0}, name })
-	f.log.Clocked = true
+	f.log.Clocked.Store(true)
 	return f
 }
 

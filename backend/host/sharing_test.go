@@ -40,7 +40,7 @@ func newSharing(t *testing.T, cores, memMiB float64) *sharing {
 		c.TaskExecutor, c.Clock = []byte("jar"), time.Now
 		c.DriverTurns = func() map[string]fsm.Usage { return *s.turns.Load() }
 	})
-	s.log.Clocked = true
+	s.log.Clocked.Store(true)
 	t.Cleanup(s.lead())
 	return s
 }

@@ -32,7 +32,7 @@ func refusingFixture(t *testing.T) (f *fixture, refuses *atomic.Bool) {
 			return m, nil
 		}
 	})
-	f.log.Clocked = true
+	f.log.Clocked.Store(true)
 	return f, refuses
 }
 

@@ -42,7 +42,9 @@ func scraped(t *testing.T, all ...prometheus.Collector) map[string]float64 {
 func scrapedGuarantees(t *testing.T, quotas []*fsm.Quota, claims []*fsm.Claim) map[string]float64 {
 	t.Helper()
 	state := fsm.New()
-	w := &framework.Writer{Log: &fake.Log{State: state, Clocked: true}, Term: 1, Clock: time.Now}
+	log := &fake.Log{State: state}
+	log.Clocked.Store(true)
+	w := &framework.Writer{Log: log, Term: 1, Clock: time.Now}
 	write := func(n fsm.Number, body proto.Message) {
 		if err := w.Do(t.Context(), n, body); err != nil {
 			t.Fatal(err)

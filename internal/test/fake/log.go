@@ -15,11 +15,11 @@ import (
 // Log is the log of a single node, in memory.
 type Log struct {
 	State *fsm.State
-	// Clocked adds the log time to each command, like a real leader.
-	Clocked bool
 	// Answer answers the questions of other nodes. Optional.
 	Answer func(ctx context.Context, question []byte) ([]byte, error)
 
+	// A test can change these while a leader writes.
+	Clocked atomic.Bool   // adds the log time to each command, like a real leader
 	Term    atomic.Uint64 // 0 means 1
 	Version atomic.Uint32 // the command set that all members support; 0 means this release's
 
@@ -81,7 +81,7 @@ func (l *Log) apply(data []byte) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
-	if l.Clocked {
+	if l.Clocked.Load() {
 		data = fsm.StampClock(data, time.Now().UnixMilli(), fsm.CommandVersion)
 	}
 	return l.State.Apply(l.index, data)

@@ -72,7 +72,8 @@ func simulate(t *testing.T, seed uint64, cores []int64, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{Rand: rand.New(rand.NewPCG(seed, 1)), t: t, state: fsm.New()}
 		c.master = &master{random: rand.New(rand.NewPCG(seed, 2)), limits: map[string]int64{}, guarantees: map[string]int64{}}
-		c.log = &fake.Log{State: c.state, Clocked: true}
+		c.log = &fake.Log{State: c.state}
+		c.log.Clocked.Store(true)
 		for _, n := range cores {
 			c.addAgent(n)
 		}
