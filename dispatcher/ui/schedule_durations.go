@@ -26,8 +26,9 @@ type durationBar struct {
 }
 
 // durationChart draws the latest attempt of each run that has one. The runs are sorted by their time, latest first.
+// It leaves out uncertain runs, because nobody knows when or how they ended.
 func (v *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c durationChart) {
-	runs = slices.DeleteFunc(slices.Clone(runs), func(d *fsm.Driver) bool { return v.ranFor(d) < 0 })
+	runs = slices.DeleteFunc(slices.Clone(runs), func(d *fsm.Driver) bool { return v.ranFor(d) < 0 || d.Run.Uncertain })
 	runs = runs[:min(len(runs), chartedRuns)]
 	if len(runs) == 0 {
 		return c

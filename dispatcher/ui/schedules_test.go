@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
@@ -173,6 +174,22 @@ func TestARunThatReachedItsTimeLimitIsChartedAsFailed(t *testing.T) {
 	b.report(task, fsm.TaskKilled, "", -1)
 	chart := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=slow"), `<h2 id="durations">`, "</section>")
 	wantAll(t, chart, `<a class="failed"`, "KILLED at its time limit")
+}
+
+func TestAnUncertainRunIsNotCharted(t *testing.T) {
+	b := newBackend(t)
+	b.daily("nightly", &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1})
+	task := b.launch(b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1000}}).DriverId)
+	b.report(task, fsm.TaskRunning, "", -1)
+	p := b.pages(testConfig())
+	wantAll(t, getOK(t, p, "/schedule?id=nightly"), "Durations")
+
+	b.nowMs += 3 * time.Hour.Milliseconds()
+	b.state.Recover(time.UnixMilli(b.nowMs))
+	b.report(task, fsm.TaskUnknown, "", -1)
+	page := getOK(t, p, "/schedule?id=nightly")
+	wantAll(t, page, "Uncertain times")
+	wantNone(t, page, "Durations")
 }
 
 func TestAScheduleShowsWhatItSubmits(t *testing.T) {
