@@ -74,7 +74,7 @@ func runClass(d *fsm.Driver) string {
 	switch {
 	case d.State == fsm.DriverFinished:
 		return "succeeded"
-	case failed(d.State), d.Failed():
+	case d.Failed(), d.State == fsm.DriverRetrying:
 		return "failed"
 	case d.State.Active():
 		return "ran"
