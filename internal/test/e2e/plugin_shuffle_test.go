@@ -24,10 +24,11 @@ func openPair(t *testing.T, c *cluster, spark *sparkfixture.Spark, conf ...strin
 	return &notebook{pySpark: runSpark(t, c, spark, dir, conf, "testdata/notebook.py", dir)}
 }
 
-// shufflesOnBoth runs the first shuffle of a pair. Each executor writes one half of it.
+// shufflesOnBoth runs the first shuffle of a pair, and names its result total. Each executor writes one half of it.
+// One task reads both halves, so it has to fetch one of them, wherever Spark places it.
 func (n *notebook) shufflesOnBoth() {
 	n.t.Helper()
-	result := n.begin("sc.parallelize([3, 4], 2).map(occupy).groupBy(lambda _: 0, 1).values().map(sum).collect()")
+	result := n.begin("(total := sc.parallelize([3, 4], 2).map(occupy).groupBy(lambda _: 0, 1).values().map(sum)).collect()")
 	for _, note := range []string{"occupied-3", "occupied-4"} {
 		eventually(n.t, "a task on each executor", func() string { return missing(filepath.Join(n.dir, note)) })
 	}
@@ -80,14 +81,18 @@ func TestRealPySpark4RecoversWhenTheShuffleServiceLosesItsDatabase(t *testing.T)
 
 	kill()
 	service.startEmpty()
-	if got := n.begin("shuffle(8)")(); got != "28" {
-		t.Fatalf("a shuffle after the loss: %s, want 28", got)
+	if got := n.begin("total.collect()")(); got != "[7]" {
+		t.Fatalf("the same shuffle after the loss: %s, want [7]", got)
 	}
-	for id := range c.executors(t) {
-		if _, old := forgotten[id]; old {
-			t.Errorf("executor %s was not replaced", id)
+	// Spark may finish the job before the plug-in has replaced the executors.
+	eventually(t, "both executors to be replaced", func() string {
+		for id := range c.executors(t) {
+			if _, old := forgotten[id]; old {
+				return "executor " + id + " runs"
+			}
 		}
-	}
+		return service.has("registered_executors", "2")
+	})
 
 	n.begin("")
 	if code, output := n.ended(); code != 0 {
