@@ -46,7 +46,7 @@ func actAt(t *testing.T, pages http.Handler, page, fragment, script string, post
 		case r.URL.String() == page && opened.Add(1) == 1:
 			_, text := get(t, pages, page)
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
-			fmt.Fprint(w, strings.Replace(text, "</body>", `<img src="/last.png"><script src="/act.js" defer></script></body>`, 1))
+			fmt.Fprint(w, instrumented(text, "/act.js"))
 		case r.URL.String() == "/driver?id=driver-new":
 			finish()
 			fmt.Fprint(w, "here it is")

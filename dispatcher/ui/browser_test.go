@@ -177,7 +177,7 @@ func TestPagesAreLiveInARealBrowser(t *testing.T) {
 			if loads.Add(1) == 1 {
 				_, page := get(t, pages, "/")
 				w.Header().Set("Content-Type", "text/html; charset=utf-8")
-				fmt.Fprint(w, strings.Replace(page, "</body>", `<img src="last.png" alt=""><script src="/watch.js" defer></script></body>`, 1))
+				fmt.Fprint(w, instrumented(page, "/watch.js"))
 				b.submit(description("newcomer"))
 				return
 			}
@@ -211,6 +211,13 @@ func TestPagesAreLiveInARealBrowser(t *testing.T) {
 	}
 }
 
+// instrumented adds a script to a page, and the image /last.png, for which the browser waits. The script runs
+// before the page's own, so that it misses none of their events.
+func instrumented(page, script string) string {
+	page = strings.Replace(page, "<script ", `<script src="`+script+`" defer></script><script `, 1)
+	return strings.Replace(page, "</body>", `<img src="/last.png"></body>`, 1)
+}
+
 // watched serves pages, of which the first one runs a script. The browser waits for done.
 func watched(t *testing.T, pages http.Handler, script string, done <-chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -226,7 +233,7 @@ func watched(t *testing.T, pages http.Handler, script string, done <-chan struct
 		case "/":
 			_, page := get(t, pages, "/")
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
-			fmt.Fprint(w, strings.Replace(page, "</head>", `<script src="/watch.js" defer></script></head>`, 1), `<img src="/last.png">`)
+			fmt.Fprint(w, instrumented(page, "/watch.js"))
 		default:
 			pages.ServeHTTP(w, r)
 		}
