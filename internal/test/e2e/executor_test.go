@@ -30,8 +30,7 @@ func TestTheExecutorCommandRunsTasksOnEachMesos(t *testing.T) {
 		tellExecutorStory(t, m.Addr(), func() { check(t, m.StopAgent(agent)) }, func() { check(t, m.StartAgent(agent)) })
 	})
 	t.Run("real", func(t *testing.T) {
-		m := realmesos.Require(t, realmesos.Options{Separate: true,
-			Env: []string{"MESOS_ALLOCATION_INTERVAL=50ms", "MESOS_EXECUTOR_REREGISTRATION_TIMEOUT=10secs"}})
+		m := realmesos.Require(t, realmesos.Options{Separate: true, Env: []string{"MESOS_ALLOCATION_INTERVAL=50ms"}})
 		tellExecutorStory(t, m.Addr(), func() { check(t, m.KillAgent(0)) },
 			func() { check(t, m.RestartAgent(context.Background(), 0)) })
 	})

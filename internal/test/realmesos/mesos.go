@@ -182,6 +182,7 @@ func (m *Mesos) newProcess(p *Programs, role, name string, env []string, agent A
 		"MESOS_SWITCH_USER=" + strconv.FormatBool(os.Geteuid() == 0),
 		"MESOS_HTTP_COMMAND_EXECUTOR=true",
 		"MESOS_RECOVERY_TIMEOUT=2mins",
+		"MESOS_EXECUTOR_REREGISTRATION_TIMEOUT=10secs", // on a busy machine, executors miss the default of 2 s
 		"MESOS_FETCHER_CACHE_DIR=" + filepath.Join(work, "fetch"),
 		"MESOS_APPC_STORE_DIR=" + filepath.Join(work, "store", "appc"),
 		"MESOS_DOCKER_STORE_DIR=" + filepath.Join(work, "store", "docker"),

@@ -339,15 +339,23 @@ func (f *framework) update(task string) *mesos.TaskStatus {
 	}
 }
 
-// until acknowledges updates of a task, which must have these states in this
-// order, and returns the last. It ignores updates repeated because an
-// acknowledgement was slow.
+// newUpdate is like update, but ignores updates that are repeated because an acknowledgement was slow.
+func (f *framework) newUpdate(task string) *mesos.TaskStatus {
+	f.t.Helper()
+	for {
+		if s := f.update(task); !f.acked[string(s.UUID)] {
+			return s
+		}
+	}
+}
+
+// until acknowledges new updates of a task, which must have these states in this
+// order, and returns the last.
 func (f *framework) until(task string, states ...mesos.TaskState) *mesos.TaskStatus {
 	f.t.Helper()
 	var s *mesos.TaskStatus
 	for _, want := range states {
-		for s = f.update(task); f.acked[string(s.UUID)]; s = f.update(task) {
-		}
+		s = f.newUpdate(task)
 		if s.GetState() != want {
 			f.t.Fatalf("task %s: %s, want %s: %v", task, s.GetState(), want, s)
 		}

@@ -122,7 +122,7 @@ func TestExecutorThatEndedBlocksItsIDOnEachMesos(t *testing.T) {
 		o := f.hold(e, "a")
 		f.tell(o.AgentID, "e", "exit 7")
 		f.failure("e", 7<<8)
-		failed := f.update("a")
+		failed := f.newUpdate("a")
 		expect(t, failed, mesos.REASON_EXECUTOR_TERMINATED, mesos.SOURCE_AGENT, "Executor terminated")
 		f.launch(onExecutor(e, "b", "finish"))
 		f.failure("e", -1)
@@ -194,7 +194,7 @@ func TestInvalidExecutorsAreRefusedOnEachMesos(t *testing.T) {
 }
 
 func TestCheckpointedExecutorsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
-	onEachMesos(t, setting{info: checkpointing, reregistration: waitTimeout, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+	onEachMesos(t, setting{info: checkpointing, patient: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		e := executorInfo("e", "plain")
 		o := f.hold(e, "a")
 		f.launch(onExecutor(e, "lost", "mute"))

@@ -13,7 +13,7 @@ import (
 
 // A new master does not know which tasks run on agents that have not registered with it yet.
 func TestTasksSurviveAMasterRestartOnEachMesos(t *testing.T) {
-	onEachMesos(t, setting{info: checkpointing, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+	onEachMesos(t, setting{info: checkpointing, patient: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.run(shell("t", forever))
 		f.launch(shell("unacknowledged", forever))
 		first := f.update("unacknowledged")
@@ -82,7 +82,7 @@ func TestARestartedMasterKeepsAFrameworkForGoodOnEachMesos(t *testing.T) {
 }
 
 func TestUpdatesAndKillsSurviveAnAgentRestartOnEachMesos(t *testing.T) {
-	onEachMesos(t, setting{info: checkpointing, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+	onEachMesos(t, setting{info: checkpointing, patient: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.run(shell("t", forever))
 		f.launch(shell("unacknowledged", forever))
 		first := f.update("unacknowledged")

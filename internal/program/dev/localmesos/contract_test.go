@@ -47,9 +47,8 @@ type setting struct {
 	agents int
 	lossy  bool // the master soon gives up on agents that do not respond
 	waits  bool // the test mostly waits, so it runs beside others
-	// reregistration is the timeout for executors of a restarted local agent, which
-	// continues as soon as all are back; default 2 s, as in Mesos.
-	reregistration time.Duration
+	// patient makes a restarted agent wait for its executors for longer than Mesos' default of 2 s.
+	patient bool
 }
 
 // onEachMesos runs a test with a framework on both.
@@ -62,9 +61,11 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 	}
 	run := func(t *testing.T, m eachMesos) { story(t, m, subscribe(t, m.addr, codecs.MediaTypeProtobuf, s.info())) }
 	t.Run("local", func(t *testing.T) {
-		m := localmesos.ForTest(t, localmesos.Options{
-			Agents: s.agents, ExecutorReregistrationTimeout: s.reregistration, UpdateRetry: 100 * time.Millisecond,
-		})
+		opts := localmesos.Options{Agents: s.agents, UpdateRetry: 100 * time.Millisecond}
+		if s.patient {
+			opts.ExecutorReregistrationTimeout = waitTimeout // it continues as soon as all are back
+		}
+		m := localmesos.ForTest(t, opts)
 		onAgent := func(do func(string) error) func(*testing.T, int) {
 			return func(t *testing.T, i int) { t.Helper(); must(t, do(m.Agents()[i].ID)) }
 		}
@@ -82,7 +83,11 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 	t.Run("real", func(t *testing.T) {
 		env := []string{"MESOS_ALLOCATION_INTERVAL=50ms"}
 		if s.lossy {
-			env = append(env, "MESOS_AGENT_PING_TIMEOUT=1secs", "MESOS_MAX_AGENT_PING_TIMEOUTS=1")
+			// An agent gives up on its master after timeout times count, which must be longer than the interval between pings.
+			env = append(env, "MESOS_AGENT_PING_TIMEOUT=1secs", "MESOS_MAX_AGENT_PING_TIMEOUTS=4")
+		}
+		if !s.patient {
+			env = append(env, "MESOS_EXECUTOR_REREGISTRATION_TIMEOUT=2secs")
 		}
 		m := realmesos.Require(t, realmesos.Options{Separate: true, Agents: s.agents, Env: env})
 		run(t, eachMesos{
