@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,16 +42,18 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 		}
 		return ""
 	}
+	// Writing an archive is attempted once an hour. In this time zone, the hour has just begun.
+	zone := fmt.Sprintf("TZ=GMT+00:%02d", time.Now().UTC().Minute())
 	// run returns how many classes of Spark came from an archive, in the driver and in an executor.
 	run := func() (driver, executor int) {
 		t.Helper()
 		dir := t.TempDir()
 		cmd := fixture.Command(t.Context(), binary(t), "spark", "--server", address(info.Nodes[0].REST), filepath.Join(home, "bin", "spark-submit"),
 			"--conf", "spark.driver.host=127.0.0.1", "--conf", "spark.executor.instances=1", "--conf", "spark.executor.memory=600m", "--conf", "spark.ui.enabled=false",
-			"--conf", "spark.executorEnv.JAVA_HOME="+spark.JavaHome(), "--conf", "spark.executorEnv.SPARK_LOCAL_IP=127.0.0.1",
+			"--conf", "spark.executorEnv.JAVA_HOME="+spark.JavaHome(), "--conf", "spark.executorEnv.SPARK_LOCAL_IP=127.0.0.1", "--conf", "spark.executorEnv."+zone,
 			"--conf", "spark.driver.extraJavaOptions=-Xlog:class+load:file="+dir+"/driver", "--conf", "spark.executor.extraJavaOptions=-Xlog:class+load:file="+dir+"/executor",
 			"--class", sparkfixture.MainClass, spark.AppJar(), "2", "0.1")
-		cmd.Env = append(spark.Env(), "SPARK_HOME="+home)
+		cmd.Env = append(spark.Env(), "SPARK_HOME="+home, zone)
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "Pi is roughly") {
 			t.Fatalf("want SparkPi to succeed and print its result, got error %v and output:\n%s", err, out)
 		}

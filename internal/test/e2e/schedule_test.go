@@ -89,28 +89,34 @@ func TestRealClockChangesNeitherSkipNorRepeatScheduledRuns(t *testing.T) {
 			return ""
 		})
 	}
-	// The leader's clock is wrong for a while. Each second still has its run, and on time.
+	// The leader's clock is wrong for a while. Each period still has its run, and on time.
+	const period = 5 * time.Second // a leader that stalls for a whole period misses a run
+	k.schedule("steady", "@every "+period.String(), "")
 	for _, jump := range []time.Duration{0, 5 * time.Minute, 0, -5 * time.Minute, 0} {
 		k.set(leader, jump)
-		until(time.Now().Add(2 * time.Second))
+		until(time.Now().Add(period))
 	}
-	times := k.runs("seconds")
+	times := k.runs("steady")
 	for i, at := range times[1:] {
-		if at.Sub(times[i]) != time.Second || at.After(time.Now()) {
+		if at.Sub(times[i]) != period || at.After(time.Now()) {
 			t.Errorf("%s follows %s", at, times[i])
 		}
 	}
 
-	// In spring, there is no half past two, and in autumn there are two.
+	// In spring, there is no half past two, and in autumn there are two. The dates must lie in the future.
 	for _, night := range []struct{ name, from, to, want string }{
-		{"spring", "2027-03-28T00:59:58Z", "2027-03-28T01:00:02Z", ""},
-		{"spring", "2027-03-28T01:29:58Z", "2027-03-28T01:30:02Z", "2027-03-28T01:30:00Z"},
-		{"spring", "2027-03-29T00:29:58Z", "2027-03-29T00:30:02Z", "2027-03-29T00:30:00Z"},
-		{"autumn", "2027-10-31T00:29:57Z", "2027-10-31T00:30:02Z", "2027-10-31T00:30:00Z"},
-		{"autumn", "2027-10-31T01:29:58Z", "2027-10-31T01:30:02Z", ""},
-		{"autumn", "2027-11-01T01:29:58Z", "2027-11-01T01:30:02Z", "2027-11-01T01:30:00Z"},
+		{"spring", "2049-03-28T00:59:58Z", "2049-03-28T01:00:02Z", ""},
+		{"spring", "2049-03-28T01:29:58Z", "2049-03-28T01:30:02Z", "2049-03-28T01:30:00Z"},
+		{"spring", "2049-03-29T00:29:58Z", "2049-03-29T00:30:02Z", "2049-03-29T00:30:00Z"},
+		{"autumn", "2049-10-31T00:29:50Z", "2049-10-31T00:30:02Z", "2049-10-31T00:30:00Z"},
+		{"autumn", "2049-10-31T01:29:58Z", "2049-10-31T01:30:02Z", ""},
+		{"autumn", "2049-11-01T01:29:58Z", "2049-11-01T01:30:02Z", "2049-11-01T01:30:00Z"},
 	} {
 		from, to := instant(t, night.from), instant(t, night.to)
+		var before int
+		if k.known[night.name] {
+			before = len(k.runs(night.name))
+		}
 		for i := range c.nodes() {
 			k.set(i, time.Until(from))
 		}
@@ -118,7 +124,6 @@ func TestRealClockChangesNeitherSkipNorRepeatScheduledRuns(t *testing.T) {
 		if !k.known[night.name] {
 			k.schedule(night.name, "30 2 * * *", "Europe/Berlin")
 		}
-		before := len(k.runs(night.name))
 		until(to)
 		var want []time.Time
 		if night.want != "" {
