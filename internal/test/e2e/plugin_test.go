@@ -183,7 +183,7 @@ func (c *cluster) maintain(t *testing.T) {
 	schedule(time.Time{})
 }
 
-// logs reads what the executors page of Spark's UI links to.
+// logs waits for two executors on the executors page of Spark's UI, and reads what it links to.
 func (p *pySpark) logs(ui string) {
 	p.t.Helper()
 	u := newUser(p.t)
@@ -195,9 +195,13 @@ func (p *pySpark) logs(ui string) {
 		ID           string
 		ExecutorLogs map[string]string
 	}
-	if err := u.get(p.t.Context(), ui+"/api/v1/applications/"+apps[0].ID+"/executors", &executors); err != nil {
-		p.t.Fatal(err)
-	}
+	eventually(p.t, "the driver and two executors in Spark's UI", func() string {
+		executors = nil
+		if err := u.get(p.t.Context(), ui+"/api/v1/applications/"+apps[0].ID+"/executors", &executors); err != nil || len(executors) != 3 {
+			return fmt.Sprintf("got %+v, error %v", executors, err)
+		}
+		return ""
+	})
 	for _, e := range executors {
 		for file, want := range map[string]string{"stdout": "", "stderr": "CoarseGrainedExecutorBackend"} {
 			if e.ID == "driver" {
@@ -213,9 +217,6 @@ func (p *pySpark) logs(ui string) {
 				p.t.Errorf("%s of executor %s: %s %v\n%s", file, e.ID, answer.Status, err, text)
 			}
 		}
-	}
-	if len(executors) != 3 {
-		p.t.Errorf("executors in Spark's UI = %+v, want 3 entries", executors)
 	}
 }
 
@@ -237,10 +238,10 @@ func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
 		job.note("enough")
 		job.note("hold") // Spark's UI ends with the job
 		job.done(10)
+		job.logs("http://" + ui)
 		if n := len(c.executors(t)); n != 2 {
 			t.Errorf("%d executors; without a wish there are 2", n)
 		}
-		job.logs("http://" + ui)
 		if err := os.Remove(filepath.Join(job.dir, "hold")); err != nil {
 			t.Fatal(err)
 		}

@@ -104,11 +104,19 @@ func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 	c := start(t, devcluster.Options{})
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
-	id, o, err := u.submit(t.Context(), c.rest(0), j.runs("good", "0"), "")
-	if o != acknowledged {
-		t.Fatal(err)
+	finish := func(name string) string {
+		id, _, err := u.submit(t.Context(), c.rest(0), j.runs(name, "0"), "")
+		check(t, err)
+		eventually(t, "n2 to store the end of "+id, func() string {
+			if all, err := u.drivers(t.Context(), c.rest(1), "stale"); err != nil || all[id].State != "FINISHED" {
+				return fmt.Sprintf("got %q, error %v", all[id].State, err)
+			}
+			return ""
+		})
+		return id
 	}
-	c.in(t, u, id, "FINISHED")
+	id := finish("good")
+	finish("later") // damage to the last write would look like a crash in the middle of it
 	if err := c.Kill(1); err != nil {
 		t.Fatal(err)
 	}

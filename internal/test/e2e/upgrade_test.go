@@ -110,11 +110,12 @@ func rollingUpgrade(t *testing.T, from released.Release) {
 		}
 		return "no log says so"
 	})
-	if c.Running(2) {
-		if err := c.Kill(2); err != nil {
-			t.Fatal(err)
+	eventually(t, "the old release to end", func() string {
+		if !c.Running(2) {
+			return ""
 		}
-	}
+		return text(c.Kill(2)) // fails if it is just ending by itself
+	})
 	c.release(t, 2, binary(t))
 	c.restart(t, 2) // converts its data directory
 	c.ready(t)
