@@ -255,7 +255,8 @@ func TestRealSparkSurvivesARestart(t *testing.T) {
 		service.kill()
 		service = startChild(t, dir, service.addr, nil)
 	}
-	j.conf, j.kill, j.mapped = service.withService(nil), true, restart
+	j.conf = service.withService(map[string]string{"spark.shuffle.io.maxRetries": "60"}) // a restart may be slow
+	j.kill, j.mapped = true, restart
 	midway := make(chan int64, 1)
 	j.reducing = func() {
 		var served int64

@@ -39,7 +39,7 @@ public class ShuffleClient {
           .getConstructor(TransportConf.class, SecretKeyHolder.class, boolean.class, long.class)
           .newInstance(conf, secrets, !secret.isEmpty(), 5000L);
       driver.init(app);
-      type.getMethod("registerDriverWithShuffleService", String.class, int.class, long.class, long.class).invoke(driver, host, port, 2000L, 100L);
+      type.getMethod("registerDriverWithShuffleService", String.class, int.class, long.class, long.class).invoke(driver, host, port, 6000L, 300L);
     }
     ExternalBlockStoreClient client = new ExternalBlockStoreClient(conf, secrets, !secret.isEmpty(), 5000L);
     client.init(app);

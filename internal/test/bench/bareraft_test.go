@@ -43,7 +43,7 @@ func serveBareRaft() {
 	must(err)
 	transport, err := raft.NewTCPTransportWithLogger(peer, nil, 3, 10*time.Second, hclog.NewNullLogger())
 	must(err)
-	c := raft.DefaultConfig()
+	c := stableRaftConfig()
 	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(peer), hclog.NewNullLogger(), true
 	c.MaxAppendEntries, c.BatchApplyCh, c.SnapshotThreshold = 512, true, 1<<40
 	state := &bareState{}
@@ -88,4 +88,12 @@ func serveBareRaft() {
 		}
 	})
 	must(http.ListenAndServe(client, nil))
+}
+
+// stableRaftConfig returns raft's defaults with longer timers. The baselines don't survive a change of leader, so a
+// short stall of the machine must not cause one.
+func stableRaftConfig() *raft.Config {
+	c := raft.DefaultConfig()
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 2*time.Second, 2*time.Second, 2*time.Second
+	return c
 }

@@ -50,7 +50,7 @@ func withRaft(at counterPlace) counterNode {
 	must(err)
 	transport, err := raft.NewTCPTransportWithLogger(at.address, nil, 3, 10*time.Second, hclog.NewNullLogger())
 	must(err)
-	cfg := raft.DefaultConfig()
+	cfg := stableRaftConfig()
 	cfg.LocalID = raft.ServerID(at.address)
 	cfg.Logger = hclog.NewNullLogger()
 	cfg.BatchApplyCh = true

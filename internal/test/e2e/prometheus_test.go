@@ -80,7 +80,7 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	await(0, "ALERTS")
 	began := time.Now()
 
-	c.shell(t, "ha-dispatcher schedule set often --cron '@every 1s' --overlap allow -- --command true", true)
+	c.shell(t, "ha-dispatcher schedule set often --cron '@every 5s' --overlap allow -- --command true", true)
 	for _, id := range []string{"ends", "stays"} {
 		body := fmt.Sprintf(`{"id": %q, "name": "notebook", "sparkVersion": "3.5.1", "sparkHome": %q,
 			"driverUrl": "spark://CoarseGrainedScheduler@%s", "properties": {"spark.executor.instances": "0"}}`, id, c.dir, port.Addr(t))
@@ -100,7 +100,14 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	await(3, "ha_dispatcher_schedule_last_success_timestamp_seconds")
 	await(3, `ha_dispatcher_host_applications{state="STOPPED"} offset 3s == 1`) // the rules have seen it too
 	now := time.Now()
-	await(0, fmt.Sprintf("count_over_time(ALERTS[%dms] @ %.3f)", now.Sub(began).Milliseconds(), float64(now.UnixMilli())/1000))
+	since := func(from time.Time) string {
+		return fmt.Sprintf("[%dms] @ %.3f", now.Sub(from).Milliseconds(), float64(now.UnixMilli())/1000)
+	}
+	// If the machine stalls so that a scrape fails or the leader steps down, these alerts are right.
+	const ofStalls = "HaDispatcher(Node.*|NoLeader|NoRedundancy|NotSubscribed|NothingCommitted|DiskStalls|RunsMissed)"
+	stalled := fmt.Sprintf("min_over_time(up%s) == 0 or changes(ha_dispatcher_raftstore_leader%[1]s) > 0", since(began.Add(-2*time.Second)))
+	await(0, fmt.Sprintf("count_over_time(ALERTS{alertname=~%q}%s) unless on () (%s)", ofStalls, since(began), stalled))
+	await(0, fmt.Sprintf("count_over_time(ALERTS{alertname!~%q}%s)", ofStalls, since(began)))
 
 	c.shell(t, "ha-dispatcher schedule set slow --cron '@every 1s' --overlap forbid -- --command 'sleep 5'", true)
 	await(1, `ALERTS{alertname="HaDispatcherRunsMissed", schedule="slow"}`)
