@@ -862,7 +862,9 @@ paths:
             example: {from: "2026-11-01T00:00:00Z", to: "2026-11-05T00:00:00Z"}
       responses:
         "200":
-          description: Nothing was started, because this is a dry run or there are no failed or missing times.
+          description: >-
+            This attempt started nothing, because it is a dry run or there are no failed or missing times. A retry selects the times
+            again, so it also gets this response if the first attempt started them all.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/ScheduledRuns"}

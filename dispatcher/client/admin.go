@@ -212,7 +212,7 @@ func replay(r io.Reader) (body func() io.Reader, repeatable bool) {
 func (c *Client) transfer(ctx context.Context, server, method, path string, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
 	defer cancel()
-	ctx, sent := watch(ctx)
+	ctx, progress := watch(ctx)
 	req, err := http.NewRequestWithContext(ctx, method, server+path, in)
 	if err != nil {
 		return fmt.Errorf("client: %w", err)
@@ -223,7 +223,7 @@ func (c *Client) transfer(ctx context.Context, server, method, path string, in i
 	req.Header.Set("Content-Type", "application/octet-stream")
 	reply, err := c.http.Do(req)
 	if err != nil {
-		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), sent.Load() && in != nil)
+		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), progress.sent.Load() && in != nil)
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {

@@ -10,6 +10,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// Backfill starts a run for each scheduled time in a period, in order.
+func (c *Client) Backfill(ctx context.Context, name string, period api.ScheduleBackfill) (*api.ScheduledRuns, error) {
+	out := new(api.ScheduledRuns)
+	a, err := c.doScheduleChange(ctx, &request{method: http.MethodPost, path: schedulePath(name, "backfill")}, period, out)
+	out.Retried = err == nil && a.maybeExecuted && !period.DryRun
+	return out, err
+}
+
 // RunScheduleNow is RunSchedule for the current time, even if the schedule has uncertain times.
 func (c *Client) RunScheduleNow(ctx context.Context, name string) (*api.ScheduledRuns, error) {
 	out := new(api.ScheduledRuns)

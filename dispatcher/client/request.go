@@ -92,7 +92,7 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout+r.extra)
 	defer cancel()
 	a := &attempt{server: server}
-	ctx, sent := watch(ctx)
+	ctx, progress := watch(ctx)
 	reply, err := c.send(ctx, r, server, "")
 	if err == nil {
 		defer reply.Body.Close()
@@ -100,7 +100,7 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 	}
 	if err != nil {
 		a.err = fmt.Errorf("%s: %w", server, err)
-		a.maybeExecuted = sent.Load() && !r.reads()
+		a.maybeExecuted = progress.sent.Load() && !r.reads()
 		a.retry = !a.maybeExecuted || r.repeatable()
 		return a
 	}
@@ -108,15 +108,28 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 	if a.status = reply.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
 		a.classifyRefusal(r, apiError(server, reply, a.body))
 	}
+	if progress.resent.Load() && !r.reads() {
+		a.maybeExecuted = true
+	}
 	return a
 }
 
-// watch tracks whether a request's header was written. If not, the request had no effect.
-func watch(ctx context.Context) (_ context.Context, sent *atomic.Bool) {
-	sent = new(atomic.Bool)
+// progress says how far a request has come.
+type progress struct {
+	// sent means that its header was written. If not, the request had no effect.
+	sent atomic.Bool
+	// resent means that net/http has retried it after that. It does so for a request with an idempotency key, if a
+	// reused connection breaks before the response.
+	resent atomic.Bool
+}
+
+// watch tracks the progress of the request that uses the returned context.
+func watch(ctx context.Context) (context.Context, *progress) {
+	p := new(progress)
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		WroteHeaderField: func(string, []string) { sent.Store(true) },
-	}), sent
+		GetConn:          func(string) { p.resent.Store(p.sent.Load()) },
+		WroteHeaderField: func(string, []string) { p.sent.Store(true) },
+	}), p
 }
 
 // classifyRefusal decides whether a retry is safe after a refusal.

@@ -73,28 +73,27 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*api.ScheduledRu
 	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "run")}, nil, out)
 }
 
-// Backfill starts a run for each scheduled time in a period, in order.
-func (c *Client) Backfill(ctx context.Context, name string, period api.ScheduleBackfill) (*api.ScheduledRuns, error) {
-	out := new(api.ScheduledRuns)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "backfill")}, period, out)
-}
-
 // DeleteSchedule deletes a schedule. Its runs are kept.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return c.changeSchedule(ctx, &request{method: http.MethodDelete, path: schedulePath(name, "")}, nil, new(api.DeletedSchedule))
 }
 
 // changeSchedule sends a request with a key of its own, so that it can be repeated.
-func (c *Client) changeSchedule(ctx context.Context, r *request, body, out any) (err error) {
+func (c *Client) changeSchedule(ctx context.Context, r *request, body, out any) error {
+	_, err := c.doScheduleChange(ctx, r, body, out)
+	return err
+}
+
+// doScheduleChange is changeSchedule, but also returns the attempt that was answered.
+func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any) (a *attempt, err error) {
 	if body != nil {
 		if r.body, err = json.Marshal(body); err != nil {
-			return fmt.Errorf("client: %w", err)
+			return nil, fmt.Errorf("client: %w", err)
 		}
 	}
 	r.key = NewKey()
-	a, err := c.do(ctx, r)
-	if err != nil {
-		return err
+	if a, err = c.do(ctx, r); err != nil {
+		return nil, err
 	}
-	return a.decode(out)
+	return a, a.decode(out)
 }

@@ -54,7 +54,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 	c.Try("the restore", func(ctx context.Context) error { return leader.RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
 	await("unknown uncertain failed uncertain uncertain")
 
-	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere) // a crash could lose the response
 	out, err := cl.Backfill(c.Ctx(), "years", api.ScheduleBackfill{From: year(2019), To: year(2023), Missing: true})
 	if err != nil || len(out.Uncertain) != 3 || len(out.Unknown) != 1 {
 		t.Fatalf("Backfill = %+v, %v; want it to name 3 uncertain times and an unknown one", out, err)
@@ -62,7 +62,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 	if len(out.BeforeRestore) != 1 || !out.BeforeRestore[0].Equal(year(2021)) {
 		t.Errorf("it warns about %v, want the failure from before the restore", out.BeforeRestore)
 	}
-	c.Snap(trap)
+	c.Snap(trap).Crash()
 	await("unknown uncertain succeeded uncertain uncertain")
 	years, err := os.ReadFile(filepath.Join(dir, "years"))
 	if got, want := strings.Join(strings.Fields(string(years)), " "), "2020 2021 2022 2020 2023 2021"; got != want {

@@ -142,6 +142,10 @@ type ScheduledRuns struct {
 	// BeforeRestore has those of the Times that Failed or Missing has selected by an outcome from before a restore or a
 	// recovery. They may have been made up since the backup.
 	BeforeRestore []time.Time `json:"beforeRestore,omitempty"`
+	// Retried is set by the client if a backfill's response may have been lost, so that it sent the request again.
+	// No run starts twice. But the other fields describe the retry: runs that the first attempt has started may
+	// count as AlreadyRequested, or be missing from Times.
+	Retried bool `json:"retried,omitempty"`
 }
 
 // DeletedSchedule is the response to the deletion of a schedule.

@@ -145,36 +145,43 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 
 // report says on stderr what a backfill does. cut means that its period was cut off at the current time.
 func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool) {
+	fmt.Fprintln(os.Stderr, f.summary(out, s.Name))
 	if len(out.Times) == 0 {
-		what := "failed times left to rerun"
-		if f.missing {
-			what = "failed, killed, skipped, missed or paused times in this period, apart from any that are waiting or running again"
-		} else if out.OlderFailures > 0 {
-			what = "recent failures to rerun"
-		}
-		fmt.Fprintln(os.Stderr, s.Name, "has no", what)
 		return
-	}
-	verb, last := "starting", out.Times[len(out.Times)-1]
-	if f.dryRun {
-		verb = "would start"
-	}
-	runs := wording.Count(float64(len(out.Times)-out.AlreadyRequested), "run")
-	span := "from " + out.Times[0].Format(time.RFC3339) + " to " + last.Format(time.RFC3339)
-	if out.AlreadyRequested > 0 {
-		fmt.Fprintf(os.Stderr, "%s %s, in addition to %d already waiting or in progress; together they are for the times %s\n", verb, runs, out.AlreadyRequested, span)
-	} else {
-		fmt.Fprintf(os.Stderr, "%s %s, %s\n", verb, runs, span)
 	}
 	if cut {
 		fmt.Fprintln(os.Stderr, "times that have not come yet are left to their regular runs")
 	}
-	if last.After(time.Now()) {
+	if out.Times[len(out.Times)-1].After(time.Now()) {
 		fmt.Fprintln(os.Stderr, "warning: times in the future run now, and again when they come")
 	}
 	if s.Paused && !f.ignorePause && (!inProgress(s.Backfill) || !s.Backfill.IgnorePause) {
 		fmt.Fprintf(os.Stderr, "%s is paused, which holds the backfill until 'ha-dispatcher schedule resume %[1]s'; --ignore-pause runs it now\n", s.Name)
 	}
+}
+
+// summary says how many runs a backfill starts, and for which times.
+func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
+	switch none := len(out.Times) == 0; {
+	case out.Retried:
+		return "the request succeeded, but was retried, so the number of its runs is not known; 'ha-dispatcher schedule status " + name + "' shows them"
+	case none && f.missing:
+		return name + " has no failed, killed, skipped, missed or paused times in this period, apart from any that are waiting or running again"
+	case none && out.OlderFailures > 0:
+		return name + " has no recent failures to rerun"
+	case none:
+		return name + " has no failed times left to rerun"
+	}
+	verb := "starting"
+	if f.dryRun {
+		verb = "would start"
+	}
+	runs := wording.Count(float64(len(out.Times)-out.AlreadyRequested), "run")
+	span := "from " + out.Times[0].Format(time.RFC3339) + " to " + out.Times[len(out.Times)-1].Format(time.RFC3339)
+	if out.AlreadyRequested > 0 {
+		return fmt.Sprintf("%s %s, in addition to %d already waiting or in progress; together they are for the times %s", verb, runs, out.AlreadyRequested, span)
+	}
+	return fmt.Sprintf("%s %s, %s", verb, runs, span)
 }
 
 // reportLeftOut says on stderr which times may still need a run after a backfill.
