@@ -125,10 +125,21 @@ func (s *Store) yield(p raftnode.Peer) {
 }
 
 // Transfer hands leadership to a voter, or to the most up-to-date one if toID is
-// empty, and returns when the old leader has stepped down. It can be called on
-// any node.
+// empty, and returns when the old leader has stepped down or been replaced. It can
+// be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
-	return s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
+	from := s.LeaderID()
+	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
+	if errors.Is(err, ErrOutcomeUnknown) && s.leadershipMoved(from, toID) {
+		return nil // the successor was elected before the old leader could answer
+	}
+	return err
+}
+
+// leadershipMoved reports whether the leader from has been replaced by toID, or by any node if toID is empty.
+func (s *Store) leadershipMoved(from, toID string) bool {
+	now := s.LeaderID()
+	return from != "" && now != "" && now != from && (toID == "" || now == toID)
 }
 
 func (s *Store) transferLocal(ctx context.Context, toID string) error {
