@@ -302,6 +302,8 @@ func TestAgentsThatDoNotMeetTheConstraintsStayRefused(t *testing.T) {
 	s.offer(offerOf("1", execMem, 4))
 	wantEqual(t, "refusal", s.refused("o1"), 2*time.Minute)
 	s.ReviveOffers()
+	s.offer(offerOf("3", execMem, 4))
+	s.refused("o3") // by now, ReviveOffers has been handled
 	fits := offerOf("2", execMem, 0)
 	fits.Attributes = []mesos.Attribute{{Name: "rack", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "a"}}}
 	s.offer(fits)

@@ -39,7 +39,7 @@ func TestNodesCanJoinLeadAndBeRemoved(t *testing.T) {
 	}
 	connected(t, c)
 
-	joiner.Lead()
+	lead(c, joiner)
 	if err := f.Store().Transfer(ctx, "nobody"); !errors.Is(err, raftstore.ErrUnknownMember) {
 		t.Errorf("transfer to nobody: %v", err)
 	}

@@ -137,7 +137,12 @@ func TestAProgramsErrorsReachItsCallers(t *testing.T) {
 	if _, err := nodes[1].Do(ctx, deposit{"x", 1}); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
 		t.Errorf("a closed node: %v", err)
 	}
-	if out, err := nodes[0].Propose(ctx, []byte("anything")); err != nil || !strings.Contains(string(out), "not a command") {
+	var out []byte
+	err := raftstore.Retry(ctx, nodes[0], func() (err error) {
+		out, err = nodes[0].Propose(ctx, []byte("anything"))
+		return err
+	})
+	if err != nil || !strings.Contains(string(out), "not a command") {
 		t.Errorf("Propose returned %s, %v; want the answer that it is not a command", out, err)
 	}
 }

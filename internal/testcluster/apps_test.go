@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -23,7 +24,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -40,7 +40,7 @@ func newHosting(t testing.TB, opts testcluster.Options) *hosting {
 	t.Helper()
 	h := &hosting{tb: t, pids: t.TempDir()}
 	opts.Backends, opts.Memory = true, true
-	opts.Mesos = localmesos.Options{Resources: "cpus:256;mem:262144;ports:[31000-31999]"}
+	opts.Mesos.Resources = cmp.Or(opts.Mesos.Resources, "cpus:256;mem:262144;ports:[31000-31999]")
 	more := opts.TuneHost
 	opts.TuneHost = func(hc *host.Config) {
 		if more != nil {
@@ -205,7 +205,7 @@ func each(ids []string, do func(id string)) {
 // kills one of its executors while the leader dies. Every acknowledged request
 // takes effect, and all other executors keep running.
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
-	h := newHosting(t, testcluster.Options{})
+	h := newHosting(t, testcluster.Options{Steady: true}) // an earlier election could change the executors' ids
 	leader := h.Ready()
 	var ids []string
 	for i := range 20 {
@@ -347,6 +347,7 @@ func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 	h.scale("good", 2)
 	h.running("good", 2)
 	h.Until("the reason why nothing starts", func() bool {
+		leader = h.Ready() // only the current leader knows it
 		var st api.AppStatus
 		h.ask(leader.Inside().RESTURL(), "GET", "/v1/apps/huge", nil, &st)
 		return strings.Contains(st.Problem, "900") || strings.Contains(st.Problem, "MiB")

@@ -2,6 +2,7 @@
 package tasks
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -169,7 +170,10 @@ func JSON(v any) []byte {
 func (f *Framework) States(id string, want ...mesos.TaskState) (st mesos.TaskStatus) {
 	f.t.Helper()
 	for len(want) > 0 {
-		if st = Next[scheduler.EventUpdate](f).Status; st.TaskID.Value != id {
+		previous := f.last[id].UUID
+		st = Next[scheduler.EventUpdate](f).Status
+		repeated := len(previous) > 0 && bytes.Equal(st.UUID, previous) // its acknowledgement was slow
+		if st.TaskID.Value != id || repeated {
 			continue
 		}
 		if st.GetState() != want[0] {
