@@ -136,7 +136,7 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 	return err
 }
 
-// leadershipMoved reports whether the leader from has been replaced by toID, or by any node if toID is empty.
+// leadershipMoved reports whether the old leader, from, has been replaced by toID, or by any node if toID is empty.
 func (s *Store) leadershipMoved(from, toID string) bool {
 	now := s.LeaderID()
 	return from != "" && now != "" && now != from && (toID == "" || now == toID)

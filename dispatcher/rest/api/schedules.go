@@ -142,8 +142,8 @@ type ScheduledRuns struct {
 	// BeforeRestore has those of the Times that Failed or Missing has selected by an outcome from before a restore or a
 	// recovery. They may have been made up since the backup.
 	BeforeRestore []time.Time `json:"beforeRestore,omitempty"`
-	// Retried is set by the client if a backfill's response may have been lost, so that it sent the request again.
-	// No run starts twice. But the other fields describe the retry: runs that the first attempt has started may
+	// Retried is set by the client if it sent a backfill again because the response may have been lost.
+	// No run starts twice. But the other fields describe the retry: runs that the first attempt started may
 	// count as AlreadyRequested, or be missing from Times.
 	Retried bool `json:"retried,omitempty"`
 }

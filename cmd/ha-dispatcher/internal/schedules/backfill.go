@@ -146,13 +146,13 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 // report says on stderr what a backfill does. cut means that its period was cut off at the current time.
 func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool) {
 	fmt.Fprintln(os.Stderr, f.summary(out, s.Name))
-	if len(out.Times) == 0 {
+	if len(out.Times) == 0 && !out.Retried {
 		return
 	}
 	if cut {
 		fmt.Fprintln(os.Stderr, "times that have not come yet are left to their regular runs")
 	}
-	if out.Times[len(out.Times)-1].After(time.Now()) {
+	if slices.ContainsFunc(out.Times, time.Now().Before) {
 		fmt.Fprintln(os.Stderr, "warning: times in the future run now, and again when they come")
 	}
 	if s.Paused && !f.ignorePause && (!inProgress(s.Backfill) || !s.Backfill.IgnorePause) {
@@ -164,7 +164,7 @@ func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool
 func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	switch none := len(out.Times) == 0; {
 	case out.Retried:
-		return "the request succeeded, but was retried, so the number of its runs is not known; 'ha-dispatcher schedule status " + name + "' shows them"
+		return "the request succeeded after a retry, so it is not known how many runs it started; see 'ha-dispatcher schedule status " + name + "'"
 	case none && f.missing:
 		return name + " has no failed, killed, skipped, missed or paused times in this period, apart from any that are waiting or running again"
 	case none && out.OlderFailures > 0:
