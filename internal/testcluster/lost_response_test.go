@@ -68,7 +68,8 @@ func TestARetriedBackfillDoesNotDenyItsRuns(t *testing.T) {
 			})
 		}
 		yearly := scheduled("0 0 1 1 *")
-		yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = fmt.Sprintf("mkdir '%s/once' && exit 1; exec sleep 1000", t.TempDir())
+		failsOnce := fmt.Sprintf("mkdir '%s/once' && exit 1; exec sleep 1000", t.TempDir())
+		yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = failsOnce
 		_, err := cl.SetSchedule(c.Ctx(), name, yearly, "")
 		c.Do(err)
 		_, err = cl.Backfill(c.Ctx(), name, api.ScheduleBackfill{From: at, To: at})

@@ -94,6 +94,8 @@ func serveBareRaft() {
 // short stall of the machine must not cause one.
 func stableRaftConfig() *raft.Config {
 	c := raft.DefaultConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 2*time.Second, 2*time.Second, 2*time.Second
+	c.HeartbeatTimeout = 2 * time.Second
+	c.ElectionTimeout = c.HeartbeatTimeout
+	c.LeaderLeaseTimeout = c.HeartbeatTimeout
 	return c
 }

@@ -50,7 +50,8 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 		dir := t.TempDir()
 		cmd := fixture.Command(t.Context(), binary(t), "spark", "--server", address(info.Nodes[0].REST), filepath.Join(home, "bin", "spark-submit"),
 			"--conf", "spark.driver.host=127.0.0.1", "--conf", "spark.executor.instances=1", "--conf", "spark.executor.memory=600m", "--conf", "spark.ui.enabled=false",
-			"--conf", "spark.executorEnv.JAVA_HOME="+spark.JavaHome(), "--conf", "spark.executorEnv.SPARK_LOCAL_IP=127.0.0.1", "--conf", "spark.executorEnv."+zone,
+			"--conf", "spark.executorEnv.JAVA_HOME="+spark.JavaHome(), "--conf", "spark.executorEnv.SPARK_LOCAL_IP=127.0.0.1",
+			"--conf", "spark.executorEnv."+zone,
 			"--conf", "spark.driver.extraJavaOptions=-Xlog:class+load:file="+dir+"/driver", "--conf", "spark.executor.extraJavaOptions=-Xlog:class+load:file="+dir+"/executor",
 			"--class", sparkfixture.MainClass, spark.AppJar(), "2", "0.1")
 		cmd.Env = append(spark.Env(), "SPARK_HOME="+home, zone)

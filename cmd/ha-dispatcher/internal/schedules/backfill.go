@@ -164,9 +164,11 @@ func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool
 func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	switch none := len(out.Times) == 0; {
 	case out.Retried:
-		return "the request succeeded after a retry, so it is not known how many runs it started; see 'ha-dispatcher schedule status " + name + "'"
+		return "the request succeeded after a retry, so it is not known how many runs it started; " +
+			"see 'ha-dispatcher schedule status " + name + "'"
 	case none && f.missing:
-		return name + " has no failed, killed, skipped, missed or paused times in this period, apart from any that are waiting or running again"
+		return name + " has no failed, killed, skipped, missed or paused times in this period, " +
+			"apart from any that are waiting or running again"
 	case none && out.OlderFailures > 0:
 		return name + " has no recent failures to rerun"
 	case none:
@@ -179,7 +181,8 @@ func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	runs := wording.Count(float64(len(out.Times)-out.AlreadyRequested), "run")
 	span := "from " + out.Times[0].Format(time.RFC3339) + " to " + out.Times[len(out.Times)-1].Format(time.RFC3339)
 	if out.AlreadyRequested > 0 {
-		return fmt.Sprintf("%s %s, in addition to %d already waiting or in progress; together they are for the times %s", verb, runs, out.AlreadyRequested, span)
+		return fmt.Sprintf("%s %s, in addition to %d already waiting or in progress; together they are for the times %s",
+			verb, runs, out.AlreadyRequested, span)
 	}
 	return fmt.Sprintf("%s %s, %s", verb, runs, span)
 }
