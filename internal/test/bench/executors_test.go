@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/classdata"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
@@ -92,8 +93,8 @@ func (m *master) run(t *testing.T, spark *sparkfixture.Spark, job string) {
 	cmd := fixture.Command(t.Context(), words[0], append(words[1:], job)...)
 	cmd.Env = m.env
 	began := time.Now()
-	out, err := cmd.CombinedOutput()
-	_, line, _ := strings.Cut(string(out), "finished at ")
+	out, err := logbuffer.Output(cmd)
+	_, line, _ := strings.Cut(out, "finished at ")
 	var finished float64
 	if _, scanned := fmt.Sscan(line, &finished); err != nil || scanned != nil {
 		t.Fatalf("%s: the job failed: %v\n%s", m.name, err, out)

@@ -28,7 +28,7 @@ type pySpark struct {
 	t   *testing.T
 	dir string // of its notes
 	cmd *exec.Cmd
-	out logbuffer.Buffer
+	out logbuffer.Streams
 	end chan struct{}
 }
 
@@ -61,7 +61,7 @@ func runSpark(t *testing.T, c *cluster, spark *sparkfixture.Spark, dir string, c
 		args = append(args, "--conf", pair)
 	}
 	p.cmd = spark.Command(t.Context(), append(args, app...)...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.out
+	p.out.Capture(p.cmd)
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -39,7 +40,7 @@ func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), command[0], append(append(command[1:], options...), app)...)
 			cmd.Dir, cmd.Env = dir, spark.Env()
-			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PYTHON archive") {
+			if out, err := logbuffer.Output(cmd); err != nil || !strings.Contains(out, "PYTHON archive") {
 				t.Errorf("want the job to succeed and print 'PYTHON archive', got error %v and output:\n%s", err, out)
 			}
 		})
