@@ -17,7 +17,7 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 		return err
 	}
 	defer os.Remove(f.Name())
-	if err := errors.Join(f.Chmod(mode), write(f), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(f.Chmod(mode), write(f), Sync(f), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
@@ -63,5 +63,5 @@ func SyncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return errors.Join(Sync(dir), dir.Close())
 }

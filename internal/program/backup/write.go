@@ -22,7 +22,7 @@ func (s *Saver) write(ctx context.Context, path string) error {
 		if err := s.stream(ctx, sparingWriter{f, s.cfg}); err != nil {
 			return err
 		}
-		if err := f.Sync(); err != nil {
+		if err := durable.Sync(f); err != nil {
 			return err
 		}
 		if err := s.source.Verify(f.Name()); err != nil {

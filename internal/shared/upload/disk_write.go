@@ -94,7 +94,7 @@ func (in *incoming) write(f *os.File, r io.Reader) error {
 			return err
 		}
 		if left == 0 {
-			return errors.Join(w.Close(), f.Sync())
+			return errors.Join(w.Close(), durable.Sync(f))
 		}
 		syncing.Go(f.Sync)
 	}

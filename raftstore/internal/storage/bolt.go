@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
 // openBolt opens a raft-boltdb file. The freelist is rebuilt at startup instead
@@ -33,6 +34,9 @@ func openBolt(path string) (*boltStore, error) {
 		})
 	})
 	if err != nil {
+		if b != nil {
+			_ = b.Close() // err is the error to report
+		}
 		if errors.Is(missing, fs.ErrNotExist) {
 			_ = os.Remove(path) // half a file would look damaged at the next start
 		}
@@ -81,7 +85,7 @@ func (c *boltCommits) run(commit func() error) error {
 	if err := c.meta.finish(); err != nil {
 		return err
 	}
-	err := commit()
+	err := durable.Delegate(commit, c.meta.path)
 	if err != nil {
 		c.meta.start(boltMetaBytes)
 	}

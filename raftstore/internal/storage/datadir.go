@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -50,6 +51,9 @@ type NodeInfo struct {
 	// AdmittedAt is the end of the leader's log when it admitted the node. Until the node's own log has got that far,
 	// its list of members is outdated.
 	AdmittedAt format.Position `json:"admitted_at,omitzero"`
+	// Discarded is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
+	// position, although the log now ends before it.
+	Discarded format.Position `json:"discarded,omitzero"`
 }
 
 // Status says whether a node may take part in a cluster. Only a member may.
@@ -91,8 +95,8 @@ type Dir struct {
 
 	format3Since uint32 // see UseFormat3Since; 0 means never
 
-	updating sync.Mutex // held while node.json is written, so that readers don't wait for the disk
-	mu       sync.Mutex // guards meta once the node runs
+	updating longlock.Mutex // held while node.json is written, so that readers don't wait for the disk
+	mu       sync.Mutex     // guards meta once the node runs
 	meta     NodeInfo
 }
 
@@ -251,7 +255,7 @@ func writeFileDurably(name string, b []byte) error {
 		return err
 	}
 	_, err = f.Write(b)
-	err = errors.Join(err, f.Sync(), f.Close())
+	err = errors.Join(err, durable.Sync(f), f.Close())
 	if err == nil {
 		err = os.Rename(tmp, name)
 	}

@@ -97,10 +97,10 @@ func slotOf(seq uint64) int64 { return int64((seq+1)%2) * slotSize }
 
 func (s *slots) write(r voteRecord) error {
 	seq := s.seq + 1
-	if _, err := s.f.WriteAt(encodeSlot(seq, r), slotOf(seq)); err != nil {
+	if _, err := durable.WriteAt(s.f, encodeSlot(seq, r), slotOf(seq)); err != nil {
 		return err
 	}
-	if err := syncData(s.f); err != nil {
+	if err := durable.SyncData(s.f); err != nil {
 		return err
 	}
 	s.seq = seq

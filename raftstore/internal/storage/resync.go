@@ -31,8 +31,11 @@ func (r *resync) finish() error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, 0, r.bytes))
-	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(r.path))); err == nil {
+	data, err := io.ReadAll(io.NewSectionReader(f, 0, r.bytes))
+	if err == nil {
+		_, err = durable.WriteAt(f, data, 0)
+	}
+	if err = errors.Join(err, durable.Sync(f), f.Close(), durable.SyncDir(filepath.Dir(r.path))); err == nil {
 		r.bytes = 0
 	}
 	return err

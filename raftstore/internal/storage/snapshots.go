@@ -246,7 +246,7 @@ func (s *checkedSink) Write(p []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	return n, errors.Join(f.Sync(), f.Close())
+	return n, errors.Join(durable.Sync(f), f.Close())
 }
 
 func (s *checkedSink) Close() error {
@@ -258,9 +258,10 @@ func (s *checkedSink) Close() error {
 		_ = s.Cancel() // err is the error to report
 		return err
 	}
-	err = s.SnapshotSink.Close()
+	final := strings.TrimSuffix(s.tmp, ".tmp")
+	err = durable.Delegate(s.SnapshotSink.Close, filepath.Join(final, stateFile), filepath.Join(final, description), s.store.dir)
 	if err == nil {
-		err = addDescriptionSum(strings.TrimSuffix(s.tmp, ".tmp"))
+		err = addDescriptionSum(final)
 	}
 	if err != nil {
 		// After an error, raft continues without this snapshot. If it were still there at the next start, the

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"sync"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -24,7 +24,7 @@ type Votes struct {
 	save func(voteRecord) error // returns once the record is durable
 	end  func() error
 
-	mu      sync.Mutex
+	mu      longlock.Mutex
 	rec     voteRecord
 	pending uint64 // term of the vote whose candidate is set next
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
 // walLog is a raft-wal log that stays correct when writes fail. It has one writer.
@@ -33,9 +34,10 @@ func openWALLog(path string, retrier *Retrier) (*walLog, error) {
 	}
 	w := &walLog{steps: walSteps{retrier: retrier}}
 	w.segments.SegmentFiler = segment.NewFiler(path, walFiles{walfs.New(), &w.steps})
+	w.segments.steps = &w.steps
 	meta := &walMeta{steps: &w.steps}
 	err := boltcheck.Recover(func() (err error) {
-		w.WAL, err = wal.Open(path, wal.WithSegmentSize(segmentSize), wal.WithLogger(hclog.NewNullLogger()),
+		w.WAL, err = wal.Open(path, wal.WithSegmentSize(durable.SegmentSize(path, segmentSize)), wal.WithLogger(hclog.NewNullLogger()),
 			wal.WithSegmentFiler(&w.segments), wal.WithMetaStore(meta))
 		if err != nil {
 			_ = meta.Close() // raft-wal would keep it locked
@@ -63,6 +65,7 @@ func (w *walLog) GetLog(index uint64, l *raft.Log) error {
 func (w *walLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
 func (w *walLog) StoreLogs(logs []*raft.Log) error {
+	w.steps.awaitRotation()
 	if err := w.steps.failed.Load(); err != nil {
 		return *err
 	}
@@ -70,9 +73,16 @@ func (w *walLog) StoreLogs(logs []*raft.Log) error {
 }
 
 func (w *walLog) DeleteRange(first, last uint64) error {
+	w.steps.awaitRotation()
 	w.steps.deleting = true
 	defer func() { w.steps.deleting = false }()
 	return w.WAL.DeleteRange(first, last)
+}
+
+// Close waits for a rotation, which raft-wal would drop if it had not begun.
+func (w *walLog) Close() error {
+	w.steps.awaitRotation()
+	return w.WAL.Close()
 }
 
 // walSteps runs the writes whose failure raft-wal v0.4.2 does not roll back: sealing a segment, creating one, and
@@ -82,6 +92,22 @@ type walSteps struct {
 	retrier  *Retrier
 	failed   atomic.Pointer[error]
 	deleting bool // a write to a segment seals it; otherwise, it is an append, which may fail
+
+	// rotation is set while raft-wal replaces a full segment in the background, and closed afterwards.
+	rotation atomic.Pointer[chan struct{}]
+}
+
+// awaitRotation keeps the writer away from raft-wal's mutex, which is held during a rotation; see package longlock.
+func (s *walSteps) awaitRotation() {
+	if done := s.rotation.Load(); done != nil {
+		<-*done
+	}
+}
+
+func (s *walSteps) endRotation() {
+	if done := s.rotation.Swap(nil); done != nil {
+		close(*done)
+	}
 }
 
 func (s *walSteps) run(what string, write func() error) error {
@@ -91,6 +117,7 @@ func (s *walSteps) run(what string, write func() error) error {
 	err := s.retrier.Do(what, write)
 	if err != nil {
 		s.failed.Store(&err)
+		s.endRotation()
 	}
 	return err
 }
@@ -102,9 +129,19 @@ type walMeta struct {
 	commits *boltCommits
 }
 
-func (m *walMeta) Load(dir string) (types.PersistentState, error) {
-	m.commits = newBoltCommits(filepath.Join(dir, metadb.FileName))
-	return m.BoltMetaDB.Load(dir)
+func (m *walMeta) Load(dir string) (state types.PersistentState, err error) {
+	path := filepath.Join(dir, metadb.FileName)
+	m.commits = newBoltCommits(path)
+	load := func() (err error) {
+		state, err = m.BoltMetaDB.Load(dir)
+		return err
+	}
+	if _, missing := os.Stat(path); missing != nil {
+		err = durable.Delegate(load, path, dir)
+	} else {
+		err = load()
+	}
+	return state, err
 }
 
 func (m *walMeta) CommitState(state types.PersistentState) error {
@@ -117,7 +154,14 @@ func (m *walMeta) CommitState(state types.PersistentState) error {
 // creating the next. raft-wal opens such a log, but refuses all appends.
 type walSegments struct {
 	types.SegmentFiler
+	steps  *walSteps
 	sealed bool
+}
+
+func (s *walSegments) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+	defer s.steps.endRotation()
+	tail, err := s.SegmentFiler.Create(info)
+	return walTail{tail, s.steps}, err
 }
 
 func (s *walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
@@ -125,5 +169,20 @@ func (s *walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 	if err == nil {
 		s.sealed, _, err = tail.Sealed()
 	}
-	return tail, err
+	return walTail{tail, s.steps}, err
+}
+
+// walTail is the segment to which raft-wal appends.
+type walTail struct {
+	types.SegmentWriter
+	steps *walSteps
+}
+
+// Sealed is called after each append. If it returns true, raft-wal starts a rotation.
+func (t walTail) Sealed() (sealed bool, indexStart uint64, err error) {
+	sealed, indexStart, err = t.SegmentWriter.Sealed()
+	if sealed {
+		t.steps.rotation.Store(new(make(chan struct{})))
+	}
+	return sealed, indexStart, err
 }

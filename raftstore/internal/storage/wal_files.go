@@ -10,6 +10,8 @@ import (
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
 // zeroStep is how many zeros are written ahead of a segment's data at a time.
@@ -49,10 +51,11 @@ func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Sync(); err != nil { // also syncs the directory, but only the first time
+	file := &f.(*walfs.File).File
+	if err := errors.Join(durable.Sync(file), durable.SyncDir(dir)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &segmentFile{WritableFile: f, file: &f.(*walfs.File).File, steps: w.steps, size: int64(size)}, nil
+	return &segmentFile{file: file, steps: w.steps, size: int64(size)}, nil
 }
 
 func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
@@ -64,10 +67,13 @@ func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	f := &segmentFile{WritableFile: file, file: file, steps: w.steps, used: used, inherited: resync{path: file.Name()}}
+	f := &segmentFile{file: file, steps: w.steps, used: used, inherited: resync{path: file.Name()}}
 	f.inherited.start(max(used, 1)) // even an empty file may not be in its directory for good
 	return f, nil
 }
+
+// Delete needs no sync, because raft-wal deletes a leftover segment again at the next start.
+func (w walFiles) Delete(dir, name string) error { return os.Remove(filepath.Join(dir, name)) }
 
 // endOfData returns the offset from which a file has only zeros.
 func endOfData(f io.ReaderAt) (end int64, err error) {
@@ -89,7 +95,6 @@ func endOfData(f io.ReaderAt) (end int64, err error) {
 // segmentFile is the segment to which raft-wal appends. It has one writer. Each write is synced at once, so that
 // the two fail, and are repeated, together.
 type segmentFile struct {
-	types.WritableFile
 	file      *os.File
 	steps     *walSteps
 	inherited resync // of what an earlier process wrote
@@ -97,6 +102,10 @@ type segmentFile struct {
 	used      int64  // the file has only zeros from this offset on
 	touched   int64  // not even zeros have been written from this offset on
 }
+
+func (f *segmentFile) ReadAt(p []byte, offset int64) (int, error) { return f.file.ReadAt(p, offset) }
+
+func (f *segmentFile) Close() error { return f.file.Close() }
 
 func (f *segmentFile) Sync() error { return nil }
 
@@ -121,13 +130,13 @@ func (f *segmentFile) append(p []byte, offset int64) error {
 		return err
 	}
 	f.used = offset + int64(len(p))
-	if _, err := f.WritableFile.WriteAt(p, offset); err != nil {
+	if _, err := durable.WriteAt(f.file, p, offset); err != nil {
 		return err
 	}
 	if len(p) < zeroStep/4 { // after large writes, zeros cost more than they save
 		f.zeroAhead()
 	}
-	return syncData(f.file)
+	return durable.SyncData(f.file)
 }
 
 // eraseFrom overwrites what a failed or interrupted append has left. Behind a shorter append, raft-wal would take
@@ -140,17 +149,17 @@ func (f *segmentFile) eraseFrom(offset int64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := f.WritableFile.WriteAt(make([]byte, max(min(f.used, info.Size())-offset, 0)), offset); err != nil {
+	if _, err := durable.WriteAt(f.file, make([]byte, max(min(f.used, info.Size())-offset, 0)), offset); err != nil {
 		return err
 	}
-	return syncData(f.file)
+	return durable.SyncData(f.file)
 }
 
 // zeroAhead makes syncs cheaper. The first write to a preallocated block changes the file's metadata, which a sync
 // then has to write as well. The file's contents stay the same, because preallocated space also reads as zeros.
 func (f *segmentFile) zeroAhead() {
 	if f.used > f.touched && f.used < f.size {
-		n, _ := f.WritableFile.WriteAt(zeros[:min(zeroStep, f.size-f.used)], f.used) // the data doesn't depend on it
+		n, _ := durable.WriteAt(f.file, zeros[:min(zeroStep, f.size-f.used)], f.used) // the data doesn't depend on it
 		f.touched = f.used + int64(n)
 	}
 }

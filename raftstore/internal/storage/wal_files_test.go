@@ -9,6 +9,8 @@ import (
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
 func newWALFiles() walFiles { return walFiles{walfs.New(), &walSteps{retrier: new(Retrier)}} }
@@ -49,35 +51,33 @@ func TestZerosAheadDoNotChangeASegment(t *testing.T) {
 	}
 }
 
-// countedFile counts the writes that reach beyond all earlier ones.
-type countedFile struct {
-	types.WritableFile
+// countingDevice counts the writes that reach beyond all earlier ones.
+type countingDevice struct {
+	durable.Device
 	end, extensions int64
 }
 
-func (f *countedFile) WriteAt(p []byte, offset int64) (int, error) {
-	if end := offset + int64(len(p)); end > f.end {
-		f.end = end
-		f.extensions++
+func (d *countingDevice) Sync(*os.File) error { return nil }
+
+func (d *countingDevice) WriteAt(f *os.File, p []byte, offset int64) (int, error) {
+	if end := offset + int64(len(p)); end > d.end {
+		d.end = end
+		d.extensions++
 	}
-	return f.WritableFile.WriteAt(p, offset)
+	return f.WriteAt(p, offset)
 }
 
 func TestMostAppendsOverwriteZeros(t *testing.T) {
 	const size, each = 4 * zeroStep, 1024
-	f, _ := createSegment(t, newWALFiles(), size)
-	segment, ok := f.(*segmentFile)
-	if !ok {
-		t.Fatalf("raft-wal creates a %T, which walFiles does not know", f)
-	}
-	counted := &countedFile{WritableFile: segment.WritableFile}
-	segment.WritableFile = counted
+	f, path := createSegment(t, newWALFiles(), size)
+	counted := &countingDevice{}
+	defer durable.Mount(filepath.Dir(path), counted)()
 	for offset := int64(0); offset < size; offset += each {
 		if _, err := f.WriteAt(make([]byte, each), offset); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if most := int64(2 * size / zeroStep); counted.extensions > most {
+	if most := int64(2 * size / zeroStep); counted.extensions == 0 || counted.extensions > most {
 		t.Errorf("%d writes reached new blocks, want at most %d", counted.extensions, most)
 	}
 }

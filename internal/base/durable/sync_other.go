@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package storage
+package durable
 
 import (
 	"os"

@@ -1,6 +1,6 @@
 //go:build !portable
 
-package storage
+package durable
 
 import (
 	"os"

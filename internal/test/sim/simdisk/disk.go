@@ -1,0 +1,144 @@
+// Package simdisk simulates a disk beneath package durable, for tests in virtual time. The files are real, so libraries
+// can map and lock them. The disk remembers what has not been synced, and a power failure loses any part of that:
+// sectors, the ends of files, and changes to directories.
+//
+// bbolt and raft's snapshot store sync by themselves. Their transactions are trusted to be atomic, except for the one
+// that creates a file.
+package simdisk
+
+import (
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+)
+
+// Condition says how well a disk works. The zero value is a perfect disk.
+type Condition struct {
+	Latency time.Duration // a sync takes up to twice as long
+	Hung    bool          // no sync returns
+	Full    bool          // every write and every sync of a file fails
+	Flaky   bool          // every third sync fails, on average
+}
+
+// Options describe a disk.
+type Options struct {
+	Seed        uint64
+	SegmentSize int // see durable.SegmentSize; 0 means the usual size
+	// OnSync is called during each sync, before it takes effect. path is relative to Dir. Optional.
+	OnSync func(path string)
+}
+
+// Disk is the disk of one host. It is safe for concurrent use, but Kill, PowerOff and Replace must be called while the
+// host's goroutines are blocked.
+type Disk struct {
+	base string
+	opts Options
+
+	mu        sync.Mutex
+	dice      *rand.Rand
+	condition Condition
+	changed   chan struct{} // closed when the condition or the mount changes
+	mount     *mount
+	unmounts  []func()
+	inodes    map[uint64]*inode
+}
+
+// New returns an empty disk that keeps its files in base.
+func New(base string, opts Options) (*Disk, error) {
+	d := &Disk{base: base, opts: opts, dice: rand.New(rand.NewPCG(opts.Seed, 0)), changed: make(chan struct{})}
+	d.inodes = make(map[uint64]*inode)
+	d.remount()
+	return d, os.MkdirAll(d.mount.dir, 0o700)
+}
+
+// Dir returns the disk's root directory. It moves with each crash, out of reach of the dead process's goroutines.
+func (d *Disk) Dir() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mount.dir
+}
+
+// Change changes the disk's condition.
+func (d *Disk) Change(change func(*Condition)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	change(&d.condition)
+	d.wake()
+}
+
+func (d *Disk) wake() {
+	close(d.changed)
+	d.changed = make(chan struct{})
+}
+
+func (d *Disk) remount() {
+	d.mount = &mount{disk: d, dir: filepath.Join(d.base, strconv.Itoa(len(d.unmounts)))}
+	d.unmounts = append(d.unmounts, durable.Mount(d.mount.dir, d.mount))
+	d.wake()
+}
+
+// Kill takes the disk away from its process. What that has not synced stays readable, until the power fails.
+func (d *Disk) Kill() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	old := d.mount.dir
+	d.remount()
+	return os.Rename(old, d.mount.dir)
+}
+
+// PowerOff is like Kill, but loses a random part of what has not been synced.
+func (d *Disk) PowerOff() error {
+	return d.rebuild(func(old, fresh string) error {
+		root, err := d.inodeAt(old)
+		if err != nil {
+			return err
+		}
+		loss := powerLoss{disk: d, total: d.dice.IntN(2) == 0}
+		return loss.copyDir(root, old, fresh)
+	})
+}
+
+// Replace is like Kill, but loses everything.
+func (d *Disk) Replace() error {
+	return d.rebuild(func(_, fresh string) error { return os.Mkdir(fresh, 0o700) })
+}
+
+// rebuild moves the disk to a directory that fill creates, and in which everything is durable.
+func (d *Disk) rebuild(fill func(old, fresh string) error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	old := d.mount.dir
+	d.remount()
+	if err := fill(old, d.mount.dir); err != nil {
+		return err
+	}
+	d.forget()
+	err := filepath.WalkDir(d.mount.dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, d.persist(path))
+	})
+	return errors.Join(err, os.RemoveAll(old))
+}
+
+func (d *Disk) forget() {
+	for _, node := range d.inodes {
+		node.file.Close()
+	}
+	clear(d.inodes)
+}
+
+// Close releases the disk. Its files stay.
+func (d *Disk) Close() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.forget()
+	for _, unmount := range d.unmounts {
+		unmount()
+	}
+}

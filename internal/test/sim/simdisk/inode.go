@@ -1,0 +1,129 @@
+package simdisk
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// sectorSize is how many bytes the disk writes atomically.
+const sectorSize = 512
+
+var zeroSector [sectorSize]byte
+
+// inode says how a file or directory differs from what the disk has stored.
+type inode struct {
+	file  *os.File // keeps a deleted file readable, and its number from being reused
+	isDir bool
+
+	names   map[string]*inode // of a directory, at its latest sync
+	size    int64             // of a file, at its latest sync
+	sectors map[int64]sector  // by offset
+
+	// The offsets of the latest write of data, and of the latest one that was synced.
+	lastWrite, lastSynced int64
+}
+
+// sector is a sector whose latest write has not reached the disk.
+type sector struct {
+	stored []byte
+	// dropped means that its sync has failed. As on Linux, later syncs ignore it until it is written again.
+	dropped bool
+}
+
+func (d *Disk) inodeAt(path string) (*inode, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	number := info.Sys().(*syscall.Stat_t).Ino
+	if known := d.inodes[number]; known != nil {
+		return known, f.Close()
+	}
+	d.inodes[number] = &inode{file: f, isDir: info.IsDir(), sectors: make(map[int64]sector)}
+	return d.inodes[number], nil
+}
+
+// list returns the current contents of a directory.
+func (d *Disk) list(dir string) (map[string]*inode, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	names := make(map[string]*inode)
+	for _, e := range entries {
+		node, err := d.inodeAt(filepath.Join(dir, e.Name()))
+		if errors.Is(err, fs.ErrNotExist) { // another goroutine has just renamed or removed it
+			return d.list(dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+		names[e.Name()] = node
+	}
+	return names, nil
+}
+
+// persist has the effect of a successful sync.
+func (d *Disk) persist(path string) error {
+	node, err := d.inodeAt(path)
+	if err != nil {
+		return err
+	}
+	if node.isDir {
+		node.names, err = d.list(path)
+		return err
+	}
+	maps.DeleteFunc(node.sectors, func(_ int64, s sector) bool { return !s.dropped })
+	node.lastSynced = node.lastWrite
+	node.size, err = node.file.Seek(0, io.SeekEnd)
+	return err
+}
+
+// dropDirty has the effect of a failed sync.
+func (n *inode) dropDirty() {
+	for offset, s := range n.sectors {
+		n.sectors[offset] = sector{stored: s.stored, dropped: true}
+	}
+	n.lastWrite = n.lastSynced
+}
+
+// beforeWrite saves the sectors that a write is about to change.
+func (n *inode) beforeWrite(p []byte, offset int64) error {
+	start := offset / sectorSize * sectorSize
+	end := (offset + int64(len(p)) + sectorSize - 1) / sectorSize * sectorSize
+	old := make([]byte, end-start)
+	if _, err := n.file.ReadAt(old, start); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	for stored := range slices.Chunk(old, sectorSize) {
+		if earlier, dirty := n.sectors[start]; dirty {
+			stored = earlier.stored
+		}
+		n.sectors[start] = sector{stored: stored}
+		start += sectorSize
+	}
+	if !isZero(p) {
+		n.lastWrite = offset
+	}
+	return nil
+}
+
+func isZero(data []byte) bool {
+	for part := range slices.Chunk(data, sectorSize) {
+		if !bytes.Equal(part, zeroSector[:len(part)]) {
+			return false
+		}
+	}
+	return true
+}
