@@ -2,8 +2,7 @@
 // can map and lock them. The disk remembers what has not been synced, and a power failure loses any part of that:
 // sectors, the ends of files, and changes to directories.
 //
-// bbolt and raft's snapshot store sync by themselves. Their transactions are trusted to be atomic, except for the one
-// that creates a file.
+// bbolt syncs by itself. Its transactions are trusted to be atomic, except for the one that creates a file.
 package simdisk
 
 import (
@@ -44,6 +43,7 @@ type Disk struct {
 	mu        sync.Mutex
 	dice      *rand.Rand
 	condition Condition
+	failNext  bool
 	changed   chan struct{} // closed when the condition or the mount changes
 	mount     *mount
 	unmounts  []func()
@@ -71,6 +71,13 @@ func (d *Disk) Change(change func(*Condition)) {
 	defer d.mu.Unlock()
 	change(&d.condition)
 	d.wake()
+}
+
+// FailNextSync makes one sync fail. If OnSync calls it, that is the current one.
+func (d *Disk) FailNextSync() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failNext = true
 }
 
 func (d *Disk) wake() {

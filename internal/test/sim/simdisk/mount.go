@@ -102,6 +102,9 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 // failure returns the error of a sync, if it is to fail.
 func (d *Disk) failure(needsSpace bool) error {
 	switch {
+	case d.failNext:
+		d.failNext = false
+		return syscall.EIO
 	case d.condition.Full && needsSpace:
 		return syscall.ENOSPC
 	case d.condition.Flaky && d.dice.IntN(3) == 0:
