@@ -75,6 +75,9 @@ func AppendOffline(dir, command string, n int) error {
 		return err
 	}
 	defer o.Close()
+	if err := o.MakeWritable(0); err != nil {
+		return err
+	}
 	entries := make([]*raft.Log, n)
 	for i := range entries {
 		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}

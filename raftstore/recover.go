@@ -3,6 +3,7 @@ package raftstore
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -56,10 +57,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := cfg.validate(); err != nil {
 		return err
 	}
-	if err := o.Dir.UseFormat3Since(format3Since(m)); err != nil {
-		return err
-	}
-	if err := o.Files.Check(); err != nil {
+	if err := o.MakeWritable(format3Since(m)); err != nil {
 		return err
 	}
 	if err := storage.DropReplaced(o.Files.Log, o.Snapshots); err != nil {
@@ -70,10 +68,12 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	repeated := recoveredWith(info, peers)
+	var skipped uint64
 	if len(peers) > 1 {
-		if err := o.Files.Votes.SkipTerms(recoveryTerms); err != nil {
-			return fmt.Errorf("raftstore: recover: %w", err)
-		}
+		skipped = recoveryTerms
+	}
+	if err := o.Files.Votes.SkipTerms(info.LastTerm, skipped); err != nil {
+		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	f := newApplier(m, Hooks{}, func() {})
 	f.log = o.Files.Log
@@ -89,9 +89,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
 	r := recovery{applier: f, index: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1}
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, o.Snapshots, trans, configuration(peers))
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, o.Snapshots.OnlyLatest(), trans, configuration(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), f.snapshotCause(err)))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
 	}
 	return o.Dir.Update(func(m *storage.NodeInfo) {
 		m.Cluster = id
@@ -113,7 +113,7 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	c := r.metadata.Load()
 	repeated := !r.alone && c != nil && c.RecoveredAt == r.index
 	if !ok || repeated || r.whyHalted() != nil {
-		return r.applier.Snapshot()
+		return r.tidySnapshot()
 	}
 	var now time.Time
 	if r.alone {
@@ -127,7 +127,23 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
 	}
-	return r.applier.Snapshot()
+	return r.tidySnapshot()
+}
+
+func (r recovery) tidySnapshot() (raft.FSMSnapshot, error) {
+	s, err := r.applier.Snapshot()
+	return tidySnapshot{s}, err
+}
+
+// tidySnapshot cleans up after itself. raft.RecoverCluster neither releases a snapshot nor cancels one that fails.
+type tidySnapshot struct{ raft.FSMSnapshot }
+
+func (s tidySnapshot) Persist(sink raft.SnapshotSink) error {
+	defer s.Release()
+	if err := s.FSMSnapshot.Persist(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return nil
 }
 
 func configuration(peers []Peer) (c raft.Configuration) {

@@ -1,4 +1,4 @@
-// Package boltcheck finds damage in bbolt files that would otherwise crash the process.
+// Package boltcheck finds damage in bbolt files that would otherwise crash the process or go unnoticed.
 package boltcheck
 
 import (
@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -30,6 +32,7 @@ const (
 	boltLeaf   = 2
 	boltBucket = 1 // flag of an element
 	boltMeta   = 56
+	boltFree   = 16 // type of the page that lists the free ones
 )
 
 var (
@@ -42,11 +45,12 @@ type boltFile struct {
 	data  []byte
 	size  uint64 // page size
 	pages uint64 // number of pages, including free ones
+	free  uint64 // the page that lists the free ones, or math.MaxUint64
 	used  []bool // indexed by page number
 	todo  []boltPage
 }
 
-// boltPage is a page whose keys must be at least min, and less than limit unless that is nil.
+// boltPage is a page whose keys must start with min, and be less than limit, unless those are nil.
 type boltPage struct{ page, min, limit []byte }
 
 // File returns an error if the pages of a file are damaged. It doesn't check the values.
@@ -86,9 +90,33 @@ func Bytes(data []byte) (size int, err error) {
 			b.todo = b.todo[:len(b.todo)-1]
 			b.follow(next)
 		}
+		b.checkFreePages()
 		return nil
 	})
 	return int(b.pages * b.size), err
+}
+
+// FirstTransaction is the number of the first transaction after a file's creation.
+const FirstTransaction = 2
+
+// Transaction returns the number of the latest transaction in an intact file, or 0 if the file is missing or empty.
+func Transaction(path string) (uint64, error) {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	var first, second [boltMeta]byte
+	if _, err = f.ReadAt(first[:], boltHeader); errors.Is(err, io.EOF) {
+		return 0, nil
+	}
+	if err == nil {
+		_, err = f.ReadAt(second[:], int64(native.Uint32(first[8:]))+boltHeader)
+	}
+	return max(native.Uint64(first[48:]), native.Uint64(second[48:])), err
 }
 
 // Recover turns a panic or memory fault in f into an error. Code that maps a damaged file into memory causes both.
@@ -119,6 +147,7 @@ func (b *boltFile) root() (page uint64) {
 		}
 		if transaction := native.Uint64(meta[48:]); transaction >= latest {
 			latest, page = transaction, native.Uint64(meta[16:])
+			b.free = native.Uint64(meta[32:])
 			b.pages = native.Uint64(meta[40:])
 			b.used = make([]bool, min(b.pages, uint64(len(b.data))/b.size))
 		}
@@ -129,6 +158,11 @@ func (b *boltFile) root() (page uint64) {
 
 // add queues a page to be checked.
 func (b *boltFile) add(number uint64, min, limit []byte) {
+	b.todo = append(b.todo, boltPage{b.claim(number), min, limit})
+}
+
+// claim returns a page, to which nothing else may refer.
+func (b *boltFile) claim(number uint64) []byte {
 	page := b.data[number*b.size:]
 	end := number + 1 + uint64(native.Uint32(page[12:]))
 	for i := range b.used[number:end] {
@@ -140,13 +174,39 @@ func (b *boltFile) add(number uint64, min, limit []byte) {
 	if native.Uint64(page) != number {
 		panic(errPages)
 	}
-	b.todo = append(b.todo, boltPage{b.data[number*b.size : end*b.size : end*b.size], min, limit})
+	return b.data[number*b.size : end*b.size : end*b.size]
+}
+
+// checkFreePages makes sure that bbolt will not overwrite a page that is in use. All of those must have been claimed.
+func (b *boltFile) checkFreePages() {
+	if b.free == math.MaxUint64 {
+		return
+	}
+	page := b.claim(b.free)
+	if native.Uint16(page[8:]) != boltFree {
+		panic(errPages)
+	}
+	count, numbers := uint64(native.Uint16(page[10:])), page[boltHeader:]
+	if count == math.MaxUint16 { // the real count comes first
+		count, numbers = native.Uint64(numbers), numbers[8:]
+	}
+	previous := uint64(1)
+	for i := range count {
+		number := native.Uint64(numbers[8*i:])
+		if number <= previous || number >= b.pages || (number < uint64(len(b.used)) && b.used[number]) {
+			panic(errPages)
+		}
+		previous = number
+	}
 }
 
 // follow checks a page and queues the pages that it refers to.
 func (b *boltFile) follow(p boltPage) {
 	kind, count := native.Uint16(p.page[8:]), int(native.Uint16(p.page[10:]))
 	if kind != boltLeaf && (kind != boltBranch || count == 0) {
+		panic(errPages)
+	}
+	if count == 0 && len(bytes.TrimLeft(p.page[boltHeader:], "\x00")) > 0 { // it has elements after all
 		panic(errPages)
 	}
 	last, next := p.min, boltHeader*(1+count) // the keys and values follow each other without gaps
@@ -165,7 +225,7 @@ func (b *boltFile) follow(p boltPage) {
 			panic(errPages)
 		}
 		key := take(place[4:])
-		if order := bytes.Compare(last, key); order > 0 || order == 0 && i > 0 {
+		if order := bytes.Compare(last, key); (i > 0 && order >= 0) || (i == 0 && p.min != nil && order != 0) {
 			panic(errPages)
 		}
 		last = key
@@ -181,6 +241,9 @@ func (b *boltFile) follow(p boltPage) {
 			continue
 		}
 		if first := native.Uint64(value); first != 0 {
+			if len(value) != boltHeader {
+				panic(errPages)
+			}
 			b.add(first, nil, nil)
 		} else {
 			b.todo = append(b.todo, boltPage{value[boltHeader:], nil, nil})

@@ -23,7 +23,7 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return syncParent(path)
+	return SyncParent(path)
 }
 
 // MkdirAll creates a directory and its missing parents, and syncs each in its own parent.
@@ -38,10 +38,11 @@ func MkdirAll(path string, mode os.FileMode) error {
 	if err := os.MkdirAll(path, mode); err != nil {
 		return err
 	}
-	return syncParent(path)
+	return SyncParent(path)
 }
 
-func syncParent(path string) error {
+// SyncParent makes the name of a file or directory durable, if the directory above it allows that.
+func SyncParent(path string) error {
 	err := SyncDir(filepath.Dir(path))
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) {
 		return nil // not every directory can be opened or synced

@@ -1,11 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
 
-	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
@@ -13,81 +13,120 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-// openBolt opens a raft-boltdb file. The freelist is rebuilt at startup instead
-// of written with each commit, because a past burst would otherwise slow down
-// every small write.
-func openBolt(path string) (*boltStore, error) {
-	var b *raftboltdb.BoltStore
-	_, missing := os.Stat(path)
-	commits := newBoltCommits(path)
-	err := boltcheck.Recover(func() error {
-		if err := boltcheck.File(path); err != nil {
-			return err
-		}
-		return commits.run(func() (err error) { // opening the file commits a transaction
-			b, err = raftboltdb.New(raftboltdb.Options{
-				Path:                    path,
-				BoltOptions:             &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-				MsgpackUseNewTimeFormat: true,
-			})
-			return err
-		})
-	})
-	if err != nil {
-		if b != nil {
-			_ = b.Close() // err is the error to report
-		}
-		if errors.Is(missing, fs.ErrNotExist) {
-			_ = os.Remove(path) // half a file would look damaged at the next start
-		}
-		return nil, damage(path, "the file", err)
-	}
-	return &boltStore{b, commits}, nil
-}
-
 // boltStore is a raft-boltdb file whose failed writes can be repeated. It has one writer.
 type boltStore struct {
 	*raftboltdb.BoltStore
-	commits *boltCommits
+	commits boltCommits
+}
+
+// newBolt has the freelist rebuilt at startup instead of written with each commit, because a past burst would
+// otherwise slow down every small write.
+func newBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
+	return raftboltdb.New(raftboltdb.Options{
+		Path:                    path,
+		BoltOptions:             &bbolt.Options{ReadOnly: readOnly, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
+		MsgpackUseNewTimeFormat: true,
+	})
+}
+
+// readBolt checks a file, and opens it for reading. It returns nil if the file is missing or has never been used.
+func readBolt(path string) (*boltStore, error) {
+	transaction, err := boltcheck.Transaction(path)
+	if err = cmp.Or(boltcheck.File(path), err); err != nil {
+		return nil, damage(path, "the file", err)
+	}
+	if transaction < boltcheck.FirstTransaction {
+		return nil, nil
+	}
+	b := &boltStore{commits: boltCommits{path: path}}
+	if b.BoltStore, err = newBolt(path, true); err != nil {
+		return nil, damage(path, "the file", err)
+	}
+	// A read panics if its bucket is missing. Opening the file for writing would add an empty one.
+	err = boltcheck.Recover(func() error {
+		_, _ = b.Get(voteKey)
+		_, _ = b.FirstIndex()
+		return nil
+	})
+	if err != nil {
+		_ = b.Close() // there is another error to report
+		return nil, damage(path, "the file", errors.New("one of its buckets is missing or unreadable"))
+	}
+	return b, nil
+}
+
+// openBolt creates a file, or opens one that readBolt has accepted. Everything that can be read from it is durable.
+func openBolt(path string) (*boltStore, error) {
+	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
+		if err := createBolt(path); err != nil {
+			return nil, cannotUse(path, err)
+		}
+	}
+	b := &boltStore{commits: boltCommits{path: path}}
+	err := b.commits.run(func() (err error) { // opening the file commits a transaction
+		b.BoltStore, err = newBolt(path, false)
+		return err
+	})
+	if err != nil {
+		if b.BoltStore != nil {
+			_ = b.Close() // err is the error to report
+		}
+		return nil, cannotUse(path, err)
+	}
+	return b, nil
+}
+
+// createBolt uses a temporary file, because bbolt's first write is not atomic.
+func createBolt(path string) error {
+	tmp := path + tmpSuffix
+	if err := os.RemoveAll(tmp); err != nil {
+		return err
+	}
+	defer os.Remove(tmp)
+	err := durable.Delegate(func() error {
+		db, err := bbolt.Open(tmp, 0o600, nil)
+		if err != nil {
+			return err
+		}
+		return db.Close()
+	}, tmp)
+	if err != nil {
+		return err
+	}
+	return os.Rename(tmp, path)
 }
 
 func (b *boltStore) Set(key, value []byte) error {
 	return b.commits.run(func() error { return b.BoltStore.Set(key, value) })
 }
 
-func (b *boltStore) StoreLog(l *raft.Log) error { return b.StoreLogs([]*raft.Log{l}) }
-
-func (b *boltStore) StoreLogs(logs []*raft.Log) error {
-	return b.commits.run(func() error { return b.BoltStore.StoreLogs(logs) })
-}
-
-func (b *boltStore) DeleteRange(first, last uint64) error {
-	return b.commits.run(func() error { return b.BoltStore.DeleteRange(first, last) })
-}
-
 // boltCommits runs the transactions of a bbolt file. If the last sync of one fails, bbolt goes on from a meta page
 // that is not on the disk, and overwrites pages that the one on the disk still needs. So the meta pages are made
 // durable first.
-type boltCommits struct{ meta resync }
+type boltCommits struct {
+	path   string
+	synced bool // the meta pages are known to be on the disk
+}
 
 // boltMetaBytes covers both meta pages at any page size.
 const boltMetaBytes = 2 * 64 << 10
 
-func newBoltCommits(path string) *boltCommits {
-	c := &boltCommits{resync{path: path}}
-	if info, err := os.Stat(path); err == nil {
-		c.meta.start(min(info.Size(), boltMetaBytes))
+func (c *boltCommits) settle() (err error) {
+	if !c.synced {
+		err = resync(c.path, boltMetaBytes)
+		c.synced = err == nil
 	}
-	return c
+	return err
 }
 
 func (c *boltCommits) run(commit func() error) error {
-	if err := c.meta.finish(); err != nil {
+	if err := c.settle(); err != nil {
 		return err
 	}
-	err := durable.Delegate(commit, c.meta.path)
+	err := durable.Delegate(func() error { return boltcheck.Recover(commit) }, c.path)
 	if err != nil {
-		c.meta.start(boltMetaBytes)
+		c.synced = false
+		_ = c.settle() // the next transaction tries again
 	}
 	return err
 }

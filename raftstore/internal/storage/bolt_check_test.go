@@ -19,7 +19,7 @@ import (
 
 // Whatever happens to the pages of a log, the node starts with all entries, or says what is damaged.
 func TestDamagedPagesNeitherEndNorBlockTheProcess(t *testing.T) {
-	d, err := OpenDir(filepath.Join(t.TempDir(), "n1"), "n1", &crypt.Keyring{})
+	d, err := OpenDir(filepath.Join(fastDir(t), "n1"), "n1", &crypt.Keyring{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,21 +2,86 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+	"runtime/debug"
+	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
-// An operator who reads of damage would delete the files, although space is all that they need.
-func TestAFullDiskIsNotReportedAsDamage(t *testing.T) {
-	path := filepath.Join(t.TempDir(), votesFile)
-	if err := os.Symlink("/dev/full", path); err != nil {
-		t.Fatal(err)
+// wantNoOpenFiles needs the garbage collector to be off, because that closes forgotten files.
+func wantNoOpenFiles(t *testing.T, dir string) {
+	t.Helper()
+	links, _ := filepath.Glob("/proc/self/fd/*")
+	for _, link := range links {
+		if path, _ := os.Readlink(link); strings.HasPrefix(path, dir) {
+			t.Fatalf("%s is still open", path)
+		}
 	}
-	if _, err := openBolt(path); !errors.Is(err, syscall.ENOSPC) || errors.As(err, new(*errs.DamagedError)) {
-		t.Errorf("openBolt returned %v, want ENOSPC and no DamagedError", err)
+}
+
+// An operator who reads of damage would delete the files, although a working disk is all that they need.
+func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
+	if !diskfault.RequireOwnProcess(t) {
+		return
 	}
+	for _, kind := range []LogKind{WAL, Bolt} {
+		for calls, failed := 0, true; failed; calls++ {
+			failed = false
+			t.Run(fmt.Sprint(kind, "/", calls), func(t *testing.T) {
+				dir := fastDir(t)
+				n := &node{t: t, path: func() string { return dir }, kind: kind, keys: keyring(t, "")}
+				disk := diskfault.Watch(t, dir)
+				disk.Break(working(calls, diskfault.Tears)...)
+				for range 2 {
+					if err := n.restart(); isDamage(err) {
+						t.Fatal(err)
+					}
+				}
+				n.stop()
+				disk.Plan()
+				must(t, disk.LosePower())
+				n.found()
+				failed = len(disk.Failures()) > 0
+			})
+		}
+	}
+}
+
+func TestAFailedSnapshotLeavesNothingBehind(t *testing.T) {
+	if !diskfault.RequireOwnProcess(t) {
+		return
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	dir := fastDir(t)
+	n := &node{t: t, path: func() string { return dir }, kind: Bolt, keys: keyring(t, "")}
+	disk := diskfault.Watch(t, dir)
+	n.found()
+	for calls := 0; ; calls++ {
+		disk.Plan(working(calls, diskfault.Fails)...)
+		err := n.snapshot(1, 1, "n1")
+		failures := disk.Failures()
+		if err == nil && len(failures) == 0 && calls > 0 {
+			return
+		}
+		if left, _ := os.ReadDir(n.Snapshots.dir); err == nil || len(left) > 0 {
+			t.Fatalf("after %q: got the error %v and the files %v", failures, err, left)
+		}
+		wantNoOpenFiles(t, n.Snapshots.dir)
+	}
+}
+
+func TestARefusedLogLeavesNoFileOpen(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	n := newMember(t, WAL, "", 1024)
+	must(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
+	second := n.tail()
+	must(t, errors.Join(n.append(1, 3, 3, 2000), os.Truncate(second, 0)))
+	if err := n.restart(); !isDamage(err) {
+		t.Fatalf("got %v, want a DamagedError", err)
+	}
+	wantNoOpenFiles(t, n.path())
 }

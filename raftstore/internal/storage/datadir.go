@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -26,6 +25,7 @@ const (
 	metaFile      = "node.json"
 	lockFile      = "LOCK"
 	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
+	tmpSuffix     = ".tmp"
 )
 
 // RestoreFiles matches the temporary files of a restore.
@@ -96,6 +96,7 @@ type Dir struct {
 	format3Since uint32 // see UseFormat3Since; 0 means never
 
 	updating longlock.Mutex // held while node.json is written, so that readers don't wait for the disk
+	unsure   bool           // the last write failed, and may have replaced the file all the same; guarded by updating
 	mu       sync.Mutex     // guards meta once the node runs
 	meta     NodeInfo
 }
@@ -104,11 +105,7 @@ type Dir struct {
 // owner is accepted but the directory must exist.
 func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	if id != "" {
-		if err := os.Mkdir(path, 0o700); err == nil {
-			if err := durable.SyncDir(filepath.Dir(path)); err != nil {
-				return nil, err
-			}
-		} else if !errors.Is(err, fs.ErrExist) {
+		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, fmt.Errorf("raftstore: data directory: %w", err)
 		}
 	}
@@ -167,14 +164,16 @@ func (d *Dir) Update(change func(*NodeInfo)) error {
 	next := was
 	change(&next)
 	d.raiseFormat(&next)
-	if next == was {
+	if next == was && !d.unsure {
 		return nil
 	}
 	b, err := json.Marshal(next)
 	if err != nil {
 		return err
 	}
-	if err := writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b)); err != nil {
+	err = writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b))
+	d.unsure = err != nil
+	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
 	d.mu.Lock()
@@ -195,7 +194,12 @@ func withChecksum(object []byte) []byte {
 // come from earlier releases.
 func checkMetaSum(b []byte) error {
 	at := bytes.LastIndex(b, []byte(metaSum))
-	if at < 0 || bytes.Equal(withChecksum(append(b[:at:at], '}')), b) {
+	if at < 0 {
+		strict := json.NewDecoder(bytes.NewReader(b))
+		strict.DisallowUnknownFields() // such as a checksum with a damaged name
+		return strict.Decode(new(NodeInfo))
+	}
+	if bytes.Equal(withChecksum(append(b[:at:at], '}')), b) {
 		return nil
 	}
 	return errors.New("wrong checksum")
@@ -243,45 +247,39 @@ func (d *Dir) initMeta(id string) error {
 		return &errs.DamagedError{Path: filepath.Join(d.Path, metaFile), What: "the file", Err: errors.New("it is missing, " +
 			"although the data directory contains a Raft log")}
 	}
+	if err := durable.SyncParent(filepath.Clean(d.Path)); err != nil { // whoever created the directory may not have synced it
+		return cannotUse(d.Path, err)
+	}
 	return d.Update(func(m *NodeInfo) { *m = NodeInfo{Format: formatVersion, NodeID: id, LostData: true} })
 }
 
 // writeFileDurably replaces a file atomically: after a power failure it has
 // either the old or the new content. The new content is durable when it returns.
 func writeFileDurably(name string, b []byte) error {
-	tmp := name + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
+	tmp := name + tmpSuffix
+	if err := writeSynced(tmp, b); err != nil {
 		return err
 	}
-	_, err = f.Write(b)
-	err = errors.Join(err, durable.Sync(f), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, name)
-	}
-	if err != nil {
+	if err := os.Rename(tmp, name); err != nil {
 		return err
 	}
 	return durable.SyncDir(filepath.Dir(name))
 }
 
-// dropPartialSnapshots removes unfinished snapshots that a crash left behind.
-func (d *Dir) dropPartialSnapshots() error {
-	entries, err := os.ReadDir(filepath.Join(d.Path, snapshotsDir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+// writeSynced makes a file's content durable, but not its name.
+func writeSynced(name string, b []byte) error {
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if e.IsDir() && strings.HasSuffix(e.Name(), ".tmp") {
-			if err := os.RemoveAll(filepath.Join(d.Path, snapshotsDir, e.Name())); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	_, err = f.Write(b)
+	return errors.Join(err, durable.Sync(f), f.Close())
+}
+
+// remove deletes a file or directory, and the mark that may belong to it.
+func (d *Dir) remove(name string) error {
+	path := filepath.Join(d.Path, name)
+	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+boltMarkSuffix))
 }
 
 // EmptyDir deletes a stopped node's data, and records that the node has lost it.
@@ -297,9 +295,16 @@ func EmptyDir(path, id string) error {
 		return err
 	}
 	was := d.meta // as far as it was readable
-	for _, name := range []string{format1Log, format1Votes, votesFile, logPaths[WAL], logPaths[Bolt], snapshotsDir} {
-		if err := os.RemoveAll(filepath.Join(path, name)); err != nil {
-			return fmt.Errorf("raftstore: %w", err)
+	// The votes go first: without them, a node knows that it has lost data, whatever else a crash leaves.
+	// node.json comes last, because the disk may be full until then.
+	for _, names := range [][]string{{format1Votes, votesFile}, {format1Log, logPaths[WAL], logPaths[Bolt]}, {snapshotsDir}} {
+		for _, name := range names {
+			if err := d.remove(name); err != nil {
+				return fmt.Errorf("raftstore: %w", err)
+			}
+		}
+		if err := durable.SyncDir(path); err != nil {
+			return cannotUse(path, err)
 		}
 	}
 	return d.Update(func(m *NodeInfo) {

@@ -140,13 +140,13 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 }
 
 func TestAShorterAppendErasesAFailedOne(t *testing.T) {
-	f, _ := createSegment(t, newWALFiles(), zeroStep)
+	f, _ := createSegment(t, newWALFiles(t), zeroStep)
 	for _, data := range []string{"a long append that failed", "short"} {
 		if _, err := f.WriteAt([]byte(data), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if end, err := endOfData(f); end != 5 || err != nil {
+	if end, err := endOfData(f.(*segmentFile).file); end != 5 || err != nil {
 		t.Errorf("the data ends at offset %d (%v), want 5", end, err)
 	}
 }

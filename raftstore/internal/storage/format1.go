@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -35,6 +36,19 @@ const (
 	slotHeader = 4 + 8 + 8 + 8 + 2 // crc, seq, term, vote term, candidate length
 )
 
+func (d *Dir) readFormat1Vote() (rec voteRecord, err error) {
+	path := filepath.Join(d.Path, format1Votes)
+	f, err := os.Open(path)
+	if err == nil {
+		defer f.Close()
+		rec, err = (&slots{f: f}).read()
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return rec, damage(path, "the last vote", err)
+	}
+	return rec, nil
+}
+
 func (d *Dir) openFormat1Votes() (*Votes, error) {
 	path := filepath.Join(d.Path, format1Votes)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
@@ -43,12 +57,10 @@ func (d *Dir) openFormat1Votes() (*Votes, error) {
 	}
 	s := &slots{f: f}
 	v := &Votes{save: s.write, end: f.Close}
-	if v.rec, err = s.read(); err != nil {
-		err = damage(path, "the last vote", err)
-	}
-	if err = errors.Join(err, durable.SyncDir(d.Path)); err != nil {
+	v.rec, err = s.read()
+	if err = errors.Join(err, resync(path, 2*slotSize)); err != nil {
 		_ = f.Close() // err is the error to report
-		return nil, err
+		return nil, cannotUse(path, err)
 	}
 	return v, nil
 }
@@ -114,22 +126,12 @@ func (d *Dir) openFormat1(want LogKind, log *slog.Logger) (*LogFiles, error) {
 		return nil, fmt.Errorf("raftstore: %s has the format of an earlier release, which cannot be encrypted; "+
 			"upgrade all nodes of the cluster before you give them keys", d.Path)
 	}
-	path := filepath.Join(d.Path, format1Log)
-	had := d.has(format1Log)
-	bolt, err := openBolt(path)
+	s, err := d.openLog(format1Log)
 	if err != nil {
 		return nil, err
 	}
-	s := &LogFiles{Log: &ChecksumLog{LogStore: bolt, path: path, checksums: d.HasCluster}, closeLog: bolt.Close}
 	if s.Votes, err = d.openFormat1Votes(); err != nil {
-		return nil, errors.Join(err, bolt.Close())
-	}
-	last, err := bolt.LastIndex()
-	if err == nil && (!had || last > 0 && !s.Votes.rec.found) {
-		err = d.RecordDataLoss(log, "its log or its votes are missing")
-	}
-	if err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(err, s.closeLog())
 	}
 	if d.meta.Cluster == "" {
 		return d.synced(s)

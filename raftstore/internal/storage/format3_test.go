@@ -74,11 +74,11 @@ func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
 // A node that is upgraded from the first release keeps its files until its next start.
 func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":1,"node_id":"n1"}`)
-	must(t, os.WriteFile(filepath.Join(d.Path, format1Log), nil, 0o600))
-	files, err := d.OpenLogFiles(WAL, slog.New(slog.DiscardHandler))
+	files, err := d.openChecked(WAL, slog.New(slog.DiscardHandler))
 	must(t, err)
 	vote(t, files)
 	fill(t, files, 1, 3)
+	must(t, d.Update((*NodeInfo).Join))
 	must(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
 	must(t, files.Close())
 	for range 2 {
@@ -86,7 +86,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 		if d.Info().Format != 3 {
 			t.Errorf("got %+v, want format 3", d.Info())
 		}
-		files, err = d.OpenLogFiles(WAL, slog.New(slog.DiscardHandler))
+		files, err = d.openChecked(WAL, slog.New(slog.DiscardHandler))
 		must(t, err)
 		last, err := files.Log.LastIndex()
 		must(t, errors.Join(err, files.Close()))

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/hashicorp/raft"
 
@@ -51,24 +52,19 @@ func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 			format.AddChecksum(l)
 		}
 	}
-	return boltcheck.Recover(func() error { return s.LogStore.StoreLogs(logs) })
+	return s.LogStore.StoreLogs(logs)
 }
 
 // GetLog reads and verifies an entry. A gap in the log counts as damage.
 func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
-	err := boltcheck.Recover(func() error { return s.LogStore.GetLog(index, l) })
-	switch {
-	case errors.Is(err, raft.ErrLogNotFound):
-		first, _ := s.FirstIndex()
-		last, _ := s.LastIndex()
-		if index < first || index > last {
-			return raft.ErrLogNotFound // unwrapped, because raft compares it with ==
-		}
-	case err != nil:
-	case l.Index != index || s.required && len(l.Extensions) != format.ChecksumLen:
-		err = errs.ErrChecksum
-	default:
-		err = format.VerifyChecksum(l)
+	absent, err := s.read(index, l)
+	if err != nil {
+		// Damage stays. But a deletion can make raft-wal close a file under its reader, and an entry that was appended
+		// just after it was looked for seems to be a gap.
+		absent, err = s.read(index, l)
+	}
+	if absent {
+		return raft.ErrLogNotFound // unwrapped, because raft compares it with ==
 	}
 	if err == nil {
 		return nil
@@ -82,4 +78,24 @@ func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 		s.damaged(err)
 	}
 	return err
+}
+
+// read reports an entry as absent if it is outside the log.
+func (s *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
+	*l = raft.Log{} // raft-boltdb would keep the fields that it doesn't find, and decode into the old slices
+	err = boltcheck.Recover(func() error { return s.LogStore.GetLog(index, l) })
+	switch {
+	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, fs.ErrClosed):
+		first, _ := s.FirstIndex()
+		last, _ := s.LastIndex()
+		if first == 0 || index < first || index > last {
+			return true, nil
+		}
+	case err != nil:
+	case l.Index != index || (s.required && len(l.Extensions) != format.ChecksumLen):
+		err = errs.ErrChecksum
+	default:
+		err = format.VerifyChecksum(l)
+	}
+	return false, err
 }

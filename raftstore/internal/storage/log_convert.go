@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,10 +20,10 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 			err = fmt.Errorf("raftstore: copy the log into another store: %w", errors.Join(err, from.Close()))
 		}
 	}()
-	if err := os.RemoveAll(filepath.Join(d.Path, logPaths[to])); err != nil {
+	if err := d.remove(logPaths[to]); err != nil {
 		return nil, err
 	}
-	next, err := d.openLog(to)
+	next, err := d.openLog(logPaths[to])
 	if err != nil {
 		return nil, err
 	}
@@ -34,13 +32,11 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 	}
 	next.Votes = from.Votes
 	if d.meta.hasFormat1Files() {
-		if next.Votes, err = openVotes(filepath.Join(d.Path, votesFile)); err == nil {
-			err = next.Votes.write(from.Votes.rec)
+		if next.Votes, err = d.copyVotes(from.Votes); err != nil {
+			return nil, errors.Join(err, next.closeLog())
 		}
 	}
-	if err == nil {
-		err = durable.SyncDir(d.Path)
-	}
+	err = durable.SyncDir(d.Path)
 	if err == nil {
 		err = d.Update(func(m *NodeInfo) {
 			m.Format = max(m.Format, formatVersion)
@@ -48,7 +44,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 		})
 	}
 	if err != nil {
-		return nil, errors.Join(err, next.closeLog())
+		return nil, errors.Join(err, next.Close())
 	}
 	err = from.closeLog()
 	if next.Votes != from.Votes {
@@ -60,12 +56,41 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 	return next, nil
 }
 
+// copyVotes replaces what an interrupted conversion may have left.
+func (d *Dir) copyVotes(from *Votes) (*Votes, error) {
+	if err := d.remove(votesFile); err != nil {
+		return nil, err
+	}
+	votes, err := d.openVotes(voteRecord{})
+	if err != nil {
+		return nil, err
+	}
+	if err := votes.write(from.rec); err != nil {
+		return nil, errors.Join(err, votes.close())
+	}
+	return votes, nil
+}
+
+// reencrypt moves the log to the other store and back, because it can't be copied onto itself.
+func (d *Dir) reencrypt(s *LogFiles, log *slog.Logger) (*LogFiles, error) {
+	log.Info("raftstore: encrypting the log with the first key", "file", d.Keys.File)
+	kind, other := d.meta.Log, WAL
+	if kind == WAL {
+		other = Bolt
+	}
+	s, err := d.convert(s, other, log)
+	if err != nil {
+		return nil, err
+	}
+	return d.convert(s, kind, log)
+}
+
 // dropOtherLogs removes what a conversion leaves behind, even if it was
 // interrupted: the old log may not be encrypted.
 func (d *Dir) dropOtherLogs() (err error) {
 	for _, name := range []string{format1Log, format1Votes, logPaths[WAL], logPaths[Bolt]} {
 		if name != logPaths[d.meta.Log] {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(d.Path, name)))
+			err = errors.Join(err, d.remove(name))
 		}
 	}
 	return err

@@ -54,16 +54,14 @@ func (e *encryptedLog) GetLog(index uint64, l *raft.Log) error {
 		return errs.ErrChecksum
 	}
 	kind, id := l.Extensions[1], string(l.Extensions[2:])
-	k, err := e.keys.Find(id)
+	text, err := e.keys.Decrypt(id, l.Data, format.EntryHeader(l, kind))
 	if err != nil {
 		return err
 	}
 	if !e.keys.IsFirst(id) {
 		e.old.Store(true)
 	}
-	if l.Data, err = k.Decrypt(l.Data, format.EntryHeader(l, kind)); err != nil {
-		return err
-	}
+	l.Data = text
 	l.Extensions = []byte{kind}
 	format.AddChecksum(l)
 	return nil

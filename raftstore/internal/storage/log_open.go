@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -37,9 +38,19 @@ type LogFiles struct {
 	Unchecked *encryptedLog // beneath Log; nil in format 1
 	Votes     *Votes
 	closeLog  func() error
-	// sealed means that the log accepts no appends until it is copied; see walSegments.
-	sealed bool
+	missing   bool // the log or the votes were not found, and read as empty
 }
+
+// closableLog is the lowest layer of a log.
+type closableLog interface {
+	raft.LogStore
+	io.Closer
+}
+
+// noLog stands in for a log that has yet to be created.
+type noLog struct{ *raft.InmemStore }
+
+func (noLog) Close() error { return nil }
 
 // Close closes the log and the votes.
 func (s *LogFiles) Close() error { return errors.Join(s.closeLog(), s.Votes.close()) }
@@ -54,6 +65,9 @@ func (s *LogFiles) Check() error {
 	if err != nil {
 		return err
 	}
+	if first > last || (first == 0 && last > 0) {
+		return damage(s.Log.path, "the log", fmt.Errorf("it claims to have the entries %d to %d", first, last))
+	}
 	for i := max(first, 1); i <= last; i++ {
 		if err := s.Log.GetLog(i, new(raft.Log)); err != nil {
 			return err
@@ -62,73 +76,74 @@ func (s *LogFiles) Check() error {
 	return nil
 }
 
-// openChecked opens the log and the votes at startup, and makes sure that every entry is readable and
-// encrypted with the first key, and that more can be appended.
-func (d *Dir) openChecked(want LogKind, log *slog.Logger) (*LogFiles, error) {
-	s, err := d.OpenLogFiles(want, log)
+// readLogFiles opens the log and the votes for reading, and checks everything but the entries. It changes nothing.
+func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err error) {
+	name, readVote := logPaths[cmp.Or(d.meta.Log, want)], d.readVote
+	if d.meta.hasFormat1Files() {
+		name, readVote = format1Log, d.readFormat1Vote
+	}
+	vote, err := readVote()
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Check(); err != nil {
-		return nil, errors.Join(err, s.Close())
+	var store closableLog
+	if path := filepath.Join(d.Path, name); name == logPaths[WAL] {
+		store, err = readWAL(path, log)
+	} else {
+		store, err = readBoltLog(path)
 	}
-	switch {
-	case s.Unchecked != nil && s.Unchecked.old.Load():
-		log.Info("raftstore: encrypting the log with the first key", "file", d.Keys.File)
-	case s.sealed:
-		log.Info("raftstore: rewriting the log, because the node stopped just when it was closing one of its files")
-	default:
-		return s, nil
+	if err != nil {
+		return nil, err
 	}
-	other := WAL
-	if want == WAL {
-		other = Bolt
+	missing := store == nil || !vote.found
+	if store == nil {
+		store = noLog{raft.NewInmemStore()}
 	}
-	for _, kind := range []LogKind{other, want} { // a log can't be copied onto itself
-		if s, err = d.convert(s, kind, log); err != nil {
-			return nil, err
-		}
-	}
+	s := d.layers(name, store)
+	s.Votes = &Votes{rec: vote, end: func() error { return nil }}
+	s.missing = missing
 	return s, nil
 }
 
-// OpenLogFiles opens the log and the votes. If one of them is missing, the node
+const missingFiles = "its log or its votes are missing"
+
+// reopen closes what readLogFiles has returned, and opens it for writing. If the log or the votes are missing, the node
 // has lost data, and that is recorded.
-func (d *Dir) OpenLogFiles(want LogKind, log *slog.Logger) (*LogFiles, error) {
+func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles, error) {
+	// The previous process may have died before it synced node.json, which decides what is deleted here.
+	if err := errors.Join(read.Close(), durable.SyncDir(d.Path)); err != nil {
+		return nil, cannotUse(d.Path, err)
+	}
+	if read.missing {
+		if err := d.RecordDataLoss(log, missingFiles); err != nil {
+			return nil, err
+		}
+	}
 	if d.meta.hasFormat1Files() {
 		return d.openFormat1(want, log)
 	}
-	if d.meta.Log == "" {
-		if err := d.Update(func(m *NodeInfo) { m.Log = want }); err != nil {
-			return nil, err
-		}
+	if err := d.Update(func(m *NodeInfo) { m.Log = cmp.Or(m.Log, want) }); err != nil {
+		return nil, err
 	}
 	if err := d.dropOtherLogs(); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	if d.meta.Status() == Member && (!d.has(logPaths[d.meta.Log]) || !d.has(votesFile)) {
-		if err := d.RecordDataLoss(log, "its log or its votes are missing"); err != nil {
-			return nil, err
-		}
-	}
-	votes, err := openVotes(filepath.Join(d.Path, votesFile))
+	votes, err := d.openVotes(read.Votes.rec)
 	if err != nil {
 		return nil, err
 	}
-	s, err := d.openLog(d.meta.Log)
+	s, err := d.openLog(logPaths[d.meta.Log])
 	if err != nil {
 		return nil, errors.Join(err, votes.close())
 	}
 	s.Votes = votes
-	if last, err := s.Log.LastIndex(); err != nil || last > 0 && !votes.rec.found && d.meta.Status() == Member {
-		if err = cmp.Or(err, d.RecordDataLoss(log, "its votes are missing")); err != nil {
-			return nil, errors.Join(err, s.Close())
-		}
+	switch {
+	case d.meta.Log != want:
+		return d.convert(s, want, log)
+	case read.Unchecked.old.Load():
+		return d.reencrypt(s, log)
 	}
-	if d.meta.Log == want {
-		return d.synced(s)
-	}
-	return d.convert(s, want, log)
+	return d.synced(s)
 }
 
 // synced makes sure that newly created files stay in the directory. If it fails, it closes them.
@@ -144,23 +159,26 @@ func (d *Dir) has(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// openLog opens a log in format 2, in which every entry has a checksum.
-func (d *Dir) openLog(kind LogKind) (*LogFiles, error) {
-	path := filepath.Join(d.Path, logPaths[kind])
-	crypt := &encryptedLog{keys: d.Keys}
-	s := &ChecksumLog{LogStore: crypt, path: path, checksums: d.HasCluster, required: true}
-	if kind == Bolt {
-		bolt, err := openBolt(path)
-		if err != nil {
-			return nil, err
-		}
-		crypt.LogStore = bolt
-		return &LogFiles{Log: s, Unchecked: crypt, closeLog: bolt.Close}, nil
+// openLog opens or creates a log for writing.
+func (d *Dir) openLog(name string) (_ *LogFiles, err error) {
+	var store closableLog
+	if path := filepath.Join(d.Path, name); name == logPaths[WAL] {
+		store, err = openWAL(path, &d.Retrier)
+	} else {
+		store, err = openBoltLog(path)
 	}
-	w, err := openWALLog(path, &d.Retrier)
 	if err != nil {
 		return nil, err
 	}
-	crypt.LogStore = w
-	return &LogFiles{Log: s, Unchecked: crypt, closeLog: w.Close, sealed: w.segments.sealed}, nil
+	return d.layers(name, store), nil
+}
+
+// layers adds checksums and encryption to a log. In format 1, checksums are optional, and nothing is encrypted.
+func (d *Dir) layers(name string, store closableLog) *LogFiles {
+	s := &LogFiles{Log: &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksums: d.HasCluster}, closeLog: store.Close}
+	if name != format1Log {
+		s.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
+		s.Log.LogStore, s.Log.required = s.Unchecked, true
+	}
+	return s
 }

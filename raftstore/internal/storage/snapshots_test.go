@@ -1,12 +1,17 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -59,36 +64,38 @@ func TestAHalfRemovedSnapshotIsNotReportedAsDamage(t *testing.T) {
 	}
 }
 
-// raft believes that a snapshot failed, so the next start must not find it.
-func TestAFailedSnapshotIsRemoved(t *testing.T) {
-	d, err := OpenDir(t.TempDir(), "n1", &crypt.Keyring{})
-	if err != nil {
-		t.Fatal(err)
+// raft's names end with the time, which may stand still or go back.
+func TestTheLaterOfTwoSnapshotsOfAnEntryCounts(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	for i, clock := range []time.Duration{time.Hour, time.Hour, 0} {
+		n.stop()
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(clock)
+			must(t, n.restart())
+			defer n.stop()
+			member := fmt.Sprint("member", i)
+			must(t, n.snapshot(1, 1, raft.ServerID(member)))
+			if got := n.contents(); !strings.Contains(got, member) {
+				t.Errorf("the node has %s, want the snapshot with %s", got, member)
+			}
+		})
 	}
-	defer d.Close()
-	s, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 2})
-	if err != nil {
-		t.Fatal(err)
+}
+
+func TestADescriptionThatIsDamagedWhileTheNodeRunsIsNotBelieved(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	n.Snapshots.retain = 1
+	must(t, n.snapshot(1, 1, "n1"))
+	ids, err := n.Snapshots.ids()
+	must(t, err)
+	path := filepath.Join(n.Snapshots.dir, ids[0], description)
+	for _, change := range [][2]string{{`"n1"`, `"n3"`}, {`"Term":1`, `"Term":3`}} {
+		must(t, os.WriteFile(path, bytes.Replace(n.image()[path], []byte(change[0]), []byte(change[1]), 1), 0o600))
+		if meta, _, err := n.Snapshots.Open(ids[0]); err == nil {
+			t.Errorf("Open returned %+v", meta)
+		}
 	}
-	_, trans := raft.NewInmemTransport("")
-	defer trans.Close()
-	sink, err := s.Create(1, 7, 2, raft.Configuration{}, 1, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := format.WriteSnapshot(sink, &format.Metadata{Cluster: "c"}, writeSomeState); err != nil {
-		t.Fatal(err)
-	}
-	inTheWay := filepath.Join(d.Path, snapshotsDir, sink.ID()+".tmp", descriptionSum)
-	if err := os.Mkdir(inTheWay, 0o700); err != nil { // the last file cannot be written
-		t.Fatal(err)
-	}
-	if err := sink.Close(); err == nil {
-		t.Error("no error")
-	}
-	if list, err := s.List(); err != nil || len(list) != 0 {
-		t.Errorf("List returned %+v, %v; want no snapshot", list, err)
-	}
+	must(t, errors.Join(n.snapshot(1, 2, "n1"), n.restart()))
 }
 
 // The state contains secrets, and the operator may have created the data directory for everyone to read.

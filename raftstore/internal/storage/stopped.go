@@ -2,16 +2,18 @@ package storage
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
-// Stopped is the open data directory of a stopped node.
+// Stopped is the open data directory of a stopped node. Its data can only be read until MakeWritable is called.
 type Stopped struct {
 	Dir       *Dir
 	Files     *LogFiles
 	Snapshots *SnapshotStore
+	cfg       Config
 }
 
 // OpenStopped opens a data directory without starting its node. keyFile may be empty, and logger nil.
@@ -25,21 +27,71 @@ func OpenStopped(dataDir, keyFile string, logger *slog.Logger) (*Stopped, error)
 	if err != nil {
 		return nil, err
 	}
-	s := &Stopped{Dir: d}
-	if s.Files, err = d.OpenLogFiles(cmp.Or(d.Info().Log, WAL), logger); err != nil {
+	s, err := d.read(Config{LogStore: cmp.Or(d.Info().Log, WAL), Logger: logger, SnapshotRetain: 2})
+	if err != nil {
 		d.Close()
 		return nil, err
 	}
-	if s.Snapshots, err = d.OpenSnapshots(Config{Logger: logger, SnapshotRetain: 2}); err != nil {
-		s.Close()
+	if s.Files.missing && d.Info().Status() == Member {
+		logger.Error("raftstore: this node has lost data", "why", missingFiles, "data_dir", d.Path)
+	}
+	return s, nil
+}
+
+// read checks everything but the log's entries.
+func (d *Dir) read(cfg Config) (_ *Stopped, err error) {
+	s := &Stopped{Dir: d, cfg: cfg}
+	if s.Snapshots, err = d.OpenSnapshots(cfg); err != nil {
+		return nil, err
+	}
+	if s.Files, err = d.readLogFiles(cfg.LogStore, cfg.Logger); err != nil {
+		return nil, err
+	}
+	if err := s.checkNoGap(); err != nil {
+		_ = s.Files.Close() // err is the error to report
 		return nil, err
 	}
 	return s, nil
 }
 
+// checkNoGap makes sure that the latest snapshot covers everything before the log.
+func (s *Stopped) checkNoGap() error {
+	list, listErr := s.Snapshots.List()
+	first, err := s.Files.Log.FirstIndex()
+	if err := cmp.Or(err, listErr); err != nil {
+		return err
+	}
+	next := uint64(1)
+	if len(list) > 0 {
+		next = list[0].Index + 1
+	}
+	if first > next {
+		return damage(s.Dir.Path, "the data", fmt.Errorf("neither a snapshot nor the log has the entries %d to %d", next, first-1))
+	}
+	return nil
+}
+
+// MakeWritable checks the log's entries, and only then cleans up after a crash and makes all that it has read durable.
+// It replaces Files. format3Since is the argument of Dir.UseFormat3Since.
+func (s *Stopped) MakeWritable(format3Since uint32) (err error) {
+	if err := s.Files.Check(); err != nil {
+		return err
+	}
+	if err := s.Dir.UseFormat3Since(format3Since); err != nil {
+		return err
+	}
+	if err := s.Snapshots.sweep(tmpSuffix); err != nil {
+		return cannotUse(s.Snapshots.dir, err)
+	}
+	s.Files, err = s.Dir.reopen(s.Files, s.cfg.LogStore, s.cfg.Logger)
+	return err
+}
+
 // Close releases the directory.
 func (s *Stopped) Close() {
-	s.Files.Close()
+	if s.Files != nil {
+		s.Files.Close()
+	}
 	s.Dir.Close()
 }
 

@@ -77,16 +77,16 @@ func Open(cfg Config) (_ *Storage, err error) {
 }
 
 func (s *Storage) open(cfg Config) (err error) {
-	if err := s.Dir.UseFormat3Since(cfg.Format3Since); err != nil {
-		return err
-	}
 	if v := s.Dir.meta.Version; v > cfg.Version {
 		return fmt.Errorf("%w: its log needs command version %d, but this release has %d", errs.ErrTooOld, v, cfg.Version)
 	}
-	if s.Snapshots, err = s.Dir.OpenSnapshots(cfg); err != nil {
+	found, err := s.Dir.read(cfg)
+	if err != nil {
 		return err
 	}
-	if s.Files, err = s.Dir.openChecked(cfg.LogStore, s.logger); err != nil {
+	err = found.MakeWritable(cfg.Format3Since)
+	s.Files, s.Snapshots = found.Files, found.Snapshots
+	if err != nil {
 		return err
 	}
 	if err := s.Snapshots.reencrypt(s.logger); err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // entry returns an entry as raft creates it.
@@ -66,7 +65,7 @@ func vote(t *testing.T, s *LogFiles) {
 // Flipping a bit in node.json may leave valid JSON, for example with a different
 // log name.
 func TestADamagedNodeFileIsNoticed(t *testing.T) {
-	path := t.TempDir()
+	path := fastDir(t)
 	open := func() (NodeInfo, error) {
 		d, err := OpenDir(path, "n1", &crypt.Keyring{})
 		if err != nil {
@@ -75,7 +74,7 @@ func TestADamagedNodeFileIsNoticed(t *testing.T) {
 		defer d.Close()
 		return d.meta, nil
 	}
-	want, err := open()
+	_, err := open()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +89,7 @@ func TestADamagedNodeFileIsNoticed(t *testing.T) {
 		if err := os.WriteFile(file, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var damaged *errs.DamagedError
-		if got, err := open(); err == nil && got != want || err != nil && !errors.As(err, &damaged) {
+		if got, err := open(); !isDamage(err) {
 			t.Errorf("%s is taken for %+v, %v", bad, got, err)
 		}
 	}
@@ -100,14 +98,11 @@ func TestADamagedNodeFileIsNoticed(t *testing.T) {
 // The directory of an earlier release stays unchanged until the cluster has an id,
 // and is then converted. Later, the log can move to another store and back.
 func TestLogMovesFromStoreToStore(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "n1")
+	path := filepath.Join(fastDir(t), "n1")
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(path, metaFile), []byte(`{"format":1,"node_id":"n1"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(path, format1Log), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d, err := OpenDir(path, "n1", &crypt.Keyring{})
@@ -117,7 +112,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	defer d.Close()
 	open := func(kind LogKind, checksums bool) *LogFiles {
 		t.Helper()
-		s, err := d.OpenLogFiles(kind, slog.New(slog.DiscardHandler))
+		s, err := d.openChecked(kind, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,6 +123,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	s := open(WAL, false)
 	vote(t, s)
 	fill(t, s, 1, 700)
+	must(t, d.Update((*NodeInfo).Join))
 	if err := s.Log.DeleteRange(1, 400); err != nil {
 		t.Fatal(err)
 	}
@@ -154,69 +150,5 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	}
 	if d.meta.LostData {
 		t.Error("it believes that it has lost data")
-	}
-}
-
-// No matter which byte of a log changes, an entry is either correct or refused.
-func TestADamagedLogNeverReturnsAWrongEntry(t *testing.T) {
-	for _, kind := range []LogKind{WAL, Bolt} {
-		t.Run(string(kind), func(t *testing.T) {
-			d, err := OpenDir(filepath.Join(t.TempDir(), "n1"), "n1", &crypt.Keyring{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer d.Close()
-			var damage error
-			open := func() (*LogFiles, error) {
-				s, err := d.OpenLogFiles(kind, slog.New(slog.DiscardHandler))
-				if err == nil {
-					s.Log.damaged = func(err error) { damage = err }
-					s.Log.checksums = func() bool { return true }
-				}
-				return s, err
-			}
-			s, err := open()
-			if err != nil {
-				t.Fatal(err)
-			}
-			vote(t, s)
-			fill(t, s, 1, 3)
-			s.Close()
-			file := filepath.Join(d.Path, logPaths[kind])
-			if kind == WAL {
-				segments, _ := filepath.Glob(filepath.Join(file, "*.wal"))
-				file = segments[0]
-			}
-			good, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			at := bytes.Index(good, []byte("command 2"))
-			for i := at - 30; i < at+20; i++ {
-				bad := bytes.Clone(good)
-				bad[i] ^= 1
-				if err := os.WriteFile(file, bad, 0o600); err != nil {
-					t.Fatal(err)
-				}
-				s, err := open()
-				if err != nil {
-					var damaged *errs.DamagedError
-					if !errors.As(err, &damaged) {
-						t.Errorf("byte %d: %v", i, err)
-					}
-					continue
-				}
-				for n := uint64(1); n <= 3; n++ {
-					damage = nil
-					var l raft.Log
-					if err := s.Log.GetLog(n, &l); err == nil && !bytes.Equal(l.Data, entry(n).Data) {
-						t.Errorf("byte %d: entry %d is %q", i, n, l.Data)
-					} else if err != nil && !errors.Is(err, raft.ErrLogNotFound) && damage == nil {
-						t.Errorf("byte %d: the node is not told of %v", i, err)
-					}
-				}
-				s.Close()
-			}
-		})
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"path/filepath"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -107,12 +107,14 @@ func (v *Votes) HasVote(key, candidate []byte) bool {
 // ResetTerm undoes what a failed attempt to bootstrap has left.
 func (v *Votes) ResetTerm() error { return v.SetUint64([]byte(keyTerm), 0) }
 
-// SkipTerms raises the term of a stopped node, if it has one.
-func (v *Votes) SkipTerms(n uint64) error {
-	if v.rec.term == 0 {
+// SkipTerms raises the term of a stopped node by n, if it has one. A node that has lost its votes starts from the term
+// of its last entry.
+func (v *Votes) SkipTerms(lastTerm, n uint64) error {
+	term := max(v.rec.term, lastTerm)
+	if term == 0 {
 		return nil
 	}
-	return v.SetUint64([]byte(keyTerm), v.rec.term+n)
+	return v.SetUint64([]byte(keyTerm), term+n)
 }
 
 func (v *Votes) write(r voteRecord) error {
@@ -158,27 +160,32 @@ func (v *Votes) close() error {
 // voteKey is the key of the file's only record.
 var voteKey = []byte("vote")
 
-// openVotes opens the votes of format 2, a raft-boltdb file.
-func openVotes(path string) (*Votes, error) {
-	b, err := openBolt(path)
+// readVote reads the votes of format 2, a raft-boltdb file.
+func (d *Dir) readVote() (voteRecord, error) {
+	path := filepath.Join(d.Path, votesFile)
+	b, err := readBolt(path)
+	if b == nil {
+		return voteRecord{}, err
+	}
+	defer b.Close()
+	var rec voteRecord
+	raw, err := b.Get(voteKey)
+	if err == nil {
+		rec, err = decodeVote(raw)
+	}
+	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return rec, damage(path, "the last vote", err)
+	}
+	return rec, nil
+}
+
+// openVotes opens the file for writing. rec is what readVote has found in it.
+func (d *Dir) openVotes(rec voteRecord) (*Votes, error) {
+	b, err := openBolt(filepath.Join(d.Path, votesFile))
 	if err != nil {
 		return nil, err
 	}
-	v := &Votes{end: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}
-	err = boltcheck.Recover(func() error {
-		raw, err := b.Get(voteKey)
-		if errors.Is(err, raftboltdb.ErrKeyNotFound) {
-			return nil
-		}
-		if err == nil {
-			v.rec, err = decodeVote(raw)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, errors.Join(damage(path, "the last vote", err), b.Close())
-	}
-	return v, nil
+	return &Votes{rec: rec, end: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}, nil
 }
 
 const voteHeader = 4 + 8 + 8 // checksum, term, term of the vote; the candidate follows

@@ -2,14 +2,13 @@ package storage
 
 import (
 	"errors"
-	"path/filepath"
 	"testing"
 )
 
 // The node stops between raft's two steps. The new term with the old candidate would be a vote that it never cast.
 func TestHalfAVoteIsNotSaved(t *testing.T) {
-	path := filepath.Join(t.TempDir(), votesFile)
-	v, err := openVotes(path)
+	d := &Dir{Path: t.TempDir()}
+	v, err := d.openVotes(voteRecord{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -17,10 +16,9 @@ func TestHalfAVoteIsNotSaved(t *testing.T) {
 	if err := errors.Join(v.SetUint64(termKey, 7), v.Set(candidateKey, []byte("n2")), v.SetUint64(termKey, 8), v.close()); err != nil {
 		t.Fatal(err)
 	}
-	if v, err = openVotes(path); err != nil {
+	if v.rec, err = d.readVote(); err != nil {
 		t.Fatal(err)
 	}
-	defer v.close()
 	if v.rec.voteTerm != 7 || string(v.rec.candidate) != "n2" {
 		t.Errorf("got a vote for %q in term %d, want n2 in term 7", v.rec.candidate, v.rec.voteTerm)
 	}

@@ -8,49 +8,21 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
-	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/boltcheck"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
 // walLog is a raft-wal log that stays correct when writes fail. It has one writer.
 type walLog struct {
 	*wal.WAL
-	steps    walSteps
-	segments walSegments
-}
-
-func openWALLog(path string, retrier *Retrier) (*walLog, error) {
-	made := os.Mkdir(path, 0o700)
-	if made != nil && !errors.Is(made, fs.ErrExist) {
-		return nil, fmt.Errorf("raftstore: %w", made)
-	}
-	w := &walLog{steps: walSteps{retrier: retrier}}
-	w.segments.SegmentFiler = segment.NewFiler(path, walFiles{walfs.New(), &w.steps})
-	w.segments.steps = &w.steps
-	meta := &walMeta{steps: &w.steps}
-	err := boltcheck.Recover(func() (err error) {
-		w.WAL, err = wal.Open(path, wal.WithSegmentSize(durable.SegmentSize(path, segmentSize)), wal.WithLogger(hclog.NewNullLogger()),
-			wal.WithSegmentFiler(&w.segments), wal.WithMetaStore(meta))
-		if err != nil {
-			_ = meta.Close() // raft-wal would keep it locked
-		}
-		return err
-	})
-	if err != nil {
-		if made == nil {
-			_ = os.RemoveAll(path) // half a log would look damaged at the next start
-		}
-		return nil, damage(path, "the log", err)
-	}
-	return w, nil
+	steps walSteps
+	files walFiles
+	meta  walMeta
 }
 
 // GetLog hides deleted entries: raft-wal returns them for as long as their file exists.
@@ -69,8 +41,16 @@ func (w *walLog) StoreLogs(logs []*raft.Log) error {
 	if err := w.steps.failed.Load(); err != nil {
 		return *err
 	}
+	for _, l := range logs {
+		if size := len(l.Data) + len(l.Extensions); size > maxWALEntry {
+			return fmt.Errorf("raftstore: log entry %d has %d bytes, but at most %d fit; lower MaxCommandBytes", l.Index, size, maxWALEntry)
+		}
+	}
 	return w.WAL.StoreLogs(logs)
 }
+
+// maxWALEntry leaves room for an entry's other fields. raft-wal stores larger entries, but refuses to read them.
+const maxWALEntry = segment.MaxEntrySize - 48
 
 func (w *walLog) DeleteRange(first, last uint64) error {
 	w.steps.awaitRotation()
@@ -82,6 +62,7 @@ func (w *walLog) DeleteRange(first, last uint64) error {
 // Close waits for a rotation, which raft-wal would drop if it had not begun.
 func (w *walLog) Close() error {
 	w.steps.awaitRotation()
+	defer w.files.marker.close()
 	return w.WAL.Close()
 }
 
@@ -126,22 +107,24 @@ func (s *walSteps) run(what string, write func() error) error {
 type walMeta struct {
 	metadb.BoltMetaDB
 	steps   *walSteps
-	commits *boltCommits
+	list    *types.PersistentState // at startup
+	commits boltCommits
 }
 
-func (m *walMeta) Load(dir string) (state types.PersistentState, err error) {
-	path := filepath.Join(dir, metadb.FileName)
-	m.commits = newBoltCommits(path)
-	load := func() (err error) {
-		state, err = m.BoltMetaDB.Load(dir)
+func (m *walMeta) Load(string) (types.PersistentState, error) { return *m.list, nil }
+
+// open opens or creates the file for writing.
+func (m *walMeta) open(dir string) error {
+	m.commits.path = filepath.Join(dir, metadb.FileName)
+	load := func() error {
+		_, err := m.BoltMetaDB.Load(dir)
 		return err
 	}
-	if _, missing := os.Stat(path); missing != nil {
-		err = durable.Delegate(load, path, dir)
-	} else {
-		err = load()
+	if _, err := os.Stat(m.commits.path); errors.Is(err, fs.ErrNotExist) {
+		m.commits.synced = true
+		return durable.Delegate(load, m.commits.path, dir)
 	}
-	return state, err
+	return errors.Join(m.commits.settle(), load())
 }
 
 func (m *walMeta) CommitState(state types.PersistentState) error {
@@ -150,25 +133,20 @@ func (m *walMeta) CommitState(state types.PersistentState) error {
 	})
 }
 
-// walSegments notices a log whose last segment is sealed. That is left by a crash between sealing a segment and
-// creating the next. raft-wal opens such a log, but refuses all appends.
+// walSegments tells walSteps when a rotation begins and ends.
 type walSegments struct {
 	types.SegmentFiler
-	steps  *walSteps
-	sealed bool
+	steps *walSteps
 }
 
-func (s *walSegments) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+func (s walSegments) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	defer s.steps.endRotation()
 	tail, err := s.SegmentFiler.Create(info)
 	return walTail{tail, s.steps}, err
 }
 
-func (s *walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+func (s walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	tail, err := s.SegmentFiler.RecoverTail(info)
-	if err == nil {
-		s.sealed, _, err = tail.Sealed()
-	}
 	return walTail{tail, s.steps}, err
 }
 

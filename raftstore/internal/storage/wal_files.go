@@ -1,12 +1,13 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
@@ -22,12 +23,19 @@ var zeros [zeroStep]byte
 // walFiles is raft-wal's file system, with segmentFiles.
 type walFiles struct {
 	*walfs.FS
-	steps *walSteps
+	steps  *walSteps
+	marker *tailMarker
+	found  walContents
+	opened []io.Closer // at startup
 }
 
-func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
+func (w *walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
+	}
+	var base, id uint64
+	if _, err := fmt.Sscanf(name, "%d-%x.wal", &base, &id); err != nil {
+		return nil, err
 	}
 	var f *segmentFile
 	err := w.steps.run("start the next file of the log", func() (err error) {
@@ -39,11 +47,12 @@ func (w walFiles) Create(dir, name string, size uint64) (types.WritableFile, err
 	if err != nil {
 		return nil, err
 	}
+	w.marker.reset(tailMark{Segment: id})
 	return f, nil
 }
 
 // create replaces what a failed attempt has left.
-func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
+func (w *walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
 	if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -55,55 +64,48 @@ func (w walFiles) create(dir, name string, size uint64) (*segmentFile, error) {
 	if err := errors.Join(durable.Sync(file), durable.SyncDir(dir)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &segmentFile{file: file, steps: w.steps, size: int64(size)}, nil
+	return &segmentFile{file: file, steps: w.steps, marker: w.marker, size: int64(size)}, nil
 }
 
-func (w walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
+	file, err := w.FS.OpenReader(dir, name)
+	if err == nil {
+		w.opened = append(w.opened, file)
+	}
+	return file, err
+}
+
+// OpenWriter opens the tail that was found at startup.
+func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
-	used, err := endOfData(file)
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	f := &segmentFile{file: file, steps: w.steps, used: used, inherited: resync{path: file.Name()}}
-	f.inherited.start(max(used, 1)) // even an empty file may not be in its directory for good
+	w.opened = append(w.opened, file)
+	f := &segmentFile{file: file, steps: w.steps, marker: w.marker, used: w.found.used}
+	f.end.Store(w.found.last.end)
 	return f, nil
 }
 
 // Delete needs no sync, because raft-wal deletes a leftover segment again at the next start.
-func (w walFiles) Delete(dir, name string) error { return os.Remove(filepath.Join(dir, name)) }
-
-// endOfData returns the offset from which a file has only zeros.
-func endOfData(f io.ReaderAt) (end int64, err error) {
-	buf := make([]byte, zeroStep)
-	for offset := int64(0); ; offset += zeroStep {
-		n, err := f.ReadAt(buf, offset)
-		if !bytes.Equal(buf[:n], zeros[:n]) {
-			end = offset + int64(len(bytes.TrimRight(buf[:n], "\x00")))
-		}
-		if errors.Is(err, io.EOF) {
-			return end, nil
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
-}
+func (w *walFiles) Delete(dir, name string) error { return os.Remove(filepath.Join(dir, name)) }
 
 // segmentFile is the segment to which raft-wal appends. It has one writer. Each write is synced at once, so that
 // the two fail, and are repeated, together.
 type segmentFile struct {
-	file      *os.File
-	steps     *walSteps
-	inherited resync // of what an earlier process wrote
-	size      int64  // preallocated by this process
-	used      int64  // the file has only zeros from this offset on
-	touched   int64  // not even zeros have been written from this offset on
+	file    *os.File
+	steps   *walSteps
+	marker  *tailMarker
+	end     atomic.Int64 // of the complete writes
+	size    int64        // preallocated by this process
+	used    int64        // the file has only zeros from this offset on
+	touched int64        // not even zeros have been written from this offset on
 }
 
-func (f *segmentFile) ReadAt(p []byte, offset int64) (int, error) { return f.file.ReadAt(p, offset) }
+// ReadAt hides a torn write. raft-wal would drop its entries, but still believe that it has sealed the segment.
+func (f *segmentFile) ReadAt(p []byte, offset int64) (int, error) {
+	return io.NewSectionReader(f.file, 0, f.end.Load()).ReadAt(p, offset)
+}
 
 func (f *segmentFile) Close() error { return f.file.Close() }
 
@@ -123,7 +125,7 @@ func (f *segmentFile) WriteAt(p []byte, offset int64) (n int, err error) {
 
 // append makes p the end of the file's data.
 func (f *segmentFile) append(p []byte, offset int64) error {
-	if err := f.inherited.finish(); err != nil {
+	if err := f.marker.beforeWrite(p, offset); err != nil {
 		return err
 	}
 	if err := f.eraseFrom(offset); err != nil {
@@ -136,7 +138,12 @@ func (f *segmentFile) append(p []byte, offset int64) error {
 	if len(p) < zeroStep/4 { // after large writes, zeros cost more than they save
 		f.zeroAhead()
 	}
-	return durable.SyncData(f.file)
+	if err := durable.SyncData(f.file); err != nil {
+		return err
+	}
+	f.end.Store(f.used)
+	f.marker.afterSync(offset, f.used)
+	return nil
 }
 
 // eraseFrom overwrites what a failed or interrupted append has left. Behind a shorter append, raft-wal would take

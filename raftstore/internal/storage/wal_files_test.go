@@ -13,24 +13,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-func newWALFiles() walFiles { return walFiles{walfs.New(), &walSteps{retrier: new(Retrier)}} }
+func newWALFiles(t *testing.T) *walFiles {
+	w := newWALLog(t.TempDir(), walContents{}, new(Retrier))
+	t.Cleanup(w.release)
+	return &w.files
+}
 
 func createSegment(t *testing.T, files types.VFS, size uint64) (f types.WritableFile, path string) {
 	t.Helper()
 	dir := t.TempDir()
-	f, err := files.Create(dir, "segment", size)
+	f, err := files.Create(dir, "1-0.wal", size)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = f.Close() })
-	return f, filepath.Join(dir, "segment")
+	return f, filepath.Join(dir, "1-0.wal")
 }
 
 func TestZerosAheadDoNotChangeASegment(t *testing.T) {
 	const size = 4*zeroStep + 100
 	for seed := range uint64(10) {
 		var contents [2][]byte
-		for i, files := range []types.VFS{walfs.New(), newWALFiles()} {
+		for i, files := range []types.VFS{walfs.New(), newWALFiles(t)} {
 			f, path := createSegment(t, files, size)
 			dice := rand.New(rand.NewPCG(seed, 0))
 			for offset, last := 0, size*int(seed+1)/9; offset < last; { // the last one outgrows its space
@@ -69,7 +73,7 @@ func (d *countingDevice) WriteAt(f *os.File, p []byte, offset int64) (int, error
 
 func TestMostAppendsOverwriteZeros(t *testing.T) {
 	const size, each = 4 * zeroStep, 1024
-	f, path := createSegment(t, newWALFiles(), size)
+	f, path := createSegment(t, newWALFiles(t), size)
 	counted := &countingDevice{}
 	defer durable.Mount(filepath.Dir(path), counted)()
 	for offset := int64(0); offset < size; offset += each {

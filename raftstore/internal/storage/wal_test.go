@@ -3,84 +3,157 @@ package storage
 import (
 	"bytes"
 	"errors"
-	"log/slog"
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/segment"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// openWAL opens the storage of a node as Open does.
-func openWAL(t *testing.T, path string) (s *LogFiles, end func()) {
+// lookalikes returns a command for entry 2 that is full of valid batches with entry 3, at every alignment.
+func lookalikes(t *testing.T) (command []byte) {
 	t.Helper()
-	d, err := OpenDir(path, "n1", &crypt.Keyring{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s, err = d.openChecked(WAL, slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
-	}
-	s.Log.checksums = func() bool { return true }
-	return s, func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
+	n := newMember(t, WAL, "", 4096)
+	must(t, errors.Join(n.append(1, 2, 2, 1), n.append(1, 3, 3, 1)))
+	mark, _ := readMark[tailMark](filepath.Join(n.path(), logPaths[WAL], walMarkFile))
+	return bytes.Repeat(n.image()[n.tail()][mark.Start:mark.End+1], 40)
+}
+
+func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
+	for name, command := range map[string][]byte{"text": bytes.Repeat([]byte("x"), 2000), "lookalikes": lookalikes(t)} {
+		for _, size := range []int{1024, 4096} { // the write seals the smaller segment
+			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {
+				n := newMember(t, WAL, "", size)
+				without, tail := n.contents(), n.tail()
+				old := append(n.image()[tail], zeros[:4096]...)
+				var unsynced image
+				unmount := durable.Mount(tail, watchedDisk{onSync: func() { unsynced = n.image() }})
+				must(t, n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}))
+				unmount()
+				with := n.contents()
+				for lost := range 1 << 5 {
+					torn := bytes.Clone(unsynced[tail])
+					for i := range 5 {
+						if lost>>i&1 == 1 {
+							copy(torn[i*sectorSize:], old[i*sectorSize:][:sectorSize])
+						}
+					}
+					want := without
+					if lost == 0 {
+						want = with
+					}
+					n.load(unsynced.with(tail, torn))
+					for range 2 {
+						must(t, n.restart())
+						if got := n.contents(); got != want {
+							t.Fatalf("without the sectors %05b, the node has\n%s, want\n%s", lost, got, want)
+						}
+						next := extent(n.Log).last + 1
+						must(t, n.append(2, next, next, 10))
+						want = n.contents()
+					}
+				}
+			})
 		}
-		d.Close()
 	}
 }
 
-func TestTheLogAcceptsAppendsAfterACrashAtTheEndOfASegment(t *testing.T) {
-	entry := func(index uint64, size int) *raft.Log {
-		return &raft.Log{Index: index, Term: 1, Data: bytes.Repeat([]byte{byte(index)}, size)}
-	}
-	for name, torn := range map[string]bool{"complete": false, "torn": true} {
-		t.Run(name, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
-			path := t.TempDir()
-			dir, want := filepath.Join(path, logPaths[WAL]), []*raft.Log{entry(1, 10), entry(2, segmentSize)}
-			s, end := openWAL(t, path)
-			must(s.Log.StoreLog(want[0]))
-			before, err := os.ReadFile(filepath.Join(dir, "wal-meta.db"))
-			must(err)
-			must(s.Log.StoreLog(want[1]))
-			end()
-			must(os.WriteFile(filepath.Join(dir, "wal-meta.db"), before, 0o600)) // it does not list the next segment yet
-			if torn {
-				segments, _ := filepath.Glob(filepath.Join(dir, "*.wal"))
-				f, err := os.OpenFile(segments[0], os.O_WRONLY, 0)
-				must(err)
-				_, err = f.WriteAt(make([]byte, 512), 4096)
-				must(errors.Join(err, f.Close()))
-				want = want[:1]
-			}
+type watchedDisk struct {
+	plainDisk
+	onSync func()
+}
 
-			for range 2 {
-				s, end := openWAL(t, path)
-				want = append(want, entry(uint64(len(want)+1), 10))
-				must(s.Log.StoreLog(want[len(want)-1]))
-				for _, w := range want {
-					var got raft.Log
-					if must(s.Log.GetLog(w.Index, &got)); !bytes.Equal(got.Data, w.Data) {
-						t.Errorf("entry %d has changed", w.Index)
-					}
+func (d watchedDisk) Sync(*os.File) error {
+	d.onSync()
+	return nil
+}
+
+func TestLeftoversOfFailedAppendsAreNotDamage(t *testing.T) {
+	command := lookalikes(t)
+	for seed := range 100 {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCrashingNode(t, WAL, seed, 8192)
+			c.found()
+			dice := rand.New(rand.NewPCG(uint64(seed), 0))
+			for attempts, acknowledged := 0, uint64(1); attempts < 6; attempts++ {
+				c.trap.Set(1+dice.IntN(5), c.disk.FailNextSync)
+				next := extent(c.Log).last + 1
+				if c.Log.StoreLog(&raft.Log{Index: next, Term: 1, Data: command[:dice.IntN(1200)]}) == nil {
+					acknowledged = next
 				}
-				end()
+				c.trap.Set(1+dice.IntN(12), func() { must(t, simdisk.Faults[dice.IntN(2)].Strike(c.disk)) })
+				next = extent(c.Log).last + 1
+				if c.append(1, next, next, 10) == nil {
+					acknowledged = next
+				}
+				c.trap.Set(0, nil)
+				must(t, c.restart())
+				if last := extent(c.Log).last; last < acknowledged {
+					t.Fatalf("seed %d: the log ends at %d, want at least %d", seed, last, acknowledged)
+				}
 			}
 		})
 	}
 }
 
+func TestAnAppendTakesOneSync(t *testing.T) {
+	n := newMember(t, WAL, "", 1<<20)
+	syncs := 0
+	defer durable.Mount(filepath.Dir(n.tail()), watchedDisk{onSync: func() { syncs++ }})()
+	must(t, errors.Join(n.append(1, 2, 2, 10), n.append(1, 3, 66, 1000)))
+	if syncs != 2 {
+		t.Errorf("two appends took %d syncs", syncs)
+	}
+}
+
+func TestAnEntryThatRaftWALCouldNotReadIsRefused(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	if err := n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: make([]byte, segment.MaxEntrySize)}); err == nil {
+		t.Error("the entry was stored")
+	}
+	must(t, n.restart())
+}
+
+// An earlier release uses the libraries as they are, and leaves the marks alone.
+func TestTheLibrariesAloneCanContinueALog(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		n := newMember(t, kind, "", 1024)
+		for _, last := range []uint64{11, 9, 12} {
+			end := extent(n.Log).last + 9
+			must(t, n.append(1, end-8, end, 10))
+			n.stop()
+			var plain closableLog
+			var err error
+			if path := filepath.Join(n.path(), logPaths[kind]); kind == WAL {
+				plain, err = wal.Open(path, wal.WithSegmentSize(1024))
+			} else {
+				plain, err = raftboltdb.NewBoltStore(path)
+			}
+			must(t, err)
+			l := entry(last)
+			format.AddChecksum(l)
+			must(t, errors.Join(plain.GetLog(end, new(raft.Log)), plain.DeleteRange(last, end), plain.StoreLog(l), plain.Close()))
+			must(t, n.restart())
+			if got := extent(n.Log); got != (logRange{1, last}) {
+				t.Errorf("%s has the entries %v, want 1 to %d", kind, got, last)
+			}
+		}
+	}
+}
+
 func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
-	f, path := createSegment(t, newWALFiles(), math.MaxInt32+1) // raft-wal refuses this where a full disk would
+	f, path := createSegment(t, newWALFiles(t), math.MaxInt32+1) // raft-wal refuses this where a full disk would
 	_, err := f.WriteAt([]byte("entry"), 0)
 	if err = errors.Join(err, f.Sync()); err != nil {
 		t.Fatal(err)
@@ -88,7 +161,7 @@ func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
 	if got, _ := os.ReadFile(path); string(got) != "entry" {
 		t.Errorf("the file has %q", got)
 	}
-	if _, err := newWALFiles().Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
+	if _, err := newWALFiles(t).Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
 		t.Errorf("creating it again: %v", err)
 	}
 }

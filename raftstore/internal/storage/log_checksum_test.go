@@ -1,0 +1,87 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+// overtakenLog fails one read, as a log does if a write overtakes it.
+type overtakenLog struct {
+	raft.LogStore
+	err error
+}
+
+func (o *overtakenLog) GetLog(index uint64, l *raft.Log) error {
+	if err := o.err; err != nil {
+		o.err = nil
+		return err
+	}
+	return o.LogStore.GetLog(index, l)
+}
+
+func TestAReadThatAWriteOvertakesIsNotDamage(t *testing.T) {
+	store := raft.NewInmemStore()
+	must(t, store.StoreLog(entry(5)))
+	for _, cause := range []error{raft.ErrLogNotFound, fs.ErrClosed} {
+		for index, want := range map[uint64]error{4: raft.ErrLogNotFound, 5: nil} {
+			log := &ChecksumLog{LogStore: &overtakenLog{store, cause}}
+			if err := log.GetLog(index, new(raft.Log)); !errors.Is(err, want) || isDamage(err) {
+				t.Errorf("entry %d after %q: got %v, want %v", index, cause, err, want)
+			}
+		}
+	}
+}
+
+func TestAReadDoesNotChangeTheResultOfAnEarlierOne(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		n := newMember(t, kind, "", 1024)
+		var l raft.Log
+		must(t, errors.Join(n.append(1, 2, 2, 10), n.Files.Log.GetLog(1, &l)))
+		earlier := l
+		must(t, n.Files.Log.GetLog(2, &l))
+		if err := format.VerifyChecksum(&earlier); err != nil {
+			t.Errorf("%s: entry 1 has become %q", kind, earlier.Data)
+		}
+	}
+}
+
+// The log has many segments or pages, and is read meanwhile.
+func TestDeletionsRemoveExactlyTheirRange(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		n := newMember(t, kind, "", 1024)
+		dice := rand.New(rand.NewPCG(1, 0))
+		want := logRange{1, 1}
+		for round := range 10 {
+			for range 40 {
+				must(t, n.append(1, want.last+1, want.last+3, dice.IntN(800)))
+				want.last += 3
+			}
+			was := want
+			want = logRange{was.first + dice.Uint64N(60), was.last - dice.Uint64N(40)}
+			var reader sync.WaitGroup
+			reader.Go(func() {
+				for i := was.first; i <= was.last; i++ {
+					if err := n.Log.GetLog(i, new(raft.Log)); isDamage(err) {
+						t.Error(err)
+					}
+				}
+			})
+			err := errors.Join(n.Log.DeleteRange(want.last+1, was.last), n.Log.DeleteRange(was.first, want.first-1))
+			reader.Wait()
+			must(t, err)
+			for i := was.first; i <= was.last; i++ {
+				if err := n.Log.GetLog(i, new(raft.Log)); (err == nil) != (i >= want.first && i <= want.last) {
+					t.Fatalf("%s, round %d: entry %d of %v: %v", kind, round, i, want, err)
+				}
+			}
+			must(t, errors.Join(n.snapshot(1, want.first, "n1"), n.restart()))
+		}
+	}
+}
