@@ -15,7 +15,7 @@ const stuckLimit = 5 * time.Second
 // exit records how a node stops.
 type exit struct {
 	crashed atomic.Bool // it hands nothing over
-	closer  sync.Once
+	begun   atomic.Bool
 	ended   chan struct{} // closed when everything is released
 	endErr  error
 
@@ -30,7 +30,10 @@ type exit struct {
 // the waiting: once it ends, Close still releases everything, but abruptly. A
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {
-	s.exit.closer.Do(func() { s.exit.endErr = s.shutdown(ctx); close(s.exit.ended) })
+	if !s.exit.begun.Swap(true) {
+		s.exit.endErr = s.shutdown(ctx)
+		close(s.exit.ended)
+	}
 	<-s.exit.ended
 	return s.exit.endErr
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -18,7 +19,7 @@ import (
 type leaderState struct {
 	tasks     sync.WaitGroup        // RunWhileLeader calls
 	leadAgain chan struct{}         // requests a new epoch while this node remains raft's leader
-	restoring sync.Mutex            // held during RestoreSnapshot, and while this node yields leadership
+	restoring longlock.Mutex        // held during RestoreSnapshot, and while this node yields leadership
 	stamps    stampFence            // closed while a restore replaces the state
 	stall     atomic.Pointer[stall] // nil unless commits are stalled
 }

@@ -1,9 +1,9 @@
 package membership
 
 import (
-	"sync"
 	"sync/atomic"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
@@ -35,7 +35,7 @@ type Manager struct {
 	monitor *liveness.Monitor
 	cfg     Config
 
-	changing      sync.Mutex            // held while the metadata or the members change
+	changing      longlock.Mutex        // held while the metadata or the members change
 	participating atomic.Bool           // raft's timers run, and its connections are accepted
 	bootstrapErr  atomic.Pointer[error] // why this node can't found a cluster yet
 	// removed is this node's log position when a member last rejected it as a non-member.

@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	// ServeLimit is how soon every node must serve after a single fault has ended, and a majority after it has begun.
+	ServeLimit = 3 * time.Second
+	// compoundLimit is the same for several faults at once, after which elections may have slowed down.
+	compoundLimit = 15 * time.Second
+
+	rounds = 8 // of a campaign
+)
+
+// Campaigns runs a campaign of random faults for each of the seeds from 1 to n. The environment can choose others:
+// SEED is the only one, or with TIME the first; TIME alone draws new ones for that long.
+func Campaigns(t *testing.T, n int, program func(*World) Program) {
+	first, more := uint64(1), func(done int) bool { return done < n }
+	if limit := os.Getenv("TIME"); limit != "" {
+		d, err := time.ParseDuration(limit)
+		if err != nil {
+			t.Fatalf("TIME: %v", err)
+		}
+		end := time.Now().Add(d)
+		first, more = rand.Uint64N(1e12), func(int) bool { return time.Now().Before(end) }
+	}
+	if seed := os.Getenv("SEED"); seed != "" {
+		var err error
+		if first, err = strconv.ParseUint(seed, 10, 64); err != nil {
+			t.Fatalf("SEED: %v", err)
+		}
+		n = 1
+	}
+	for done := 0; more(done); done++ {
+		seed := first + uint64(done)
+		ran := false // -failfast and -run can skip it
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			ran = true
+			Run(t, seed, randomSetup(seed), program, (*World).campaign)
+		})
+		if !ran && t.Failed() {
+			return
+		}
+	}
+}
+
+func randomSetup(seed uint64) Setup {
+	d := NewDice(seed, "setup")
+	return Setup{
+		Nodes:       Pick(d, 3, 3, 5),
+		Latency:     d.Between(50*time.Microsecond, 2*time.Millisecond),
+		SyncTime:    d.Between(100*time.Microsecond, 10*time.Millisecond),
+		SegmentSize: Pick(d, 0, 8<<10, 64<<10),
+	}
+}
+
+// Inject runs the fault of that name.
+func (s Strike) Inject(name string) {
+	i := slices.IndexFunc(s.catalog, func(f Fault) bool { return f.Name == name })
+	if i < 0 {
+		s.Failf("there is no fault %q", name)
+		return
+	}
+	s.Logf("%s: %s, %v", name, s.Victim, s.Lasts)
+	s.catalog[i].Inject(s)
+	s.Logf("%s has ended: %s", name, s.Victim)
+}
+
+func (w *World) campaign() {
+	d := w.Dice("faults")
+	if d.OneIn(2) {
+		w.Logf("round 0: founding")
+		w.beside(d, 1+d.IntN(3), func() { w.Sleep(time.Second) })
+	}
+	w.Settle()
+	for i := 1; i <= rounds && !w.Failed(); i++ {
+		w.Logf("round %d", i)
+		w.round(d.Fork())
+		w.Settle()
+	}
+}
+
+// round injects one fault into a sound cluster, often with others beside it, and checks that the cluster recovers.
+func (w *World) round(d Dice) {
+	w.Sleep(d.Between(10*time.Millisecond, time.Second))
+	if d.OneIn(8) {
+		w.loseMinority(d)
+		return
+	}
+	fault := w.pickFault(d, d.OneIn(2))
+	s := w.strike(d.Fork())
+	extra := Pick(d, 0, 1, 2, 4)
+	w.beside(d, extra, func() { s.Inject(fault.Name) })
+	limit := ServeLimit
+	if extra > 0 {
+		limit = compoundLimit
+	}
+	w.CheckServing(limit, slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
+}
+
+func (w *World) pickFault(d Dice, procedure bool) Fault {
+	return Pick(d, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)
+}
+
+// strike picks a duration and a victim, which is often the leader.
+func (w *World) strike(d Dice) Strike {
+	s := Strike{World: w, Dice: d.Fork(), Lasts: d.Between(20*time.Millisecond, 5*time.Second)}
+	if d.OneIn(12) {
+		s.Lasts = d.Between(5*time.Second, 40*time.Second)
+	}
+	onLeader := d.OneIn(3)
+	s.Victim = Pick(d, w.Hosts()...)
+	if leader := w.Leader(); leader != nil && onLeader {
+		s.Victim = leader.Host
+	}
+	return s
+}
+
+// beside runs main, and up to n accidents during it or just after it. Most of those wait for a delicate moment.
+func (w *World) beside(d Dice, n int, main func()) {
+	ctx, cancel := context.WithCancel(w.ctx)
+	defer cancel()
+	var running sync.WaitGroup
+	for range n {
+		d := d.Fork()
+		running.Go(func() { w.accident(ctx, d) })
+	}
+	main()
+	defer time.AfterFunc(time.Second, cancel).Stop()
+	running.Wait()
+}
+
+func (w *World) accident(ctx context.Context, d Dice) {
+	fault := w.pickFault(d, false)
+	if d.OneIn(4) {
+		w.Sleep(d.Between(time.Millisecond, 2*time.Second))
+		w.strike(d).Inject(fault.Name)
+		return
+	}
+	moment := Pick(d, moments...) + "|" + Pick(d, moments...)
+	h := w.Await(ctx, moment, nil)
+	if h == nil {
+		return
+	}
+	w.Sleep(time.Duration(Pick(d, 0, 0, 1, 2, 4, 8)) * w.setup.SyncTime)
+	s := w.strike(d.Fork())
+	if !d.OneIn(4) {
+		s.Victim = h
+	}
+	s.Inject(fault.Name)
+}
+
+// loseMinority checks that the other nodes serve while a minority is out of order.
+func (w *World) loseMinority(d Dice) {
+	var victims []*Host
+	var faults sync.WaitGroup
+	defer faults.Wait()
+	for range (len(w.Hosts()) - len(w.nonVoters()) - 1) / 2 {
+		s := w.strike(d.Fork())
+		s.Lasts = 2 * ServeLimit
+		name := Pick(d, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
+		victims = append(victims, s.Victim)
+		faults.Go(func() { s.Inject(name) })
+	}
+	w.Sleep(time.Millisecond)
+	w.CheckServing(time.Duration(len(victims))*ServeLimit, w.Others(victims...)...)
+}
+
+// CheckServing fails the simulation unless each host serves a write and a read within the limit.
+func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
+	deadline := time.Now().Add(limit)
+	var calls sync.WaitGroup
+	for _, h := range hosts {
+		calls.Go(func() {
+			w.Until(limit, h.ID+" to serve", func() error { return w.Call(h, "a request", time.Until(deadline), w.program.Serve) })
+		})
+	}
+	calls.Wait()
+}

@@ -1,0 +1,145 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+)
+
+// Fault is something that goes wrong, or that an operator does.
+type Fault struct {
+	Name string
+	// Procedure means that it needs a sound cluster to begin with, and that no other procedure may run beside it.
+	Procedure bool
+	// Inject returns once the fault has ended.
+	Inject func(Strike)
+}
+
+// Strike is one occurrence of a Fault.
+type Strike struct {
+	*World
+	Victim *Host
+	Lasts  time.Duration
+	Dice   Dice
+}
+
+// For lets the strike's time pass, and then ends the fault.
+func (s Strike) For(end func()) {
+	s.Sleep(s.Lasts)
+	end()
+}
+
+// accidents can hit any host at any time, and in any combination.
+var accidents = []Fault{
+	{Name: "shutdown", Inject: func(s Strike) { s.For(s.Stop(Shutdown, s.Victim)) }},
+	{Name: "kill", Inject: func(s Strike) { s.For(s.Stop(Kill, s.Victim)) }},
+	{Name: "power", Inject: func(s Strike) { s.For(s.Stop(PowerLoss, s.Victim)) }},
+	{Name: "blackout", Inject: func(s Strike) { s.For(s.Stop(PowerLoss, s.Hosts()...)) }},
+	{Name: "freeze", Inject: freeze},
+	{Name: "transfer", Inject: transfer},
+	{Name: "snapshot", Inject: func(s Strike) { s.snapshot(s.Victim) }},
+
+	{Name: "isolate", Inject: func(s Strike) { s.For(s.Isolate(s.Victim)) }},
+	{Name: "split", Inject: func(s Strike) { s.For(s.Isolate(s.Victim, s.another())) }},
+	{Name: "cable", Inject: func(s Strike) { s.For(s.separate([]*Host{s.Victim}, []*Host{s.another()})) }},
+	{Name: "deaf", Inject: func(s Strike) { s.For(s.impair(s.Hosts(), []*Host{s.Victim}, cut)) }},
+	{Name: "mute", Inject: func(s Strike) { s.For(s.impair([]*Host{s.Victim}, s.Hosts(), cut)) }},
+	{Name: "switch", Inject: func(s Strike) { s.For(s.impair(s.Hosts(), s.Hosts(), cut)) }},
+	{Name: "reset", Inject: func(s Strike) { s.Net.Reset(s.Victim.ID) }},
+	{Name: "delay", Inject: delay},
+	{Name: "stragglers", Inject: stragglers},
+
+	{Name: "slow-disk", Inject: slowDisk},
+	{Name: "hung-disk", Inject: func(s Strike) { s.For(s.Victim.breakDisk(hung)) }},
+	{Name: "full-disk", Inject: func(s Strike) { s.For(s.Victim.breakDisk(full)) }},
+	{Name: "failed-syncs", Inject: func(s Strike) { s.For(s.Victim.breakDisk(flaky)) }},
+}
+
+func (s Strike) another() *Host { return Pick(s.Dice, s.Others(s.Victim)...) }
+
+var cut = simnet.Link{Cuts: 1}
+
+// impair makes the paths from some hosts to others worse.
+func (w *World) impair(from, to []*Host, by simnet.Link) (heal func()) {
+	add := func(sign int) {
+		for _, a := range from {
+			for _, b := range to {
+				w.Net.Change(a.ID, b.ID, func(l *simnet.Link) {
+					l.Cuts += sign * by.Cuts
+					l.Jitter += time.Duration(sign) * by.Jitter
+				})
+			}
+		}
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+func (w *World) separate(some, others []*Host) (heal func()) {
+	there, back := w.impair(some, others, cut), w.impair(others, some, cut)
+	return func() {
+		there()
+		back()
+	}
+}
+
+// Isolate drops the packets between a group of hosts and all others.
+func (w *World) Isolate(group ...*Host) (heal func()) { return w.separate(group, w.Others(group...)) }
+
+func delay(s Strike) {
+	slow := simnet.Link{Jitter: s.Dice.Between(5*time.Millisecond, 500*time.Millisecond)}
+	defer s.impair(s.Hosts(), []*Host{s.Victim}, slow)()
+	s.For(s.impair([]*Host{s.Victim}, s.Hosts(), slow))
+}
+
+// stragglers isolates a node, with the non-voters, while answers to it are still on their way. Each one that arrives
+// makes a leader believe in its majority for a little longer.
+func stragglers(s Strike) {
+	group := append(s.nonVoters(), s.Victim)
+	heal := s.impair(s.Others(group...), group, simnet.Link{Jitter: 700 * time.Millisecond})
+	s.Sleep(60 * time.Millisecond)
+	heal()
+	defer s.Isolate(group...)()
+	s.Sleep(max(s.Lasts, time.Second))
+}
+
+// freeze stops a node's input and output. Its timers go on, because virtual time is the same for all goroutines.
+func freeze(s Strike) {
+	if p := s.Victim.Process(); p != nil {
+		p.Net.Freeze(s.Lasts)
+		s.For(s.Victim.breakDisk(hung))
+	}
+}
+
+func hung(c *simdisk.Condition, on bool)  { c.Hung = on }
+func full(c *simdisk.Condition, on bool)  { c.Full = on }
+func flaky(c *simdisk.Condition, on bool) { c.Flaky = on }
+
+func (h *Host) breakDisk(set func(c *simdisk.Condition, on bool)) (mend func()) {
+	h.Disk.Change(func(c *simdisk.Condition) { set(c, true) })
+	return func() { h.Disk.Change(func(c *simdisk.Condition) { set(c, false) }) }
+}
+
+func slowDisk(s Strike) {
+	extra := s.Dice.Between(10*time.Millisecond, 400*time.Millisecond)
+	s.Victim.Disk.Change(func(c *simdisk.Condition) { c.Latency += extra })
+	s.Sleep(s.Lasts)
+	s.Victim.Disk.Change(func(c *simdisk.Condition) { c.Latency -= extra })
+}
+
+func transfer(s Strike) {
+	to := Pick(s.Dice, "", s.another().ID)
+	_ = s.Operate(s.Victim, "transfer to "+cmp.Or(to, "any node"), s.Lasts, func(ctx context.Context, p *Process) error { // it may fail
+		return p.Store.Transfer(ctx, to)
+	})
+}
+
+func (w *World) snapshot(h *Host) {
+	_ = w.Operate(h, "snapshot", 2*time.Second, func(ctx context.Context, p *Process) error { // it may fail
+		return p.Store.SaveSnapshot(ctx, io.Discard)
+	})
+}

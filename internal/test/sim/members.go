@@ -1,0 +1,179 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// members says for each member's id whether it has a vote.
+type members map[string]bool
+
+func voters(hosts []*Host) members {
+	all := make(members)
+	for _, h := range hosts {
+		all[h.ID] = true
+	}
+	return all
+}
+
+func membersIn(st raftstore.Status) members {
+	all := make(members)
+	for _, m := range st.Members {
+		all[m.ID] = m.Voter
+	}
+	return all
+}
+
+func (w *World) allow(outcomes ...members) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.allowed = outcomes
+}
+
+// members returns the members at the time when the cluster last settled.
+func (w *World) members() members {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return membersIn(w.sound)
+}
+
+func (w *World) nonVoters() []*Host {
+	known := w.members()
+	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return known[h.ID] })
+}
+
+// changeMembers adds or removes a node, with a single attempt, so that three to five voters remain.
+func changeMembers(s Strike) {
+	before, after := s.members(), s.members()
+	size := len(s.Hosts())
+	removable := s.Hosts()
+	if size-len(s.nonVoters()) <= 3 {
+		removable = s.nonVoters()
+	}
+	var err error
+	if size >= 5 || (len(removable) > 0 && s.Dice.OneIn(2)) {
+		h := Pick(s.Dice, removable...)
+		h.locked(func() { h.leaving = true })
+		delete(after, h.ID)
+		err = s.Operate(s.Victim, "remove "+h.ID, 5*time.Second, func(ctx context.Context, p *Process) error {
+			return p.Store.Remove(ctx, h.ID)
+		})
+	} else {
+		h := s.addHost(nil)
+		after[h.ID] = s.Dice.OneIn(2)
+		s.Sleep(time.Second)
+		err = s.join(s.Victim, h, after[h.ID])
+		h.locked(func() { h.leaving = err != nil })
+	}
+	if err == nil {
+		s.allow(after)
+	} else {
+		s.allow(before, after)
+	}
+}
+
+func (w *World) join(through, h *Host, voter bool) error {
+	what := fmt.Sprintf("join %s (voter: %v)", h, voter)
+	return w.Operate(through, what, 5*time.Second, func(ctx context.Context, p *Process) error {
+		return p.Store.Join(ctx, h.Peer, voter)
+	})
+}
+
+// failedChange makes the leader's disk fail while it writes a change of members.
+func failedChange(s Strike) {
+	how := Pick(s.Dice, full, hung, flaky)
+	ctx, cancel := s.Within(10 * time.Second)
+	var breaking sync.WaitGroup
+	breaking.Go(func() {
+		if leader := s.Await(ctx, "updating configuration", nil); leader != nil {
+			s.Logf("the disk of %s fails", leader)
+			s.For(leader.breakDisk(how))
+		}
+	})
+	changeMembers(s)
+	cancel()
+	breaking.Wait()
+}
+
+// settleLimit is how long a cluster without faults may take to become entirely sound.
+const settleLimit = time.Minute
+
+// Settle waits until all members are healthy and agree on who they are. It retires the hosts that are not among them.
+func (w *World) Settle() {
+	var sound raftstore.Status
+	w.Until(settleLimit, "the cluster to settle", func() (err error) {
+		sound, err = w.agreement()
+		return err
+	})
+	if w.Failed() {
+		return
+	}
+	now := membersIn(sound)
+	for _, h := range w.Hosts() {
+		if _, member := now[h.ID]; !member {
+			h.retire()
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.elections.leaders[sound.Term] == nil {
+		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", sound.Term)
+	}
+	w.sound, w.allowed = sound, []members{now}
+	for _, h := range w.hosts {
+		h.intact = true
+		h.leaving, h.damaged = false, false
+	}
+}
+
+// agreement returns the leader's status, or why the cluster has not settled.
+func (w *World) agreement() (st raftstore.Status, err error) {
+	leader := w.Leader()
+	if leader == nil {
+		return st, errors.New("there is no leader")
+	}
+	st = leader.Store.Status()
+	want := membersIn(st)
+	w.mu.Lock()
+	allowed := w.allowed
+	w.mu.Unlock()
+	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
+		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
+	}
+	if !st.Ready {
+		return st, fmt.Errorf("the leader %s is not ready", st.NodeID)
+	}
+	for _, h := range w.Hosts() {
+		if _, member := want[h.ID]; member {
+			err = errors.Join(err, h.agreesWith(st))
+		}
+	}
+	return st, err
+}
+
+func (h *Host) agreesWith(leader raftstore.Status) error {
+	p := h.Process()
+	if p == nil {
+		return fmt.Errorf("%s is down", h)
+	}
+	st := p.Store.Status()
+	if got, want := membersIn(st), membersIn(leader); !maps.Equal(got, want) {
+		return fmt.Errorf("%s has the members %v, but the leader %s has %v", h, got, leader.NodeID, want)
+	}
+	if st.Waiting != "" || st.Term != leader.Term {
+		return fmt.Errorf("%s is in term %d and waits: %q", h, st.Term, st.Waiting)
+	}
+	for _, m := range st.Members {
+		if !m.Healthy || m.Differs {
+			return fmt.Errorf("%s reports %s as unhealthy: %s", h, m.ID, m.Problem)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// procedures take several steps. Accidents can hit any of them.
+var procedures = []Fault{
+	{Name: "members", Procedure: true, Inject: changeMembers},
+	{Name: "failed-change", Procedure: true, Inject: failedChange},
+	{Name: "new-disk", Procedure: true, Inject: newDisk},
+	{Name: "stranded", Procedure: true, Inject: stranded},
+	{Name: "bad-sector", Procedure: true, Inject: badSector},
+	{Name: "recovery", Procedure: true, Inject: recovery},
+	{Name: "overwritten", Procedure: true, Inject: overwritten},
+	{Name: "lagging", Procedure: true, Inject: lagging},
+}
+
+// loseData tells the checks that a stopped host is about to lose its data.
+func (h *Host) loseData() {
+	w := h.world
+	h.locked(func() {
+		h.intact, h.emptied = false, time.Now()
+		delete(w.elections.voted, h)
+		w.elections.forgotten[h] = w.sound.Term
+	})
+}
+
+func (h *Host) replaceDisk() {
+	h.loseData()
+	h.world.atOnce(func() { h.world.must(h.Disk.Replace()) })
+}
+
+func newDisk(s Strike) {
+	restart := s.Stop(PowerLoss, s.Victim)
+	s.Victim.replaceDisk()
+	s.For(restart)
+}
+
+// stranded gives a node a new disk, and cuts it off while it catches up. Its members are then those of the past. If the
+// cluster can spare one, it is left with a node that has missed all of this, and asks for its vote.
+func stranded(s Strike) {
+	group := []*Host{s.Victim}
+	heal := func() {}
+	if len(s.Hosts())-len(s.nonVoters()) == 5 {
+		group = append(group, s.another())
+		heal = s.Isolate(group[1])
+	}
+	s.Lasts += maxVoteAge
+	newDisk(s)
+	s.awaitOn(s.Victim, Pick(s.Dice, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
+	s.Logf("%v are cut off", group)
+	heal()
+	s.For(s.Isolate(group...))
+}
+
+// badSector damages a stopped node's files. Unless that is harmless, the node must refuse to start; see repairIfDamaged.
+func badSector(s Strike) {
+	h := s.Victim
+	defer s.For(s.Stop(Pick(s.Dice, Shutdown, Kill), h))
+	only := Pick(s.Dice, ".wal", ".wal", ".db", "")
+	h.locked(func() { h.damaged = true })
+	done, err := h.Disk.Damage(func(path string) bool { return strings.HasSuffix(path, only) })
+	s.must(err)
+	s.Logf("%s has %s", h, cmp.Or(done, "no sector to damage"))
+}
+
+// repairIfDamaged does what the error of a node with a bad sector advises, and reports whether err is such an error.
+func (h *Host) repairIfDamaged(err error) (damaged bool) {
+	h.locked(func() { damaged = h.damaged })
+	if !damaged || !errors.As(err, new(*raftstore.DamagedError)) {
+		return false
+	}
+	h.loseData()
+	h.world.offline(h, "repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
+	return true
+}
+
+// offline repeats an operation on a stopped node for as long as accidents make it fail.
+func (w *World) offline(h *Host, what string, operation func() error) {
+	w.Until(2*time.Minute, what+" of "+h.ID, func() error {
+		dir := h.DataDir()
+		err := operation()
+		w.trace.add(h.ID, fmt.Sprintf("%s: %v", what, cmp.Or[any](err, "done")))
+		if err == nil && dir != h.DataDir() {
+			return errors.New("the power has failed meanwhile")
+		}
+		return err
+	})
+}
+
+// recovery loses all but one or two nodes for good, recovers those, and joins the others again with new disks.
+func recovery(s Strike) {
+	survivors := []*Host{s.Victim}
+	if s.Dice.OneIn(3) {
+		survivors = append(survivors, s.another())
+	}
+	lost := s.Others(survivors...)
+	s.For(s.Isolate(s.Victim)) // so that the survivors differ
+	restart := s.Stop(Pick(s.Dice, Kill, PowerLoss), s.Hosts()...)
+	s.Logf("only %v survive", survivors)
+	for _, h := range lost {
+		h.replaceDisk()
+	}
+	for _, h := range s.Hosts() {
+		h.locked(func() { h.founders, s.elections = nil, newElections() })
+	}
+	var peers []raftstore.Peer
+	for _, h := range survivors {
+		peers = append(peers, h.Peer)
+	}
+	for _, h := range survivors {
+		s.offline(h, "recovery", func() error { return s.program.Recover(h, peers) })
+	}
+	restart()
+	for _, h := range lost {
+		s.Until(3*time.Minute, h.ID+" to join", func() error {
+			s.Sleep(time.Second / 2)
+			return s.join(s.Victim, h, true)
+		})
+	}
+	s.allow(voters(s.Hosts()))
+	if s.Dice.OneIn(2) { // its snapshot has only the survivors as members
+		s.Settle()
+		stranded(s)
+	}
+}
+
+// overwritten leaves the leader with entries that the next leader replaces, and strikes while it deletes them.
+func overwritten(s Strike) {
+	leader := s.Leader()
+	if leader == nil {
+		return
+	}
+	s.Victim = leader.Host
+	heal := s.Isolate(s.Victim)
+	s.Sleep(2 * time.Second)
+	heal()
+	if s.awaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
+		s.Sleep(time.Duration(s.Dice.IntN(15)) * s.setup.SyncTime)
+		s.Inject(Pick(s.Dice, "kill", "power", "full-disk", "failed-syncs"))
+	}
+}
+
+// lagging keeps a node down until the others have compacted their logs, and strikes while it gets a snapshot.
+func lagging(s Strike) {
+	restart := s.Stop(Kill, s.Victim)
+	s.Sleep(time.Second + s.Lasts)
+	for _, h := range s.Others(s.Victim) {
+		s.snapshot(h)
+	}
+	restart()
+	if !s.awaitOn(s.Victim, Pick(s.Dice, "creating new snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
+		return
+	}
+	s.Sleep(time.Duration(s.Dice.IntN(4)) * s.setup.SyncTime)
+	if leader := s.Leader(); leader != nil && s.Dice.OneIn(3) {
+		s.Victim = leader.Host
+	}
+	s.Inject(Pick(s.Dice, "reset", "mute", "power", "full-disk"))
+}

@@ -1,0 +1,182 @@
+package simnet
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+)
+
+// Process is the network as one process sees it. It is a raftstore.Transport.
+type Process struct {
+	net    *Network
+	host   string
+	dead   bool
+	thawed time.Time // see Freeze
+}
+
+// Start returns a new process on a host, and turns the host on.
+func (n *Network) Start(host string) *Process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.off, host)
+	return &Process{net: n, host: host}
+}
+
+// Kill ends the process. Its kernel closes its connections, and refuses new ones.
+func (p *Process) Kill() {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	p.kill()
+}
+
+func (p *Process) kill() {
+	p.dead = true
+	for _, l := range p.net.listeners {
+		if l.owner == p {
+			l.close()
+		}
+	}
+	for c := range p.net.conns {
+		if c.owner == p {
+			c.close()
+		}
+	}
+}
+
+// PowerOff ends the process without a word to its peers. Its host is silent until the next Start.
+func (p *Process) PowerOff() {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	p.net.off[p.host] = true
+	p.kill()
+	for c := range p.net.conns {
+		if c.owner.host == p.host {
+			c.abort(net.ErrClosed)
+		}
+	}
+}
+
+// Freeze holds back all data to and from the process for a while. Its kernel still accepts connections and keeps them alive.
+func (p *Process) Freeze(d time.Duration) {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	p.thawed = later(p.thawed, time.Now().Add(d))
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// Listen opens a port on the process's host, whichever host addr names. Port 0 picks a free one.
+func (p *Process) Listen(addr string) (net.Listener, error) {
+	_, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	l := &listener{owner: p, addr: address(net.JoinHostPort(p.host, port))}
+	if port == "0" {
+		l.addr = p.net.freeAddress(p.host)
+	}
+	switch {
+	case p.dead:
+		return nil, net.ErrClosed
+	case p.net.listeners[string(l.addr)] != nil:
+		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: l.addr, Err: syscall.EADDRINUSE}
+	}
+	p.net.listeners[string(l.addr)] = l
+	return l, nil
+}
+
+// Dial connects to a port. If its first packet is lost, it is sent again after 1, 3, 7 seconds and so on.
+func (p *Process) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	p.net.mu.Lock()
+	pause := p.net.delay(p.host, host) + p.net.delay(host, p.host)
+	p.net.mu.Unlock()
+	for err = errLost; errors.Is(err, errLost); pause = max(2*pause, time.Second) {
+		var c *conn
+		if !retry.Sleep(ctx, pause) {
+			err = ctx.Err()
+		} else if c, err = p.connect(host, addr); err == nil {
+			return c, nil
+		}
+	}
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: address(addr), Err: err}
+}
+
+var errLost = errors.New("the packet was lost")
+
+func (p *Process) connect(host, addr string) (*conn, error) {
+	n := p.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := n.listeners[addr]
+	switch {
+	case p.dead:
+		return nil, net.ErrClosed
+	case !n.connects(p.host, host):
+		return nil, errLost
+	case l == nil:
+		return nil, syscall.ECONNREFUSED
+	}
+	here, there := newConn(p, n.freeAddress(p.host)), newConn(l.owner, l.addr)
+	here.peer, there.peer = there, here
+	l.backlog = append(l.backlog, there)
+	l.wake()
+	return here, nil
+}
+
+type listener struct {
+	signal
+	owner   *Process
+	addr    address
+	backlog []*conn
+	closed  bool
+}
+
+func (l *listener) Addr() net.Addr { return l.addr }
+
+func (l *listener) Accept() (net.Conn, error) {
+	l.owner.net.mu.Lock()
+	defer l.owner.net.mu.Unlock()
+	for !l.closed {
+		if len(l.backlog) > 0 {
+			c := l.backlog[0]
+			l.backlog = l.backlog[1:]
+			return c, nil
+		}
+		l.wait(&l.owner.net.mu, time.Time{})
+	}
+	return nil, net.ErrClosed
+}
+
+func (l *listener) Close() error {
+	l.owner.net.mu.Lock()
+	defer l.owner.net.mu.Unlock()
+	l.close()
+	return nil
+}
+
+func (l *listener) close() {
+	if l.closed {
+		return
+	}
+	l.closed = true
+	delete(l.owner.net.listeners, string(l.addr))
+	for _, c := range l.backlog {
+		c.close()
+	}
+	l.wake()
+}

@@ -1,0 +1,201 @@
+// Package sim runs a cluster of real nodes in virtual time, on simulated disks and a simulated network, and injects
+// faults into it. It checks what holds for every program on raftstore; the Program checks the rest. DESIGN.md explains
+// how it works, and how to read a failure.
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// Program is what the nodes run, with its clients and its own checks.
+type Program interface {
+	// Start opens a node. It may change cfg first.
+	Start(p *Process, cfg raftstore.Config) (Node, error)
+	// Work runs the clients until ctx ends.
+	Work(ctx context.Context)
+	// Serve does a write and a read on a node, and fails unless both succeed before ctx ends.
+	Serve(ctx context.Context, p *Process) error
+	// Recover calls raftstore.RecoverPeers for a stopped node.
+	Recover(h *Host, peers []raftstore.Peer) error
+	// Faults returns the faults that are particular to the program.
+	Faults() []Fault
+	// Finish makes the last checks, once the clients have stopped and the cluster is sound.
+	Finish()
+}
+
+// Node is a running node of a Program.
+type Node struct {
+	Store *raftstore.Store
+	Close func(context.Context) error
+	Crash func()
+	Value any // for the program
+}
+
+// World is one simulated cluster. Its methods are safe for concurrent use.
+type World struct {
+	T   *testing.T
+	Net *simnet.Network
+
+	seed    uint64
+	setup   Setup
+	program Program
+	catalog []Fault
+	dir     string
+	trace   *trace
+	ctx     context.Context // ends with the first failure
+	cancel  context.CancelFunc
+	running sync.WaitGroup // the hosts' supervisors
+	still   longlock.Mutex // see atOnce
+
+	mu        sync.Mutex // also guards the hosts
+	hosts     []*Host    // without the retired ones
+	added     int        // how many hosts there have been
+	traps     map[*trap]bool
+	elections elections
+	sound     raftstore.Status // of the leader, when the cluster last settled
+	allowed   []members        // the memberships that the operator's calls can have led to since
+}
+
+// Setup describes a cluster's hardware.
+type Setup struct {
+	Nodes       int
+	Latency     time.Duration // of a packet
+	SyncTime    time.Duration
+	SegmentSize int // 0 means the usual size
+}
+
+// Run creates a world in virtual time, and calls script with it. The nodes are starting by then.
+func Run(t *testing.T, seed uint64, setup Setup, program func(*World) Program, script func(*World)) {
+	trace := &trace{seed: seed}
+	defer trace.watchForHangs()()
+	synctest.Test(t, func(t *testing.T) {
+		w := &World{T: t, Net: simnet.New(seed, setup.Latency), seed: seed, setup: setup, dir: t.TempDir(), trace: trace}
+		w.traps, w.elections = make(map[*trap]bool), newElections()
+		w.ctx, w.cancel = context.WithCancel(context.Background())
+		defer w.end()
+		w.Logf("%+v", setup)
+		w.program = program(w)
+		w.catalog = slices.Concat(accidents, procedures, w.program.Faults())
+		w.found()
+		clients, stopClients := context.WithCancel(w.ctx)
+		var working sync.WaitGroup
+		working.Go(func() { w.program.Work(clients) })
+		script(w)
+		stopClients()
+		working.Wait()
+		if !w.Failed() {
+			w.program.Finish()
+		}
+	})
+}
+
+func (w *World) found() {
+	var founders []raftstore.Peer
+	for i := range w.setup.Nodes {
+		founders = append(founders, peerNumber(i+1))
+	}
+	for range founders {
+		w.addHost(founders)
+	}
+	w.allow(voters(w.Hosts()))
+}
+
+// end stops all nodes. If a goroutine outlives that, package synctest fails the test.
+func (w *World) end() {
+	w.cancel()
+	w.trace.close()
+	for _, h := range w.Hosts() {
+		h.retire()
+	}
+	w.running.Wait()
+	time.Sleep(time.Minute) // for the goroutines that only wait for a timer
+	if w.T.Failed() || fullTrace {
+		w.T.Log(w.trace)
+	}
+}
+
+// Failf reports a broken promise, and ends the simulation. Only the first call counts.
+func (w *World) Failf(format string, args ...any) {
+	if w.Failed() {
+		return
+	}
+	w.cancel()
+	w.Logf("FAILED: "+format, args...)
+	w.trace.close()
+	w.T.Errorf("simulation failed: "+format, args...)
+}
+
+// Failed reports whether the simulation is ending.
+func (w *World) Failed() bool { return w.ctx.Err() != nil }
+
+// must is for errors of the simulation itself.
+func (w *World) must(err error) {
+	if err != nil {
+		w.Failf("the simulator cannot go on: %v", err)
+	}
+}
+
+// Logf adds a line to the trace.
+func (w *World) Logf(format string, args ...any) { w.trace.add("", fmt.Sprintf(format, args...)) }
+
+// Sleep waits, and returns false if the simulation ends first.
+func (w *World) Sleep(d time.Duration) bool { return retry.Sleep(w.ctx, d) }
+
+// Within returns a context that ends after d, or with the simulation.
+func (w *World) Within(d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(w.ctx, d)
+}
+
+// Until fails the simulation unless try returns nil within the limit.
+func (w *World) Until(limit time.Duration, what string, try func() error) {
+	began := time.Now()
+	for err := try(); err != nil && w.Sleep(50*time.Millisecond); err = try() {
+		if time.Since(began) > limit {
+			w.Failf("waited %v for %s: %v", limit, what, err)
+		}
+	}
+}
+
+// atOnce calls f while every other goroutine is blocked.
+func (w *World) atOnce(f func()) {
+	w.still.Lock()
+	defer w.still.Unlock()
+	synctest.Wait()
+	f()
+}
+
+// Hosts returns the hosts that belong to the cluster, or are about to.
+func (w *World) Hosts() []*Host {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.hosts)
+}
+
+// Others returns all hosts except some.
+func (w *World) Others(except ...*Host) []*Host {
+	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return slices.Contains(except, h) })
+}
+
+// Leader returns the process that leads in the highest term, or nil.
+func (w *World) Leader() (leader *Process) {
+	var highest uint64
+	for _, h := range w.Hosts() {
+		if p := h.Process(); p != nil && p.Store.IsLeader() {
+			if _, term, _ := p.Store.Leader(); term > highest {
+				leader, highest = p, term
+			}
+		}
+	}
+	return leader
+}

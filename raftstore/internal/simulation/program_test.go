@@ -1,0 +1,167 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+type replicated = raftstore.Replicated[state, command, transition]
+
+func nodeOf(p *sim.Process) *replicated { return p.Value.(*replicated) }
+
+// program is the sim.Program of these tests.
+type program struct {
+	*sim.World
+	history  *history
+	tune     func(*raftstore.Config)
+	keyFile  string
+	commands atomic.Int64
+	restores atomic.Int64 // grows when a restore begins and when it ends
+}
+
+// withDefaults returns a program whose nodes have the default settings.
+func withDefaults(w *sim.World) sim.Program {
+	return &program{World: w, history: newHistory(w), tune: func(*raftstore.Config) {}}
+}
+
+// withAnySettings returns a program with settings that the seed chooses. The timers are always the default ones.
+func withAnySettings(w *sim.World) sim.Program {
+	p := withDefaults(w).(*program)
+	d := w.Dice("settings")
+	if d.OneIn(4) {
+		return p
+	}
+	if d.OneIn(4) {
+		p.keyFile = filepath.Join(w.T.TempDir(), "keys")
+		if err := os.WriteFile(p.keyFile, base64.StdEncoding.AppendEncode(nil, make([]byte, 32)), 0o600); err != nil {
+			w.T.Fatal(err)
+		}
+	}
+	trailing := sim.Pick[uint64](d, 1, 10, 100)
+	interval := sim.Pick(d, 0, 2*time.Second)
+	background := d.OneIn(3)
+	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, p.keyFile != "")
+	p.tune = func(cfg *raftstore.Config) {
+		own := w.Dice("settings of " + cfg.NodeID)
+		ahead := time.Duration(own.IntN(7200)-3600) * time.Second
+		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
+		cfg.LogStore = sim.Pick(own, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
+		cfg.TrailingLogs, cfg.EncryptionKeyFile = trailing, p.keyFile
+		cfg.SnapshotInterval, cfg.SnapshotThreshold = interval, 50
+		cfg.BackgroundSnapshots = background
+	}
+	return p
+}
+
+func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
+	cfg.Version = 2 // for the timers
+	p.tune(&cfg)
+	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *state, c command) (transition, error) {
+		t := s.apply(c)
+		p.history.executed(cfg.NodeID, c, t, true)
+		return t, nil
+	})
+	if err != nil {
+		return sim.Node{}, err
+	}
+	return sim.Node{Store: node.Store, Close: node.Close, Crash: node.Crash, Value: node}, nil
+}
+
+func (p *program) Serve(ctx context.Context, process *sim.Process) error {
+	if _, err := p.do(ctx, process, p.newCommand()); err != nil {
+		return err
+	}
+	return p.read(ctx, process)
+}
+
+// offlineMachine returns a machine for the data of a stopped node or an archive, and where it notes its latest state.
+func (p *program) offlineMachine(node string) (raftstore.Machine, *digest) {
+	latest := new(digest)
+	cfg := raftstore.Config{Setup: raftstore.SetupWith(func(s *state) { *latest = cmp.Or(s.Digest, *latest) })}
+	return raftstore.MachineFor(cfg, func(s *state, c command) (transition, error) {
+		t := s.apply(c)
+		p.history.executed(node, c, t, false)
+		*latest = t.To
+		return t, nil
+	}), latest
+}
+
+func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
+	machine, recovered := p.offlineMachine(h.ID)
+	err := raftstore.RecoverPeers(h.DataDir(), p.keyFile, machine, peers)
+	if err == nil {
+		p.history.mayReturnTo(*recovered, true)
+	}
+	return err
+}
+
+func (p *program) Faults() []sim.Fault {
+	return []sim.Fault{
+		{Name: "restore", Procedure: true, Inject: p.restore},
+		{Name: "flood", Inject: p.flood},
+	}
+}
+
+// restore takes a backup, goes on, and restores it. Its caller often gives up halfway.
+func (p *program) restore(s sim.Strike) {
+	var archive bytes.Buffer
+	var saved digest
+	var later transition
+	err := p.Operate(sim.Pick(s.Dice, p.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, process *sim.Process) (err error) {
+		check := p.history.beginRead("the backup of " + process.Host.ID)
+		if err := process.Store.SaveSnapshot(ctx, &archive); err != nil {
+			return err
+		}
+		saved = p.stateIn(archive.Bytes())
+		check(saved)
+		later, err = p.do(ctx, process, p.newCommand())
+		return err
+	})
+	if err != nil {
+		return
+	}
+	p.Sleep(s.Lasts)
+	p.restores.Add(1)
+	defer p.restores.Add(1)
+	p.history.mayReturnTo(saved, true)
+	defer p.history.mayReturnTo(saved, false)
+	limit := sim.Pick(s.Dice, 10*time.Second, s.Dice.Between(10*time.Microsecond, 100*time.Millisecond))
+	err = p.Operate(s.Victim, "restore", limit, func(ctx context.Context, process *sim.Process) error {
+		return process.Store.RestoreSnapshot(ctx, &archive)
+	})
+	var now transition
+	p.Until(2*time.Minute, "a command after the restore", func() error {
+		return p.Call(s.Victim, "Do", time.Second, func(ctx context.Context, process *sim.Process) (err error) {
+			now, err = p.do(ctx, process, p.newCommand())
+			return err
+		})
+	})
+	if restored := !p.history.includes(now.To, later.To); restored != (err == nil) && !errors.Is(err, raftstore.ErrOutcomeUnknown) {
+		p.Failf("RestoreSnapshot returned %v, but whether it took effect is %v", err, restored)
+	}
+}
+
+func (p *program) stateIn(archive []byte) digest {
+	var data bytes.Buffer
+	machine, saved := p.offlineMachine("an archive")
+	_, err := raftstore.ReadArchive(bytes.NewReader(archive), &data, "", p.keyFile)
+	if err := cmp.Or(err, machine.Restore(&data)); err != nil {
+		p.Failf("a backup cannot be read: %v", err)
+	}
+	return *saved
+}
+
+func (p *program) Finish() {
+	p.Until(maxReminder+sim.ServeLimit, "all timers", p.history.unfiredTimer)
+	p.CheckServing(sim.ServeLimit, p.Hosts()...)
+}
