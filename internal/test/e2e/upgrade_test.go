@@ -29,7 +29,7 @@ func releasedBinary(t *testing.T, commit string) string {
 }
 
 // refusal matches what an old release logs about a cluster, or a data directory, that has left it behind.
-var refusal = regexp.MustCompile("too old for the cluster|unknown format version")
+var refusal = regexp.MustCompile("too old for the cluster|unknown format version|needs command set")
 
 // release installs a program where the runbooks expect it on the host of node
 // i.
