@@ -84,7 +84,7 @@ func (c *heldCluster) awaitHolders(want string) {
 		must(c.t, err)
 		var got []string
 		for _, n := range cluster.Nodes {
-			if strings.Contains(n.Warning, "holds the cluster at command set 8") {
+			if strings.Contains(n.Warning, "holds the cluster at command set "+c.holds[n.ID]) {
 				got = append(got, n.ID)
 			}
 		}
@@ -142,10 +142,17 @@ func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
 }
 
 func TestAHoldLastsThroughARestoreAndARecovery(t *testing.T) {
-	c := startHeld(t, 1, map[string]string{"n1": "8"})
+	t.Parallel()
+	for set := uint32(8); set < fsm.CommandVersion; set++ {
+		t.Run(fmt.Sprint(set), func(t *testing.T) { restoreAndRecoverWithHold(t, set) })
+	}
+}
+
+func restoreAndRecoverWithHold(t *testing.T, set uint32) {
+	c := startHeld(t, 1, map[string]string{"n1": fmt.Sprint(set)})
 	n := c.Nodes[0]
 	c.awaitHolders("n1")
-	old := c.backup(8)
+	old := c.backup(set)
 	var newer bytes.Buffer
 	meta := raftstore.ArchiveMeta{Machine: node.MachineName, Version: fsm.CommandVersion}
 	state := fsm.New().View()
@@ -158,7 +165,7 @@ func TestAHoldLastsThroughARestoreAndARecovery(t *testing.T) {
 	must(t, raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
 	info, err := raftstore.Inspect(n.Dir, "")
 	must(t, err)
-	wantEqual(t, "the command set after a recovery", info.Version, 8)
+	wantEqual(t, "the command set after a recovery", info.Version, set)
 }
 
 func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {

@@ -19,7 +19,7 @@ const disconnectLimit = 10 * time.Second
 func retireConnected(ctx context.Context, o Options, target RollbackTarget, plan *Plan) (*comparison, error) {
 	_, err := target.Retire(ctx, true)
 	if isRefusal(err) {
-		return nil, fmt.Errorf("retire the cluster: %w. A cluster with an old node or a hold cannot be retired; "+
+		return nil, fmt.Errorf("retire the cluster: %w. A cluster with an old node or a hold below command set 9 cannot be retired; "+
 			"restart all nodes with --master mesos://127.0.0.1:1, and leave out --retire", err)
 	}
 	if err != nil {
