@@ -17,9 +17,9 @@ import (
 )
 
 // reopenStored starts the three nodes whose data is in dir.
-func reopenStored[S, C any](
-	t *testing.T, dir string, cfg raftstore.Config, apply func(*S, C) (int, error),
-) (nodes []*raftstore.Replicated[S, C, int]) {
+func reopenStored[S, C, R any](
+	t *testing.T, dir string, cfg raftstore.Config, apply func(*S, C) (R, error),
+) (nodes []*raftstore.Replicated[S, C, R]) {
 	t.Helper()
 	cfg.Transport, cfg.Logger = &raftstore.MemNetwork{}, slog.New(slog.DiscardHandler)
 	for _, id := range []string{"n1", "n2", "n3"} {

@@ -14,6 +14,7 @@ func TestReleasedRegistrationsOpen(t *testing.T) {
 	executors := map[string]map[string][]string{ // by release and application
 		"34241c1": {"app-1": {"0", "1", "2"}},
 		"4242cae": {"app-1": {"0", "1", "2"}, "app-2": {"0"}},
+		"f0d0a8a": {"app-1": {"0", "1", "2"}, "app-2": {"0"}},
 	}
 	for _, release := range released.With(t, folder) {
 		t.Run(release.Commit, func(t *testing.T) {

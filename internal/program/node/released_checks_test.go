@@ -66,9 +66,6 @@ func (d releasedData) checkProgress(n *node.Node) {
 	d.checkJournal(n)
 	d.checkOutcomes(n)
 	d.checkApplications(n)
-	if d.Commit == "4242cae" {
-		d.checkClaimAndReplacement(n)
-	}
 }
 
 func (d releasedData) checkDrivers(n *node.Node) {
@@ -168,7 +165,7 @@ func (d releasedData) checkApplications(n *node.Node) {
 	d.compare("apps", want, got)
 }
 
-// checkClaimAndReplacement checks what the data of 0.5.0 has, but its recorded output lacks.
+// checkClaimAndReplacement checks what the data has since 0.5.0, but its recorded output lacks.
 func (d releasedData) checkClaimAndReplacement(n *node.Node) {
 	d.t.Helper()
 	if claims := n.State().View().Claims(); len(claims) != 1 || claims[0].Queue != "etl" || claims[0].AppId != "app-3" {

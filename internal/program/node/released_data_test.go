@@ -13,6 +13,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
@@ -27,7 +29,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	for _, r := range released.All {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
-			data := releasedData{r, t, released.Data(t, r.Commit)}
+			data := releasedData{r, t, released.Data(t, r.Commit), port.Addr(t)}
 			restored := data.restore(data.file("backup.snap"))
 			want := inventory(t, restored)
 			if strings.Count(want, "application ") < 2 || strings.Count(want, "driver ") < 12 {
@@ -44,6 +46,9 @@ func TestReleasedDataOpens(t *testing.T) {
 				data.checkInventory(n, want)
 				data.checkLasting(n)
 				data.checkProgress(n)
+				if r.CommandSet >= commandset.GuaranteesSince {
+					data.checkClaimAndReplacement(n)
+				}
 				data.checkFileContents(n)
 			}
 		})
@@ -53,8 +58,9 @@ func TestReleasedDataOpens(t *testing.T) {
 // releasedData is the data of a release, unpacked in dir.
 type releasedData struct {
 	released.Release
-	t   *testing.T
-	dir string
+	t      *testing.T
+	dir    string
+	master string // where the three nodes look for Mesos
 }
 
 // releasedOperator is the name and the token of the operator who owns the uploaded files.
@@ -87,11 +93,12 @@ func (d releasedData) config() node.Config {
 func (d releasedData) open() (nodes []*node.Node) {
 	network := &raftstore.MemNetwork{}
 	var peers []node.Peer
-	for i, port := range d.RaftPorts {
-		peers = append(peers, node.Peer{ID: fmt.Sprint("n", i+1), Raft: fmt.Sprint("127.0.0.1:", port)})
+	for i, number := range d.RaftPorts {
+		peers = append(peers, node.Peer{ID: fmt.Sprint("n", i+1), Raft: fmt.Sprint("127.0.0.1:", number)})
 	}
 	for _, p := range peers {
 		cfg := d.config()
+		cfg.Master = d.master
 		cfg.ID, cfg.RaftAddr, cfg.Peers, cfg.Transport, cfg.DataDir = p.ID, p.Raft, peers, network, d.file(p.ID)
 		if p.ID == "n3" {
 			cfg.EncryptionKeyFile = d.file("encryption-keys")

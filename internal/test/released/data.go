@@ -27,9 +27,16 @@ func Data(t TB, commit string) (dir string) {
 //   - replicate-jobs: three nodes whose state has shared pointers and times.
 //   - replicate-timers: three nodes with timers and keys.
 //   - replicate-tasks: three nodes of backend.Replicate.
+//   - replicate-kinds: three nodes with kinds of command, wall-clock times and batches.
+//   - recovered: a dispatcher cluster that was recovered from n2. lost-n1 is what n1 had before, with one more driver.
+//   - retired: a dispatcher cluster that is retired.
 //
-// Of three nodes, n2 has a snapshot. The last three folders also have that snapshot as archive.snap, and the state after
-// the later entries as state.json.
+// Of a library's three nodes, n2 has a snapshot. The folders that start with "replicate-" also have that snapshot as
+// archive.snap, and the state after the later entries as state.json.
+//
+// The two dispatcher clusters have the ports, queues and log stores of [Data], but only backup-with-files.snap as a backup.
+// Each has a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor, and a
+// waiting backfill with a new expression. testdata/writers has the programs that write the last three folders.
 func Folder(t TB, commit, name string) (dir string) {
 	t.Helper()
 	return filepath.Join(unpack(t, commit, "--wildcards", "*"+name+"/*"), name)

@@ -27,6 +27,7 @@ var masks = []struct {
 	{regexp.MustCompile(`[A-Z2-7]{26}`), "RANDOM"},
 	{regexp.MustCompile(`(  |version |"version": ")\d+\.\d+\.\d+(?:~dev)?(?:\+\w+)*([\s"])`), "${1}X.Y.Z$2"},
 	{regexp.MustCompile(`("(?:index|commitIndex|appliedIndex|term|change|revision|version)": ?"?|log entry |term )\d+`), "${1}0"},
+	{regexp.MustCompile(`("\w+Hours": ?)[\d.]+`), "${1}0"},
 	{regexp.MustCompile(`(?m) +$`), ""},
 }
 

@@ -34,6 +34,11 @@ var All = []Release{
 		Stopped: time.Date(2026, 12, 28, 4, 3, 49, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
 		Folders: []string{"shuffle-registrations", "replicate-timers", "replicate-tasks"},
 	},
+	{
+		Commit: "f0d0a8a", CommandSet: 9, RaftPorts: [3]int{33237, 50313, 44399},
+		Stopped: time.Date(2026, 12, 30, 10, 37, 30, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
+		Folders: []string{"shuffle-registrations", "replicate-timers", "replicate-tasks", "replicate-kinds", "recovered", "retired"},
+	},
 }
 
 // Last is the latest release.

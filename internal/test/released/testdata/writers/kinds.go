@@ -1,0 +1,126 @@
+// This program writes the folder replicate-kinds into the directory that its argument names. Run it in a clone of the release.
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+type till struct {
+	Cents   int
+	Sales   []receipt
+	Refunds raftstore.Timers[raftstore.Command]
+}
+
+type receipt struct {
+	Item  string
+	Total int
+	Date  time.Time
+}
+
+type sale struct {
+	raftstore.Dated
+	Item  string
+	Cents int
+}
+
+type refund struct {
+	raftstore.Timed
+	Item  string
+	Cents int
+	After time.Duration
+}
+
+var (
+	tillKinds   raftstore.Kinds[till]
+	sell        = raftstore.Register(&tillKinds, "sell", (*till).sell)
+	refundLater = raftstore.Register(&tillKinds, "refund-later", (*till).refundLater)
+
+	errNoPrice = errors.New("no price")
+)
+
+func (s *till) sell(a sale) (receipt, error) {
+	if a.Cents == 0 {
+		return receipt{}, fmt.Errorf("%s: %w", a.Item, errNoPrice)
+	}
+	s.Cents += a.Cents
+	r := receipt{Item: a.Item, Total: s.Cents, Date: a.WallTime}
+	s.Sales = append(s.Sales, r)
+	return r, nil
+}
+
+func (s *till) refundLater(a refund) (int, error) {
+	s.Refunds.Set(a.Item, a.Now.Add(a.After), sell.Command(sale{Item: a.Item, Cents: -a.Cents}))
+	return a.Cents, nil
+}
+
+var ctx = context.Background()
+
+func main() {
+	dir := filepath.Join(os.Args[1], "replicate-kinds")
+	want(os.Mkdir(dir, 0o755), nil)
+	cfg := raftstore.Config{MachineName: "till", Version: 2, Transport: &raftstore.MemNetwork{}}
+	cfg.Peers = []raftstore.Peer{{ID: "n1", Addr: "n1"}, {ID: "n2", Addr: "n2"}, {ID: "n3", Addr: "n3"}}
+	var nodes []*raftstore.Node[till]
+	for _, p := range cfg.Peers {
+		cfg.NodeID, cfg.DataDir = p.ID, filepath.Join(dir, p.ID)
+		n, err := raftstore.Replicate(ctx, cfg, tillKinds.Apply)
+		want(err, nil)
+		nodes = append(nodes, n)
+	}
+	trade(nodes[0], "early", 5*time.Hour)
+	record(nodes[1], filepath.Join(dir, "archive.json"))
+	var archive bytes.Buffer
+	want(nodes[1].SaveSnapshot(ctx, &archive), nil)
+	want(os.WriteFile(filepath.Join(dir, "archive.snap"), archive.Bytes(), 0o644), nil)
+	trade(nodes[2], "late", 2*time.Hour)
+	for _, n := range nodes {
+		record(n, filepath.Join(dir, "state.json"))
+	}
+	for _, n := range nodes {
+		want(n.Close(ctx), nil)
+	}
+}
+
+// trade leaves a batch of one kind, a mixed batch, three keys, a fired timer and a pending one.
+func trade(n *raftstore.Node[till], name string, refundAfter time.Duration) {
+	sales := make([]sale, 600) // more than an entry of 0.5.0 holds; the first one fails
+	for i := range sales {
+		sales[i] = sale{Item: name, Cents: i}
+	}
+	_, err := sell.DoAll(ctx, n, sales)
+	want(err, errNoPrice)
+	_, err = sell.DoWithKey(ctx, n, name+" sale", sale{Item: name + " sale", Cents: 70})
+	want(err, nil)
+	_, err = sell.DoWithKey(ctx, n, name+" gift", sale{Item: "gift"})
+	want(err, errNoPrice)
+	_, err = refundLater.DoWithKey(ctx, n, name+" refund", refund{Item: name + " refund", Cents: 30, After: refundAfter})
+	want(err, nil)
+	_, err = n.DoAll(ctx, []raftstore.Command{
+		sell.Command(sale{Item: "Zoë", Cents: 5}), refundLater.Command(refund{Item: "fired", Cents: 5, After: time.Second}),
+	})
+	want(err, nil)
+	want(n.Wait(ctx, func(s *till) bool { return s.Sales[len(s.Sales)-1].Item == "fired" }), nil)
+}
+
+func record(n *raftstore.Node[till], file string) {
+	want(n.Read(ctx, func(s *till) {
+		state, err := json.Marshal(s)
+		want(errors.Join(err, os.WriteFile(file, state, 0o644)), nil)
+	}), nil)
+}
+
+func want(err, target error) {
+	if !errors.Is(err, target) {
+		log.Panicf("got %v, want %v", err, target)
+	}
+}
