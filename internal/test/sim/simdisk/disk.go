@@ -8,10 +8,12 @@ package simdisk
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -126,25 +128,38 @@ func (d *Disk) rebuild(fill func(old, fresh string) error) error {
 	if err := fill(old, d.mount.dir); err != nil {
 		return err
 	}
-	d.forget()
-	err := filepath.WalkDir(d.mount.dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, d.persist(path))
+	err := errors.Join(d.flush(), os.RemoveAll(old))
+	maps.DeleteFunc(d.inodes, func(_ uint64, node *inode) bool {
+		gone := !strings.HasPrefix(node.file.Name()+"/", d.mount.dir+"/")
+		if gone {
+			node.file.Close()
+		}
+		return gone
 	})
-	return errors.Join(err, os.RemoveAll(old))
+	return err
 }
 
-func (d *Disk) forget() {
-	for _, node := range d.inodes {
-		node.file.Close()
-	}
-	clear(d.inodes)
+// Flush syncs everything, such as files that a test has copied to the disk.
+func (d *Disk) Flush() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.flush()
+}
+
+func (d *Disk) flush() error {
+	return filepath.WalkDir(d.mount.dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, d.persist(path))
+	})
 }
 
 // Close releases the disk. Its files stay.
 func (d *Disk) Close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.forget()
+	for _, node := range d.inodes {
+		node.file.Close()
+	}
+	clear(d.inodes)
 	for _, unmount := range d.unmounts {
 		unmount()
 	}

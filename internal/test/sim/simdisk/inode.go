@@ -26,7 +26,7 @@ type inode struct {
 	size    int64             // of a file, at its latest sync
 	sectors map[int64]sector  // by offset
 
-	// The offsets of the latest write of data, and of the latest one that was synced.
+	// The offsets of the furthest complete write of data, and of the furthest one that was synced.
 	lastWrite, lastSynced int64
 }
 
@@ -37,7 +37,24 @@ type sector struct {
 	dropped bool
 }
 
+func numberOf(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+
+// inodeOf also finds a known file that has been renamed or removed since it was opened.
+func (d *Disk) inodeOf(f *os.File) (*inode, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if known := d.inodes[numberOf(info)]; known != nil {
+		return known, nil
+	}
+	return d.inodeAt(f.Name())
+}
+
 func (d *Disk) inodeAt(path string) (*inode, error) {
+	if info, err := os.Stat(path); err == nil && d.inodes[numberOf(info)] != nil { // much cheaper than opening it
+		return d.inodes[numberOf(info)], nil
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -46,7 +63,7 @@ func (d *Disk) inodeAt(path string) (*inode, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	number := info.Sys().(*syscall.Stat_t).Ino
+	number := numberOf(info)
 	if known := d.inodes[number]; known != nil {
 		return known, f.Close()
 	}
@@ -80,6 +97,10 @@ func (d *Disk) persist(path string) error {
 	if err != nil {
 		return err
 	}
+	return d.persistInode(node, path)
+}
+
+func (d *Disk) persistInode(node *inode, path string) (err error) {
 	if node.isDir {
 		node.names, err = d.list(path)
 		return err
@@ -112,9 +133,6 @@ func (n *inode) beforeWrite(p []byte, offset int64) error {
 		}
 		n.sectors[start] = sector{stored: stored}
 		start += sectorSize
-	}
-	if !isZero(p) {
-		n.lastWrite = offset
 	}
 	return nil
 }

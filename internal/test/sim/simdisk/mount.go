@@ -37,7 +37,7 @@ func (m *mount) SegmentSize(usual int) int { return cmp.Or(m.disk.opts.SegmentSi
 
 func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
 	err = m.locked(func(d *Disk) error {
-		node, err := d.inodeAt(f.Name())
+		node, err := d.inodeOf(f)
 		if err != nil {
 			return err
 		}
@@ -49,7 +49,10 @@ func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
 			return err
 		}
 		n, err = f.WriteAt(p, offset)
-		return cmp.Or(err, full)
+		if err = cmp.Or(err, full); err == nil && !isZero(p) {
+			node.lastWrite = max(node.lastWrite, offset)
+		}
+		return err
 	})
 	return n, err
 }
@@ -57,7 +60,7 @@ func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
 func (m *mount) Sync(f *os.File) error {
 	m.await(f.Name())
 	return m.locked(func(d *Disk) error {
-		node, err := d.inodeAt(f.Name())
+		node, err := d.inodeOf(f)
 		if err != nil {
 			return err
 		}
@@ -65,7 +68,7 @@ func (m *mount) Sync(f *os.File) error {
 			node.dropDirty()
 			return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
 		}
-		return d.persist(f.Name())
+		return d.persistInode(node, f.Name())
 	})
 }
 

@@ -75,6 +75,11 @@ func (p powerLoss) copyFile(node *inode, to string) error {
 			return err
 		}
 	}
+	fresh, err := p.disk.inodeAt(to)
+	if err != nil {
+		return err
+	}
+	fresh.lastWrite = node.lastSynced
 	return out.Truncate(size)
 }
 
