@@ -46,6 +46,8 @@ const recoveryTerms = 1_000_000
 // Several recovered nodes all take the state of the leader that they elect, and drop whatever only they
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 // Repeating such a recovery keeps the id, unless the members have changed since.
+//
+// If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
 	defer exportError(&err)
 	o, err := openOffline(dataDir, keyFile, nil)
@@ -89,7 +91,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
 	r := recovery{applier: f, index: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1}
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, o.Snapshots.OnlyLatest(), trans, configuration(peers))
+	snapshots := o.Snapshots.OnlyLatest()
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
 	}

@@ -129,7 +129,7 @@ func TestAFaultAtAnySyncLosesNothing(t *testing.T) {
 			after = append(after, c.contents())
 		}
 	})
-	atEachSync(t, 7, func(c *crashingNode, arm func(), seed int) bool {
+	atEachSync(t, 13, func(c *crashingNode, arm func(), seed int) bool {
 		arm()
 		for i, s := range life {
 			err := c.do(s)
@@ -216,7 +216,7 @@ func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 }
 
 func TestAnInterruptedConversionFromFormat1LosesNothing(t *testing.T) {
-	atEachSync(t, 3, func(c *crashingNode, arm func(), seed int) bool {
+	atEachSync(t, 5, func(c *crashingNode, arm func(), seed int) bool {
 		must(c.t, durable.MkdirAll(c.path(), 0o700))
 		must(c.t, writeFileDurably(filepath.Join(c.path(), metaFile), []byte(`{"format":1,"node_id":"n1"}`)))
 		c.found()

@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
@@ -23,6 +25,10 @@ func wantNoOpenFiles(t *testing.T, dir string) {
 	}
 }
 
+type syncingDisk struct{ plainDisk }
+
+func (syncingDisk) Sync(f *os.File) error { return f.Sync() }
+
 // An operator who reads of damage would delete the files, although a working disk is all that they need.
 func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
 	if !diskfault.RequireOwnProcess(t) {
@@ -34,6 +40,7 @@ func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
 			t.Run(fmt.Sprint(kind, "/", calls), func(t *testing.T) {
 				dir := fastDir(t)
 				n := &node{t: t, path: func() string { return dir }, kind: kind, keys: keyring(t, "")}
+				t.Cleanup(durable.Mount(dir, syncingDisk{plainDisk{1024}}))
 				disk := diskfault.Watch(t, dir)
 				disk.Break(working(calls, diskfault.Tears)...)
 				for range 2 {
@@ -84,4 +91,15 @@ func TestARefusedLogLeavesNoFileOpen(t *testing.T) {
 		t.Fatalf("got %v, want a DamagedError", err)
 	}
 	wantNoOpenFiles(t, n.path())
+}
+
+// bbolt's files end with a hole.
+func TestAResyncNeedsNoSpace(t *testing.T) {
+	path := filepath.Join(fastDir(t), votesFile)
+	var before, after syscall.Stat_t
+	must(t, errors.Join(os.WriteFile(path, []byte("pages"), 0o600), os.Truncate(path, boltMetaBytes), syscall.Stat(path, &before)))
+	must(t, errors.Join(resync(path, boltMetaBytes), syscall.Stat(path, &after)))
+	if after.Blocks > before.Blocks {
+		t.Errorf("the file has grown from %d to %d blocks", before.Blocks, after.Blocks)
+	}
 }

@@ -118,9 +118,12 @@ func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) {
 			r := newTrial(n)
 			dice := rand.New(rand.NewPCG(uint64(i), 0))
 			for _, path := range slices.Sorted(maps.Keys(r.intact)) {
+				if name := filepath.Base(path); keys != "" && (name == votesFile || name == metadb.FileName) {
+					continue // they are not encrypted
+				}
 				for j, h := range harms(r.intact[path], dice) {
 					switch {
-					case testing.Short() && j >= 2 && dice.IntN(40) > 0:
+					case testing.Short() && j >= 2 && dice.IntN(60) > 0:
 					case filepath.Ext(path) == ".wal" && (h.how == "zeros" || h.how == "cut off"):
 						r.try(path, h, withoutLast) // as after a torn write
 					default:

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -19,7 +20,7 @@ func resync(path string, size int64) error {
 	data := make([]byte, size)
 	n, err := f.ReadAt(data, 0)
 	if err == nil || errors.Is(err, io.EOF) {
-		_, err = durable.WriteAt(f, data[:n], 0)
+		_, err = durable.WriteAt(f, bytes.TrimRight(data[:n], "\x00"), 0) // filling a hole would fail on a full disk
 	}
 	return errors.Join(err, durable.Sync(f), f.Close(), durable.SyncDir(filepath.Dir(path)))
 }

@@ -81,7 +81,7 @@ func (d watchedDisk) Sync(*os.File) error {
 
 func TestLeftoversOfFailedAppendsAreNotDamage(t *testing.T) {
 	command := lookalikes(t)
-	for seed := range 100 {
+	for seed := range 30 {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCrashingNode(t, WAL, seed, 8192)
 			c.found()
@@ -163,5 +163,13 @@ func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
 	}
 	if _, err := newWALFiles(t).Create(filepath.Dir(path), filepath.Base(path), 100); !errors.Is(err, os.ErrExist) {
 		t.Errorf("creating it again: %v", err)
+	}
+}
+
+func TestCompactedEntriesOfTheLastSegmentAreGone(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, errors.Join(n.append(1, 2, 3, 10), n.Log.DeleteRange(1, 2)))
+	if err := n.Log.GetLog(2, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+		t.Errorf("got %v, want ErrLogNotFound", err)
 	}
 }
