@@ -28,7 +28,7 @@ func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWr
 		return err
 	}
 	defer archive.close()
-	out, err := s.storage.Dir.Keys.Writer(w)
+	out, err := s.storage.Dir.Keys.Writer(cancelableWriter{ctx, w})
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
 func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
 	for {
 		disturbed, applied := s.applier.disturbed.Load(), s.applier.applied.get()
-		err := s.node.Await(ctx, s.node.Raft.Snapshot())
+		err := s.node.Await(ctx, func() raft.Future { return s.node.Raft.Snapshot() })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}

@@ -68,10 +68,12 @@ func (s *Store) shutdown(ctx context.Context) error {
 	s.node.Leadership.End()
 	waitFor(ctx, stuckLimit, &s.leader.tasks)
 
-	// 4. raft completes futures only while it runs, so wait for the pending ones first. This is slow only on
-	// a partitioned leader, which takes up to its lease.
-	s.drainFutures()
-
+	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft.
+	s.waitIdle(context.Background())
+	go func() {
+		<-s.node.Gate.Idle
+		s.node.CloseFutures()
+	}()
 	// 5. Stop our goroutines, then raft, then what they depend on. Cut connections
 	// before waiting for raft: a call to a peer must not delay its shutdown.
 	close(s.node.Stopped)
@@ -102,27 +104,6 @@ func (s *Store) waitIdle(ctx context.Context) {
 	case <-s.node.Gate.Idle:
 	case <-ctx.Done():
 	case <-time.After(stuckLimit):
-	}
-}
-
-// drainFutures waits until raft has completed all pending futures.
-func (s *Store) drainFutures() {
-	limit := time.After(stuckLimit)
-	select {
-	case <-s.node.Gate.Idle:
-	case <-limit:
-		s.log.Error("raftstore: timed out waiting for running calls")
-		go func() { <-s.node.Gate.Idle; s.node.CloseFutures() }()
-		return
-	}
-	answered := s.node.CloseFutures()
-	if s.Err() != nil && s.applier.whyHalted() == nil {
-		return // raft completes them only once it has stopped
-	}
-	select {
-	case <-answered:
-	case <-limit:
-		s.log.Error("raftstore: raft is not responding, probably because the disk is hung")
 	}
 }
 

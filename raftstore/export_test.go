@@ -60,7 +60,7 @@ func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
 	}
 	var r raft.InstallSnapshotResponse
-	err = s.transport.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
+	err = s.transport.NetworkTransport.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Addr), &q, &r, data)
 	return r.Success, err
 }
 

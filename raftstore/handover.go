@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // ErrNoneAble means that no other node is able to lead.
@@ -164,9 +163,9 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	if len(s.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := workaround.AwaitSuccessor(ctx, s.node, toID, s.election.Timeout(), s.liveness.HasLog)
+	to, err := s.transport.AwaitSuccessor(ctx, toID, s.election.Timeout(), s.liveness.HasLog)
 	if err == nil {
-		err = s.node.Await(ctx, s.node.Raft.LeadershipTransferToServer(to.ID, to.Address))
+		err = s.node.Await(ctx, func() raft.Future { return s.node.Raft.LeadershipTransferToServer(to.ID, to.Address) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
@@ -205,11 +204,7 @@ func (s *Store) timeoutNow(p raftnode.Peer) error {
 
 // timeoutNowRequest returns the message that makes a node stand for election at once.
 func (s *Store) timeoutNowRequest() *raft.TimeoutNowRequest {
-	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax,
-		ID:              []byte(s.cfg.NodeID),
-		Addr:            []byte(s.node.Addr),
-	}}
+	return &raft.TimeoutNowRequest{RPCHeader: s.node.Header()}
 }
 
 // takeOver replaces the dead leader of a term, unless another node does.

@@ -18,7 +18,6 @@ import (
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
 	tasks     sync.WaitGroup        // RunWhileLeader calls
-	leadAgain chan struct{}         // requests a new epoch while this node remains raft's leader
 	restoring longlock.Mutex        // held during RestoreSnapshot, and while this node yields leadership
 	stamps    stampFence            // closed while a restore replaces the state
 	stall     atomic.Pointer[stall] // nil unless commits are stalled
@@ -41,8 +40,8 @@ func (s *Store) watchLeadership(events <-chan raft.Observation) {
 			// true after true means that leadership was lost and regained in between.
 			s.metrics.terms.Inc()
 			s.beginEpoch()
-		case <-s.leader.leadAgain:
-			if leads {
+		case <-s.node.Renewals:
+			if leads && s.IsLeader() {
 				s.beginEpoch()
 			}
 		case <-events:

@@ -93,8 +93,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
 		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(),
-		leader: leaderState{leadAgain: make(chan struct{}, 1)},
-		exit:   exit{ended: make(chan struct{}), failed: make(chan struct{})},
+		exit: exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
 	s.toLog = proposal.NewQueue(1, s.prepareEntry)
@@ -177,9 +176,16 @@ func (s *Store) connectParts() {
 	}
 	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
 
+	s.transport = workaround.NewTransport(s.node, workaround.Config{
+		Stream: s.mux.StreamLayer(), Snapshots: s.storage.Snapshots, MaxCommandBytes: s.cfg.MaxCommandBytes,
+		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease,
+		Stored: s.liveness.Logs.Record, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
+	})
+	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
-		RaiseTerm: func(term uint64) error { return s.inbox.RaiseTerm(term) },
+		MembersCommitted: s.raftLog.MembersCommitted,
+		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },
 	}
 	for _, p := range s.cfg.Peers {
 		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, s.node.Addr)}) // only a single node may omit its address
@@ -189,16 +195,13 @@ func (s *Store) connectParts() {
 	s.mux.Handle(network.Handlers{
 		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.serveArchive,
 		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
-		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.node.Position() },
+		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.membership.MemberUntil() },
 	})
-	timeout := max(10*profile.Heartbeat, 2*time.Second)
-	s.transport = workaround.NewTransport(s.node, s.mux.StreamLayer(), timeout, profile.Lease, s.cfg.MaxCommandBytes, s.liveness.Logs.Record)
 	s.applier.log = s.storage.Log
 }
 
 func (s *Store) openRaft() (err error) {
 	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped)
-	log := workaround.NewLog(s.transport, s.storage, s.stop)
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
 	defer func() {
@@ -215,11 +218,12 @@ func (s *Store) openRaft() (err error) {
 	}()
 	votes := election.Votes{Votes: workaround.NewVotes(s.storage), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, s.storage.Snapshots, transport)
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots, transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
-	s.inbox = workaround.NewInbox(s.transport, log, s.storage.Snapshots, format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()})
+	base := format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()}
+	s.inbox = workaround.NewInbox(s.transport, s.raftLog, s.storage.Snapshots, base)
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (s *Store) callLeader(ctx context.Context, leader raftnode.Peer, n int, dat
 	}
 	reply, err := s.peers.Call(ctx, leader, method, wire.Request{Data: data})
 	if err != nil {
-		return nil, s.leaderStops(err)
+		return nil, err
 	}
 	if n == 1 {
 		return [][]byte{reply.Data}, nil
@@ -114,20 +114,6 @@ func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte,
 		}
 	}
 	return s.proposeLocal(ctx, group)
-}
-
-// leaderStops turns ErrClosed from the leader into ErrNoLeader: this node keeps
-// running, and another leader will follow soon.
-func (s *Store) leaderStops(err error) error {
-	select {
-	case <-s.node.Closing:
-		return err
-	default:
-	}
-	if errors.Is(err, ErrClosed) && !errors.Is(err, ErrOutcomeUnknown) {
-		return fmt.Errorf("%w: the leader is stopping", ErrNoLeader)
-	}
-	return err
 }
 
 // otherLeader returns the leader to forward to. It fails if the leader is unknown

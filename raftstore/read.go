@@ -5,8 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -108,28 +106,28 @@ func (s *Store) readIndex(local bool) (format.Position, error) {
 		return format.Position{}, err
 	}
 	reply, err := s.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
-	if errors.Is(err, ErrOutcomeUnknown) {
-		// A read has no side effects, so its outcome doesn't matter.
+	if errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) {
+		// A read has no side effects, so its outcome doesn't matter. And the deadline was not the reader's.
 		return format.Position{}, ErrNoLeader
 	}
-	return format.Position{Term: reply.Term, Index: reply.Index}, s.leaderStops(err)
+	return format.Position{Term: reply.Term, Index: reply.Index}, err
 }
 
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
 // confirm that this node is still the leader.
 func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
-	_, term, err := s.node.WaitConfirmed(ctx)
+	ep, term, err := s.node.WaitConfirmed(ctx)
+	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
+		err = s.node.NotLeader()
+	}
 	if err != nil {
 		return format.Position{}, err
 	}
 	index := s.node.Raft.CommitIndex()
-	if err := s.node.Raft.VerifyLeader().Error(); err != nil {
-		if errors.Is(err, raft.ErrRaftShutdown) {
-			return format.Position{}, ErrClosed
-		}
-		return format.Position{}, s.node.NotLeader()
-	}
-	if s.node.Raft.CurrentTerm() != term {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(ep.Ctx, cancel)()
+	if !s.transport.ConfirmLeadership(ctx, term) {
 		return format.Position{}, s.node.NotLeader()
 	}
 	return format.Position{Term: term, Index: index}, nil

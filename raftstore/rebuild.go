@@ -170,15 +170,3 @@ func (b *rebuilder) restore(ctx context.Context, into *applier, index uint64) er
 	}
 	return into.Restore(cancelableReader{ctx, state})
 }
-
-type cancelableReader struct {
-	ctx context.Context
-	io.ReadCloser
-}
-
-func (r cancelableReader) Read(p []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.ReadCloser.Read(p)
-}

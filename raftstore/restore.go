@@ -3,15 +3,18 @@ package raftstore
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -45,15 +48,17 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 		return ErrClosed
 	}
 	defer s.node.Gate.Leave()
-	archive, meta, err := s.receive(r, trailer)
+	archive, meta, err := s.receive(cancelableReader{ctx, io.NopCloser(r)}, trailer)
 	if err != nil {
-		return err
+		return cmp.Or(ctx.Err(), err) // an archive that was not read to its end is not bad
 	}
 	defer archive.Close()
 	if meta.Version > s.cfg.Version {
 		return fmt.Errorf("%w: the archive needs command version %d, but this release has %d", ErrTooOld, meta.Version, s.cfg.Version)
 	}
-	s.leader.restoring.Lock() // the parts of two restores must not mix
+	if err := s.leader.restoring.Acquire(ctx); err != nil { // the parts of two restores must not mix
+		return err
+	}
 	defer s.leader.restoring.Unlock()
 	ep, term, err := s.lead(ctx)
 	if err != nil {
@@ -75,13 +80,7 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint64, state io.WriterTo) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore. Stop the current
 	// epoch, not just ep: if ep has ended, a part may have been committed in a later one.
-	defer func() {
-		s.node.Leadership.Stop()
-		select {
-		case s.leader.leadAgain <- struct{}{}:
-		default:
-		}
-	}()
+	defer s.node.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
 	if _, err := state.WriteTo(parts); err != nil {
 		return err
@@ -89,7 +88,7 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 	if err := parts.flush(); err != nil {
 		return err
 	}
-	s.node.Leadership.Revoke(ep)
+	s.node.Leadership.Revoke(ctx, ep)
 	s.leader.stamps.close()
 	defer s.leader.stamps.open()
 	if err := ctx.Err(); err != nil {
@@ -149,6 +148,9 @@ func (s *Store) lead(ctx context.Context) (*raftnode.Epoch, uint64, error) {
 			return ep, term, err
 		}
 		err = s.Transfer(ctx, s.cfg.NodeID)
+		if !retry.Sleep(ctx, time.Millisecond) { // this node may not know of the new leader yet
+			return nil, 0, ctx.Err()
+		}
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 			return nil, 0, err
 		}
@@ -201,6 +203,8 @@ func (w *partWriter) flush() error {
 	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost),
 		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return w.s.node.NotLeader()
+	case errors.Is(err, raft.ErrRaftShutdown):
+		return ErrClosed
 	case err == nil, errors.Is(err, ErrClosed), w.ctx.Err() != nil:
 		return err
 	}

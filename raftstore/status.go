@@ -75,10 +75,10 @@ type Status struct {
 
 // Status describes this node and what it knows about the others.
 func (s *Store) Status() Status {
-	addr, id := s.node.Raft.LeaderWithID()
+	addr, id := s.node.LeaderWithID()
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID: s.cfg.NodeID, Role: role(s.node.Raft.State()), Ready: ep != nil,
+		NodeID: s.cfg.NodeID, Role: role(s.node.State()), Ready: ep != nil,
 		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.AppliedIndex(),
 		LastIndex: s.node.Raft.LastIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: string(id), LeaderAddr: string(addr),
@@ -134,7 +134,7 @@ func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
 
 // LeaderID returns Status().LeaderID at a fraction of the cost.
 func (s *Store) LeaderID() string {
-	_, id := s.node.Raft.LeaderWithID()
+	_, id := s.node.LeaderWithID()
 	return string(id)
 }
 

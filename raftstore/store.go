@@ -31,6 +31,7 @@ type Store struct {
 	storage    *storage.Storage      // the log, the votes and the snapshots
 	mux        *network.Mux          // the port and its connections
 	transport  workaround.Transport  // raft's outgoing messages
+	raftLog    *workaround.Log       // the log as raft sees it
 	inbox      *workaround.Inbox     // raft's incoming messages
 	peers      *peerrpc.Client       // calls to other nodes
 	liveness   *liveness.Monitor     // which nodes are up

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -156,10 +157,10 @@ func (s *Store) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // it lacks the method
 		return nil, errOtherRelease
+	case errors.Is(err, peerrpc.ErrPeerNotAdmitted):
+		return nil, errCatchingUp
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrOutcomeUnknown), errors.Is(err, ErrClosed):
 		return nil, errors.New("it does not respond")
-	case errors.Is(err, ErrNotAdmitted):
-		return nil, errCatchingUp
 	}
 	return r.Data, err
 }

@@ -10,3 +10,11 @@ type Position struct {
 func (p Position) Before(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
+
+// Max returns the more up to date of two positions.
+func (p Position) Max(q Position) Position {
+	if p.Before(q) {
+		return q
+	}
+	return p
+}

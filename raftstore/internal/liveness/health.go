@@ -12,16 +12,16 @@ import (
 
 // Member is what this node knows about another member. It outlives connections.
 type Member struct {
-	peer     raftnode.Peer
-	cancel   context.CancelFunc
-	Hello    Hello     // the latest one; empty before the first
-	process  string    // its incarnation; empty if the last known process died and no new one was seen
-	Contact  time.Time // its latest hello or echo
-	incoming time.Time // last activity on its connection to this node
-	Up       bool      // this node's connection to it is open
-	down     bool      // the latest dial failed
-	problem  string
-
+	peer        raftnode.Peer
+	cancel      context.CancelFunc
+	Hello       Hello     // the latest one; empty before the first
+	process     string    // its incarnation; empty if the last known process died and no new one was seen
+	Contact     time.Time // its latest hello or echo
+	incoming    time.Time // last activity on its connection to this node
+	Up          bool      // this node's connection to it is open
+	down        bool      // the latest dial failed
+	problem     string
+	reconnected chan struct{} // closed and replaced with each new connection
 	// Results of the latest poll: reported is the member's own account of its problem, behind is how many entries
 	// it lacked of those committed a poll earlier, and late is when it first fell behind.
 	reported string

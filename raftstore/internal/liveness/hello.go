@@ -112,6 +112,7 @@ func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello
 		deadline = d
 	}
 	conn.SetReadDeadline(deadline)
+	defer context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Now()) })()
 	var n [2]byte
 	if _, err = io.ReadFull(conn, n[:]); err == nil {
 		b := make([]byte, binary.BigEndian.Uint16(n[:]))

@@ -21,9 +21,11 @@ import (
 const (
 	// EchoEvery is the interval between echoes.
 	EchoEvery = time.Second
-	// SilentAfter is how long a member may be silent before it counts as unhealthy and its connection is
+	// SilentAfter is how long a member may be silent before it counts as unhealthy and all connections to it are
 	// reopened. Silence never triggers an election.
 	SilentAfter = 4 * time.Second
+	// maxRedial is the longest pause between two dials.
+	maxRedial = 500 * time.Millisecond
 )
 
 // Monitor maintains the liveness connections as the membership changes.
@@ -92,6 +94,9 @@ func (m *Monitor) Run() {
 
 func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 	want := map[string]raftnode.Peer{}
+	if leader := m.node.Leader(); leader.ID != "" && leader.ID != m.node.ID {
+		want[leader.ID] = leader // a node that is catching up may not know it as a member yet
+	}
 	for _, srv := range m.node.Servers() {
 		if string(srv.ID) != m.node.ID {
 			want[string(srv.ID)] = raftnode.PeerOf(srv)
@@ -104,13 +109,16 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			st.cancel()
 			delete(m.members, id)
 		}
+		if _, watched := want[id]; !watched { // nothing would notice if this connection died
+			m.mux.HangUp(func(c network.Connection) bool { return c.To == id && c.Kind == network.KindRPC })
+		}
 	}
 	for id, p := range want {
 		if m.members[id] != nil {
 			continue
 		}
 		cctx, cancel := context.WithCancel(ctx)
-		st := &Member{peer: p, cancel: cancel}
+		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{})}
 		m.members[id] = st
 		wg.Go(func() { m.stayConnected(cctx, st) })
 	}
@@ -133,13 +141,29 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 		m.recordDial(st, term, h, err)
 		if err == nil {
 			backoff = time.Millisecond
-			m.peers.Connect(ctx, st.peer) // for the calls after a crash
-			m.sendEchoes(ctx, st, conn)
+			m.hangUpIfSilent(st, m.sendEchoes(ctx, st, conn))
 			continue // redial at once to find out whether the process is still alive
 		}
+		m.hangUpIfSilent(st, err)
 		retry.Sleep(ctx, backoff)
-		backoff = min(2*backoff, time.Second)
+		backoff = min(2*backoff, maxRedial)
 	}
+}
+
+// hangUpIfSilent closes this node's connections to a member if err shows that packets are being lost. The kernel sends
+// them again at ever longer intervals, so those connections would stay stalled long after the network is back.
+func (m *Monitor) hangUpIfSilent(st *Member, err error) {
+	if network.IsSilence(err) {
+		m.mux.HangUp(func(c network.Connection) bool {
+			return c.To == st.peer.ID && time.Since(c.Dialed) >= SilentAfter-EchoEvery
+		})
+	}
+}
+
+// Reconnected returns a channel that is closed when this node next connects to a member. It is nil for other nodes.
+func (m *Monitor) Reconnected(id string) <-chan struct{} {
+	st, _ := m.Member(id)
+	return st.reconnected
 }
 
 // recordDial records the result of a dial. term is the term in which the member led
@@ -153,6 +177,8 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	} else {
 		st.Up, st.Contact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
 		st.clock = readClock(h.ClockMs, st.Contact)
+		close(st.reconnected)
+		st.reconnected = make(chan struct{})
 		if !h.Profile.Matches(m.cfg.Profile) {
 			st.problem = fmt.Sprintf("%v: this node has %v, the other node has %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
 		}
@@ -181,19 +207,20 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	}
 }
 
-// sendEchoes sends periodic echoes until the connection breaks.
-func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) {
+// sendEchoes sends periodic echoes until the connection breaks, and returns the reason.
+func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	quit := make(chan struct{})
+	ctx, quit := context.WithCancel(ctx)
 	var wg sync.WaitGroup
+	wg.Go(func() { m.peers.Connect(ctx, st.peer) }) // for the calls after a crash
 	wg.Go(func() {
 		tick := time.NewTicker(EchoEvery)
 		defer tick.Stop()
 		committed := uint64(0)
 		for {
 			select {
-			case <-quit:
+			case <-ctx.Done():
 				return
 			case <-tick.C:
 				m.mu.Lock()
@@ -212,7 +239,7 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) {
 	var b [1]byte
 	for {
 		conn.SetReadDeadline(time.Now().Add(SilentAfter))
-		if _, err := io.ReadFull(conn, b[:]); err != nil {
+		if _, err = io.ReadFull(conn, b[:]); err != nil {
 			break
 		}
 		m.mu.Lock()
@@ -224,9 +251,10 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) {
 	st.Up = false
 	st.echoes.end(true)
 	m.mu.Unlock()
-	close(quit)
+	quit()
 	conn.Close()
 	wg.Wait()
+	return err
 }
 
 // recordIncoming records that a member can connect to this node.

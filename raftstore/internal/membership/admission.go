@@ -31,6 +31,9 @@ func (m *Manager) Start(ctx context.Context) error {
 		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
 			return err
 		}
+		if err := ctx.Err(); err != nil { // the others may not have been heard
+			return err
+		}
 		m.monitor.RenewHello()
 	}
 	switch m.dir.Info().Status() {
@@ -129,6 +132,12 @@ func (m *Manager) Replaying() bool {
 	return admitted != format.Position{} && m.node.Position().Before(admitted)
 }
 
+// MemberUntil returns the position up to which this node knows that it has been a member: the end of its log, or that
+// of the leader that admitted it. Only a node with at least that much log can tell it that it was removed.
+func (m *Manager) MemberUntil() format.Position {
+	return m.node.Position().Max(m.dir.Info().AdmittedAt)
+}
+
 // probeTimeout bounds how long to wait for the other nodes to report what they remember. That takes up to five round
 // trips, so distant nodes get longer. But a node that is down delays every start by as much.
 func (m *Manager) probeTimeout() time.Duration {
@@ -140,8 +149,9 @@ func (m *Manager) probeTimeout() time.Duration {
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
+	explained := m.MemberUntil().Max(m.dir.Info().Discarded)
 	for id, h := range m.monitor.ProbeAll(ctx, members) {
-		if mine.Before(h.CallerLog) {
+		if explained.Before(h.CallerLog) {
 			return m.dir.RecordDataLoss(m.node.Log, fmt.Sprintf("its log ends at entry %d of term %d, but %s has seen it reach entry %d "+
 				"of term %d",
 				mine.Index, mine.Term, id, h.CallerLog.Index, h.CallerLog.Term))

@@ -30,6 +30,7 @@ func (m *Manager) Authorize(c network.Caller) error {
 	if c.Protocol < network.ProtocolVersion && own != "" {
 		return fmt.Errorf("%w: %s", errs.ErrTooOld, c.ID)
 	}
+	end := m.node.Position() // before the members, which then include all who had joined by there
 	members := m.node.Servers()
 	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
 	switch same := own != "" && c.Cluster == own; {
@@ -37,8 +38,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 		return nil
 	case same && m.Replaying():
 		return nil
-	case same && m.node.Position().Before(c.Log):
-		if m.othersKnow(c.ID) { // it joined while this node was down
+	case same && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
+		if m.othersKnow(c.ID) { // it joined while this node was down, or its removal may yet be undone
 			return nil
 		}
 	case same && c.Log != format.Position{}:

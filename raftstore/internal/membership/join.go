@@ -43,7 +43,7 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 		if srv, known := m.node.Server(p.ID); known && srv.Address == addr {
 			return nil
 		}
-		return m.node.Await(ctx, m.node.Raft.AddNonvoter(raft.ServerID(p.ID), addr, 0, m.node.ChangeLimit(ctx))) // keeps the vote of an existing member
+		return m.node.AddNonvoter(ctx, p)
 	})
 	if err != nil {
 		return err
@@ -123,6 +123,6 @@ func (m *Manager) Remove(ctx context.Context, id string) error {
 		if err := m.CheckMajorityWithout(ctx, id); err != nil {
 			return err
 		}
-		return m.node.Await(ctx, m.node.Raft.RemoveServer(raft.ServerID(id), 0, m.node.ChangeLimit(ctx)))
+		return m.node.Remove(ctx, id)
 	})
 }

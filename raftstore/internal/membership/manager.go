@@ -21,6 +21,8 @@ type Config struct {
 
 	Metadata func() *format.Metadata // the latest that this node has applied, or nil
 	Applied  func() uint64
+	// MembersCommitted reports whether the latest change of members in this node's log is committed.
+	MembersCommitted func() bool
 	// RaiseTerm makes raft refuse the leaders of earlier terms, durably.
 	RaiseTerm func(term uint64) error
 }

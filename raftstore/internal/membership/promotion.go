@@ -62,7 +62,10 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 		return true, nil // a member may be upgraded in the meantime
 	}
 	again = c.Founders > 0
-	m.mux.Disconnect(func(id string) bool { _, member := m.node.Server(id); return !member })
+	m.mux.HangUp(func(c network.Connection) bool {
+		_, member := m.node.Server(c.From)
+		return c.From != "" && !member
+	})
 	for _, srv := range m.node.Servers() {
 		if string(srv.ID) == m.node.ID {
 			continue
@@ -91,7 +94,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 		}
 		m.demoting[p.ID] = true
 		return true, m.changeIfCurrent(c, srv, func() error {
-			err := m.node.Await(ctx, m.node.Raft.DemoteVoter(srv.ID, 0, m.node.ChangeLimit(ctx)))
+			err := m.node.Demote(ctx, srv)
 			m.demoting[p.ID] = err != nil
 			return err
 		})
@@ -110,7 +113,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 		delete(m.targets, p.ID)
 		return true, m.changeIfCurrent(c, srv, func() error {
 			m.node.Log.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)
-			return m.node.Await(ctx, m.node.Raft.AddVoter(srv.ID, srv.Address, 0, m.node.ChangeLimit(ctx)))
+			return m.node.Promote(ctx, srv)
 		})
 	}
 	return true, nil

@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -57,8 +58,8 @@ type Mux struct {
 	closed         <-chan struct{} // ctx.Done()
 	wg             sync.WaitGroup
 	mu             sync.Mutex
-	conns          map[net.Conn]string // the id of the node that opened each; "" if this node did, or not known yet
-	raftConnCounts map[string]int      // number of raft connections from each node
+	conns          map[net.Conn]Connection
+	raftConnCounts map[string]int // number of raft connections from each node
 	// unidentified are connections whose callers have not identified themselves yet, oldest first.
 	unidentified []net.Conn
 }
@@ -90,7 +91,7 @@ func NewMux(cfg Config) *Mux {
 	m := &Mux{
 		id: cfg.NodeID, Addr: cfg.AdvertiseAddr, connect: cfg.Dial, TLS: cfg.TLS, log: cfg.Logger, ln: cfg.Listener,
 		raftConns: make(chan net.Conn), ctx: ctx, cancel: cancel, closed: ctx.Done(),
-		conns: map[net.Conn]string{}, raftConnCounts: map[string]int{},
+		conns: map[net.Conn]Connection{}, raftConnCounts: map[string]int{},
 	}
 	if m.Addr == "" {
 		m.Addr = m.ln.Addr().String()
@@ -121,7 +122,7 @@ func (m *Mux) acceptLoop() {
 				conn.Close()
 				continue
 			}
-			if !m.track(conn) {
+			if !m.track(conn, Connection{}) {
 				conn.Close()
 				return
 			}
@@ -194,15 +195,19 @@ func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Con
 }
 
 func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target string) (net.Conn, error) {
-	raw, err := m.connect(ctx, addr)
+	raw, err := m.connectPromptly(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	if !m.track(raw) {
+	if !m.track(raw, Connection{Kind: kind, To: target, Dialed: time.Now()}) {
 		raw.Close()
 		return nil, errs.ErrClosed
 	}
+	keep := context.AfterFunc(ctx, func() { raw.Close() })
 	conn, err := m.sendPreamble(ctx, raw, version, kind, target)
+	if !keep() {
+		err = fmt.Errorf("%s accepted the connection, but has not answered: %w", addr, ctx.Err())
+	}
 	if err != nil {
 		raw.Close()
 		m.untrack(raw)
@@ -211,13 +216,21 @@ func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target 
 	return &muxConn{Conn: conn, done: make(chan struct{}), onClose: func() { m.untrack(raw) }}, nil
 }
 
-func (m *Mux) track(c net.Conn) bool {
+// Connection describes an open connection.
+type Connection struct {
+	Kind   byte
+	From   string    // the id of the node that has opened it; "" if this node did, or if it is not known yet
+	To     string    // the id of the node that this one has dialed, or ""
+	Dialed time.Time // when it did
+}
+
+func (m *Mux) track(c net.Conn, about Connection) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.conns == nil {
 		return false
 	}
-	m.conns[c] = ""
+	m.conns[c] = about
 	return true
 }
 
@@ -227,20 +240,20 @@ func (m *Mux) untrack(c net.Conn) {
 	m.mu.Unlock()
 }
 
-func (m *Mux) setCaller(c net.Conn, from string) {
+func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, open := m.conns[c]; open {
-		m.conns[c] = from
+		m.conns[c] = Connection{Kind: kind, From: from}
 	}
 }
 
-// Disconnect closes the connections of callers that may no longer connect.
-func (m *Mux) Disconnect(removed func(id string) bool) {
+// HangUp closes the connections that match.
+func (m *Mux) HangUp(matches func(Connection) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for c, from := range m.conns {
-		if from != "" && removed(from) {
+	for c, about := range m.conns {
+		if matches(about) {
 			c.Close()
 		}
 	}

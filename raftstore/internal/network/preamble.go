@@ -56,7 +56,7 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	if err != nil {
 		return nil, 0, "", err
 	}
-	m.setCaller(raw, from) // before the check, so that a node removed after it is disconnected
+	m.setCaller(raw, head[0], from) // before the check, so that a node removed after it is disconnected
 	c := Caller{Kind: head[0], Protocol: head[1], ID: from}
 	if c.Protocol > 1 {
 		if c.Cluster, err = readShort(conn); err != nil {

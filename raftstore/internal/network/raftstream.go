@@ -69,3 +69,8 @@ func (m *Mux) HasRaftConn(id string) bool {
 	defer m.mu.Unlock()
 	return m.raftConnCounts[id] > 0
 }
+
+// HangUpRaft closes the connections on which a node's raft calls ours.
+func (m *Mux) HangUpRaft(id string) {
+	m.HangUp(func(c Connection) bool { return c.From == id && c.Kind == KindRaft })
+}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -19,12 +20,13 @@ import (
 
 // Client keeps one connection to each node that this one calls.
 type Client struct {
-	node  *raftnode.Node
-	mux   *network.Mux
-	grace time.Duration // how long a deposed leader may still answer
-	last  atomic.Uint64 // the latest Request.Call
-	mu    sync.Mutex
-	byID  map[string]*connection
+	node    *raftnode.Node
+	mux     *network.Mux
+	grace   time.Duration // how long a deposed leader may still answer
+	last    atomic.Uint64 // the latest Request.Call
+	dialing sync.Map      // a *longlock.Mutex for each node, so that its callers share one dial
+	mu      sync.Mutex
+	byID    map[string]*connection
 }
 
 type connection struct {
@@ -57,17 +59,25 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 			c.send(pc, "Cancel", wire.Request{Call: q.Call})
 			return wire.Reply{}, errs.Unknown(err)
 		}
-		r, err := c.result(done)
+		r, err := c.result(p, done)
 		if errors.Is(err, rpc.ErrShutdown) {
 			c.drop(p.ID, pc)
 			if !pc.isClosed(c) {
 				continue // the connection turned out to be dead before anything was sent
 			}
-			err = errs.Unknown(errs.ErrClosed)
+			err = errs.Unknown(c.whyClosed(p))
 		}
 		return r, err
 	}
 	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
+}
+
+// whyClosed explains why this node has closed its connection to p.
+func (c *Client) whyClosed(p raftnode.Peer) error {
+	if c.node.Gate.Open.Err() != nil {
+		return errs.ErrClosed
+	}
+	return fmt.Errorf("%s has moved to another address", p.ID)
 }
 
 // send doesn't block, even if the connection is stuck.
@@ -103,7 +113,7 @@ func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, answ
 	}
 }
 
-func (c *Client) result(done *rpc.Call) (wire.Reply, error) {
+func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) {
 	if errors.Is(done.Error, rpc.ErrShutdown) {
 		return wire.Reply{}, rpc.ErrShutdown
 	}
@@ -111,7 +121,7 @@ func (c *Client) result(done *rpc.Call) (wire.Reply, error) {
 		return wire.Reply{}, errs.Unknown(done.Error)
 	}
 	r := *done.Reply.(*wire.Reply)
-	return r, c.replyError(&r)
+	return r, c.replyError(from.ID, &r)
 }
 
 // Connect opens the connection to p ahead of an urgent call. If that fails, the call reports it.
@@ -131,10 +141,10 @@ func unreachable(p raftnode.Peer, err error) error {
 
 // get returns the connection to p, and opens one if necessary.
 func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*connection, error) {
-	c.mu.Lock()
-	pc := c.byID[p.ID]
-	c.mu.Unlock()
-	if pc != nil && pc.addr == p.Addr {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if pc := c.open(p); pc != nil {
 		return pc, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
@@ -143,6 +153,29 @@ func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*conn
 		ctx, cancel = c.node.UntilDeposed(ctx, p.ID)
 		defer cancel()
 	}
+	lock, _ := c.dialing.LoadOrStore(p, new(longlock.Mutex))
+	dialing := lock.(*longlock.Mutex)
+	if err := dialing.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer dialing.Unlock()
+	if pc := c.open(p); pc != nil {
+		return pc, nil
+	}
+	return c.dial(ctx, p)
+}
+
+// open returns the connection to p, or nil.
+func (c *Client) open(p raftnode.Peer) *connection {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if pc := c.byID[p.ID]; pc != nil && pc.addr == p.Addr {
+		return pc
+	}
+	return nil
+}
+
+func (c *Client) dial(ctx context.Context, p raftnode.Peer) (*connection, error) {
 	conn, err := c.mux.Dial(ctx, network.KindRPC, p.Addr, p.ID)
 	if err != nil {
 		return nil, err
@@ -154,11 +187,7 @@ func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*conn
 	}})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := c.byID[p.ID]; now != nil && now != pc && now.addr == p.Addr {
-		fresh.client.Close() // another caller was faster
-		return now, nil
-	}
-	if pc != nil {
+	if pc := c.byID[p.ID]; pc != nil { // to its old address
 		pc.closed = true
 		pc.client.Close()
 	}

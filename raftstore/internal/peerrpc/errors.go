@@ -3,6 +3,7 @@ package peerrpc
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -62,12 +63,21 @@ func SetError(r *wire.Reply, err error) {
 	}
 }
 
-func (c *Client) replyError(r *wire.Reply) error {
+// ErrPeerNotAdmitted is another node's errs.ErrNotAdmitted.
+var ErrPeerNotAdmitted = errors.New("it is not admitted to the cluster")
+
+// replyError returns the error in another node's reply. What that node says about itself is not true of the caller,
+// which only needs to try another.
+func (c *Client) replyError(from string, r *wire.Reply) error {
 	switch r.Code {
 	case codeOK:
 		return nil
 	case codeUnknown:
 		return errs.Unknown(errors.New(r.Detail))
+	case codeClosed:
+		return fmt.Errorf("%w: %s is stopping", errs.ErrNoLeader, from)
+	case codeNotAdmitted:
+		return fmt.Errorf("%w: %s cannot answer: %w", errs.ErrNoLeader, from, ErrPeerNotAdmitted)
 	case codeNotLeader:
 		return c.node.RedirectTo(raftnode.Peer{ID: r.LeaderID, Addr: r.LeaderAddr})
 	}

@@ -90,14 +90,19 @@ func (l *Leadership) Enter(ep *Epoch) bool {
 	return true
 }
 
-// Revoke ends ep while this node remains raft's leader, and waits for its tasks to stop.
-func (l *Leadership) Revoke(ep *Epoch) {
+// Revoke ends ep while this node remains raft's leader, and waits for its tasks to stop, or for ctx to end.
+func (l *Leadership) Revoke(ctx context.Context, ep *Epoch) {
 	l.mu.Lock()
 	if l.epoch == ep {
 		l.stopLocked()
 	}
 	l.mu.Unlock()
-	ep.Tasks.Wait()
+	ctx, stopped := context.WithCancel(ctx)
+	go func() {
+		ep.Tasks.Wait()
+		stopped()
+	}()
+	<-ctx.Done()
 }
 
 // End ends the current epoch and prevents new ones.

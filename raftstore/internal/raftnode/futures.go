@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -41,9 +42,8 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 // AwaitFutures waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
 func (n *Node) AwaitFutures() {
-	defer close(n.answered)
 	for p := range n.futures {
-		if err := p.future.Error(); err != nil {
+		if err := n.wait(p.future); err != nil {
 			p.then(nil, err)
 		} else if _, halted := p.future.Response().(NotApplied); halted {
 			p.then(nil, raft.ErrRaftShutdown)
@@ -53,11 +53,17 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-// CloseFutures makes AwaitFutures end, and returns a channel that is closed when it has. The gate must be idle.
-func (n *Node) CloseFutures() <-chan struct{} {
-	close(n.futures)
-	return n.answered
+// wait returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
+// give up once their ShutdownCh is closed, but raft leaves that field nil, and does not export their types.
+func (n *Node) wait(f raft.Future) error {
+	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
+		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(n.Stopped))
+	}
+	return f.Error()
 }
+
+// CloseFutures makes AwaitFutures end. The gate must be idle.
+func (n *Node) CloseFutures() { close(n.futures) }
 
 // Commit appends one of raftstore's own entries to the log and returns what
 // Apply returned for it.
@@ -77,6 +83,8 @@ func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 		return o.result, o.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	case <-n.Closing:
+		return nil, raft.ErrRaftShutdown
 	}
 }
 
@@ -94,10 +102,13 @@ func (n *Node) ProposeError(err error) error {
 	return errs.Unknown(err)
 }
 
-// Await waits for a raft future, which completes as long as raft runs.
-func (n *Node) Await(ctx context.Context, f raft.Future) error {
+// Await makes a request to raft and waits for its future. Even the request may block.
+func (n *Node) Await(ctx context.Context, request func() raft.Future) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	done := make(chan error, 1)
-	n.Background.Go(func() { done <- f.Error() })
+	n.Background.Go(func() { done <- n.wait(request()) })
 	select {
 	case err := <-done:
 		switch {
@@ -114,12 +125,4 @@ func (n *Node) Await(ctx context.Context, f raft.Future) error {
 	case <-n.Closing:
 		return errs.Unknown(errs.ErrClosed)
 	}
-}
-
-// ChangeLimit returns how long a membership change may wait for raft to accept it.
-func (n *Node) ChangeLimit(ctx context.Context) time.Duration {
-	if d, ok := ctx.Deadline(); ok {
-		return max(time.Until(d), time.Millisecond)
-	}
-	return enqueueLimit
 }

@@ -9,12 +9,57 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// IsLeader reports whether raft believes that this node is the leader.
-func (n *Node) IsLeader() bool { return n.Raft != nil && n.Raft.State() == raft.Leader }
+// State returns raft's state, except that a suspended leader is a follower.
+func (n *Node) State() raft.RaftState {
+	state := n.Raft.State()
+	if state == raft.Leader && n.suspended.Load() {
+		return raft.Follower
+	}
+	return state
+}
+
+// LeaderWithID is raft's method, except that a suspended leader knows no leader.
+func (n *Node) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
+	if n.suspended.Load() {
+		return "", ""
+	}
+	return n.Raft.LeaderWithID()
+}
+
+// Suspend ends this node's leadership while raft's main goroutine is held up, and so cannot step down. After resume,
+// a new epoch begins, unless raft then learns of another leader.
+func (n *Node) Suspend() (resume func()) {
+	n.suspended.Store(true)
+	n.RenewEpoch()
+	return func() {
+		n.suspended.Store(false)
+		n.RenewEpoch()
+	}
+}
+
+// RenewEpoch ends the current epoch, and asks for a new one if this node still leads.
+func (n *Node) RenewEpoch() {
+	n.Leadership.Stop()
+	select {
+	case n.Renewals <- struct{}{}:
+	default:
+	}
+}
+
+// IsLeader reports whether this node believes that it is the leader.
+func (n *Node) IsLeader() bool { return n.Raft != nil && n.State() == raft.Leader }
+
+// LeadsIn reports whether this node still believes that it is the leader of a term that it has won.
+func (n *Node) LeadsIn(term uint64) bool { return n.IsLeader() && n.Raft.CurrentTerm() == term }
+
+// Header returns the header for a message to another node's raft.
+func (n *Node) Header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.ID), Addr: []byte(n.Addr)}
+}
 
 // Leader returns the leader as far as this node knows. Its ID is empty if there is none.
 func (n *Node) Leader() Peer {
-	addr, id := n.Raft.LeaderWithID()
+	addr, id := n.LeaderWithID()
 	// The address that a leader reports may be wrong. The one in the member list has been verified.
 	return Peer{string(id), cmp.Or(n.AddrOf(string(id)), string(addr))}
 }

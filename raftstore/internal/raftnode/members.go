@@ -1,7 +1,12 @@
 package raftnode
 
 import (
+	"context"
+	"errors"
+
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // Peer is a node's id and address.
@@ -59,4 +64,39 @@ func (n *Node) MemberAt(addr string) string {
 		}
 	}
 	return ""
+}
+
+// AddNonvoter adds a member, or changes its address. An existing member keeps its vote.
+func (n *Node) AddNonvoter(ctx context.Context, p Peer) error {
+	return n.change(ctx, func() raft.Future {
+		return n.Raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), 0, enqueueLimit)
+	})
+}
+
+// Promote gives a member a vote.
+func (n *Node) Promote(ctx context.Context, srv raft.Server) error {
+	return n.change(ctx, func() raft.Future { return n.Raft.AddVoter(srv.ID, srv.Address, 0, enqueueLimit) })
+}
+
+// Demote takes a member's vote away.
+func (n *Node) Demote(ctx context.Context, srv raft.Server) error {
+	return n.change(ctx, func() raft.Future { return n.Raft.DemoteVoter(srv.ID, 0, enqueueLimit) })
+}
+
+// Remove removes a member.
+func (n *Node) Remove(ctx context.Context, id string) error {
+	return n.change(ctx, func() raft.Future { return n.Raft.RemoveServer(raft.ServerID(id), 0, enqueueLimit) })
+}
+
+// change waits until a change of members is committed. epoch is the context of the leadership that has decided on it.
+func (n *Node) change(epoch context.Context, request func() raft.Future) error {
+	if epoch.Err() != nil {
+		return n.NotLeader()
+	}
+	future := request() // not in the background, where it could outlast the next decision
+	err := n.Await(epoch, func() raft.Future { return future })
+	if errors.Is(err, context.Canceled) { // the caller's own context has not ended
+		return errs.Unknown(raft.ErrLeadershipLost)
+	}
+	return err
 }

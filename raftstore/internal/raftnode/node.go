@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,7 @@ type Node struct {
 	Log        *slog.Logger
 	Raft       *raft.Raft // nil until the node has opened its files
 	Leadership Leadership
+	Renewals   chan struct{} // see RenewEpoch
 	// RedirectTo returns a raftstore.NotLeaderError.
 	RedirectTo func(leader Peer) error
 
@@ -25,8 +27,8 @@ type Node struct {
 	Stopped    chan struct{}  // when closed, background goroutines end
 	Background sync.WaitGroup // those goroutines
 
-	futures       chan pending  // read by AwaitFutures
-	answered      chan struct{} // closed when AwaitFutures has ended
+	futures       chan pending // read by AwaitFutures
+	suspended     atomic.Bool
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration
@@ -37,7 +39,7 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 	n := &Node{
 		ID: id, Log: log, RedirectTo: redirectTo,
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
-		futures: make(chan pending, 1024), answered: make(chan struct{}),
+		futures: make(chan pending, 1024), Renewals: make(chan struct{}, 1),
 	}
 	n.Gate.init()
 	n.Leadership.init()
@@ -52,10 +54,7 @@ func (n *Node) Position() format.Position {
 	st := n.Raft.Stats() // one call, so that the numbers are consistent
 	log := format.Position{Term: number(st["last_log_term"]), Index: number(st["last_log_index"])}
 	snap := format.Position{Term: number(st["last_snapshot_term"]), Index: number(st["last_snapshot_index"])}
-	if log.Before(snap) {
-		return snap
-	}
-	return log
+	return log.Max(snap)
 }
 
 // number parses one of raft's statistics, which are strings.

@@ -4,10 +4,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AppendEntries sends the entries in as many messages as they need. If a message
+// sendInParts sends the entries in as many messages as they need. If a message
 // after the first one fails, raft is told about the entries that arrived, and
 // runs into the failure with its next call.
-func (t Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+func (t Transport) sendInParts(to follower, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	all, sent := q.Entries, 0
 	for {
 		part, answer := *q, raft.AppendEntriesResponse{}
@@ -16,8 +16,7 @@ func (t Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q 
 			part.PrevLogEntry, part.PrevLogTerm = all[sent-1].Index, all[sent-1].Term
 		}
 		limitAppend(&part)
-		err := t.NetworkTransport.AppendEntries(id, target, &part, &answer)
-		t.idle.answered(id, &part, err == nil && answer.Success)
+		err := t.sendAppend(to, &part, &answer)
 		if sent > 0 && (err != nil || !answer.Success) {
 			q.Entries = all[:sent]
 			return nil
@@ -26,12 +25,27 @@ func (t Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q 
 		if err != nil {
 			return err
 		}
-		t.acknowledged(id, &part, r)
+		t.acknowledged(to.id, &part, r)
 		sent += len(part.Entries)
 		if sent == len(all) || !r.Success {
 			return nil
 		}
 	}
+}
+
+// sendAppend sends one message.
+func (t Transport) sendAppend(to follower, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+	if !t.leads(to.term) {
+		return errNotLeading
+	}
+	round := t.confirmations.current()
+	err := t.NetworkTransport.AppendEntries(to.id, to.addr, q, r)
+	accepted := err == nil && r.Success
+	t.idle.answered(to.id, q, accepted)
+	if accepted {
+		t.confirmations.record(to.id, confirmation{to.term, round})
+	}
+	return err
 }
 
 // appendBytes is the maximum size of a log message. raft limits only the number

@@ -29,8 +29,7 @@ type rest struct {
 	silence *time.Timer
 }
 
-// SteppedDown releases the held appends. raft goes on sending heartbeats until they return, which would keep the
-// followers from electing a new leader.
+// SteppedDown releases the held appends.
 func (t Transport) SteppedDown() { t.idle.appended(0) }
 
 // wake ends the rest of a follower. The caller holds mu.

@@ -56,7 +56,7 @@ func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
 	switch q := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
 		// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
-		if r := in.Install(q, rpc.Reader); !errors.Is(r.Error, errs.ErrClosed) {
+		if r := in.Install(q, in.trans.watched(rpc.Reader, string(q.ID))); !errors.Is(r.Error, errs.ErrClosed) {
 			rpc.Respond(r.Response, r.Error)
 		}
 		return

@@ -35,6 +35,9 @@ func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEnt
 	if len(q.Entries) == 0 {
 		p.transport.idle.hold(p.id, p.transport.node.Stopped)
 	}
+	if !p.transport.leads(q.Term) {
+		return nil, errNotLeading
+	}
 	return p.AppendPipeline.AppendEntries(q, r)
 }
 

@@ -1,6 +1,7 @@
 package workaround
 
 import (
+	"io"
 	"net"
 	"sync/atomic"
 	"time"
@@ -44,4 +45,21 @@ func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net
 		return nil, err
 	}
 	return &chunkedConn{Conn: conn, limit: timeout, store: s.store}, nil
+}
+
+// watched returns a reader for an incoming snapshot that fails if its sender falls silent. raft reads it without a
+// deadline, and can neither vote nor follow another leader meanwhile.
+func (t Transport) watched(data io.Reader, from string) io.Reader {
+	return watchedReader{data, t.cfg.Timeout, func() { t.cfg.HangUp(from) }}
+}
+
+type watchedReader struct {
+	io.Reader
+	limit  time.Duration
+	hangUp func()
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	defer time.AfterFunc(r.limit, r.hangUp).Stop()
+	return r.Reader.Read(p)
 }

@@ -10,19 +10,22 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // AwaitSuccessor waits until the voter with this id has the whole log. If id is empty, any voter will do.
 // raft v1.7.3 would wait without a limit and reject all commands meanwhile, or even forever if this node lost leadership first
 // (https://github.com/hashicorp/raft/issues/696).
-func AwaitSuccessor(ctx context.Context, n *raftnode.Node, id string, limit time.Duration, has func(id string, end format.Position) bool) (raft.Server, error) {
+func (t Transport) AwaitSuccessor(
+	ctx context.Context, id string, limit time.Duration, has func(id string, end format.Position) bool,
+) (raft.Server, error) {
+	n := t.node
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	end := n.Position()
 	for n.IsLeader() {
 		for _, v := range n.Voters() {
-			if (id == "" || id == string(v.ID)) && has(string(v.ID), end) {
+			_, failing := t.failing.Load(v.ID)
+			if (id == "" || id == string(v.ID)) && has(string(v.ID), end) && !failing {
 				return v, nil
 			}
 		}

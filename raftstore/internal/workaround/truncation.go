@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -17,20 +18,26 @@ import (
 // So neither that deletion nor that append may fail.
 type Log struct {
 	raft.LogStore
-	retrier *storage.Retrier
-	applied func() uint64 // raft's AppliedIndex
-	stop    func(error)   // stops the node and doesn't return
-	idle    *idleness
+	node *raftnode.Node
+	dir  *storage.Dir
+	stop func(error) // stops the node and doesn't return
+	idle *idleness
 
-	truncated atomic.Bool // raft has deleted conflicting entries and is about to append
+	lastChange atomic.Uint64 // no entry after this index changes the members
+	truncated  atomic.Bool   // raft has deleted conflicting entries and is about to append
 	// marker is an entry that seems to conflict with the log, and that is not stored; see Inbox.rewind.
 	marker atomic.Pointer[raft.Log]
 }
 
 // NewLog wraps a node's log. stop stops the node and doesn't return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
-	return &Log{LogStore: disk.Log, retrier: &disk.Dir.Retrier, stop: stop, idle: t.idle, applied: func() uint64 { return t.node.Raft.AppliedIndex() }}
+	l := &Log{LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, idle: t.idle}
+	last, _ := l.LastIndex() // raft reports the error
+	l.lastChange.Store(last)
+	return l
 }
+
+func (l *Log) applied() uint64 { return l.node.Raft.AppliedIndex() }
 
 var _ raft.MonotonicLogStore = (*Log)(nil)
 
@@ -53,7 +60,12 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
 		return write() // a compaction, which the next one can make up for
 	}
-	err := l.retrier.Do("delete the end of the log", write)
+	err := l.dir.Retrier.Do("delete the end of the log", func() error {
+		if err := l.recordEnd(); err != nil {
+			return err
+		}
+		return write()
+	})
 	switch applied := l.applied(); {
 	case last <= applied: // a caller may be waiting for a snapshot, so this goroutine must go on
 	case err != nil:
@@ -62,6 +74,12 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		l.truncated.Store(true)
 	}
 	return err
+}
+
+// recordEnd saves how far the log has got, so that a shorter one is not mistaken for lost data after a crash.
+func (l *Log) recordEnd() error {
+	end := l.node.Position()
+	return l.dir.Update(func(info *storage.NodeInfo) { info.Discarded = info.Discarded.Max(end) })
 }
 
 // StoreLog is StoreLogs for one entry.
@@ -76,10 +94,21 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", entries[0].Index))
 	}
 	l.idle.appended(entries[len(entries)-1].Index) // first, so that a held append is out of the way once the disk is done
-	if !l.truncated.Swap(false) {
+	changesMembers := l.noteChanges(entries)
+	switch {
+	case l.truncated.Swap(false):
+		l.mustStore("replace the end of the log", entries)
+	case changesMembers && l.node.IsLeader():
+		l.storeOwnChange(entries)
+	default:
 		return l.LogStore.StoreLogs(entries)
 	}
-	err := l.retrier.Do("replace the end of the log", func() error {
+	return nil
+}
+
+// mustStore repeats an append until it succeeds. If the node stops first, it ends the calling goroutine.
+func (l *Log) mustStore(what string, entries []*raft.Log) {
+	err := l.dir.Retrier.Do(what, func() error {
 		err := l.LogStore.StoreLogs(entries)
 		if errors.Is(err, errs.ErrChecksum) { // it would never succeed
 			l.stop(err)
@@ -89,5 +118,4 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if err != nil {
 		runtime.Goexit()
 	}
-	return nil
 }

@@ -1,0 +1,113 @@
+package workaround
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// After each failed append or snapshot, raft doubles a pause, up to ten seconds, and nothing can cut it short. So raft
+// is not told of failures. The transport repeats the message for as long as the follower needs it.
+
+// maxPause is the longest pause between two attempts.
+const maxPause = 500 * time.Millisecond
+
+// errNotLeading keeps a former leader silent. raft would go on sending heartbeats until its last append has returned.
+var errNotLeading = fmt.Errorf("this node no longer leads: %w", net.ErrClosed)
+
+// follower is the recipient of a leader's messages.
+type follower struct {
+	id   raft.ServerID
+	addr raft.ServerAddress
+	term uint64 // the leader's
+}
+
+// insist calls send until that returns true, or raft has no use for the answer any more.
+func (t Transport) insist(to follower, send func() (done bool)) {
+	for pause := 10 * time.Millisecond; !send() && t.replicatesTo(to); pause = min(2*pause, maxPause) {
+		t.failing.Store(to.id, true)
+		select {
+		case <-time.After(pause):
+		case <-t.cfg.Reconnected(string(to.id)):
+		case <-t.node.Stopped:
+			return
+		}
+	}
+	t.failing.Delete(to.id)
+}
+
+func (t Transport) replicatesTo(f follower) bool {
+	r := t.node.Raft
+	return r.State() == raft.Leader && r.CurrentTerm() == f.term && t.node.AddrOf(string(f.id)) == string(f.addr)
+}
+
+// AppendEntries sends a heartbeat once. It repeats an append until the follower has stored it, or asks for other entries.
+func (t Transport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse,
+) (err error) {
+	to := follower{id, target, q.Term}
+	if q.PrevLogEntry == 0 && len(q.Entries) == 0 {
+		return t.sendAppend(to, q, r)
+	}
+	t.insist(to, func() bool {
+		err = t.sendInParts(to, q, r)
+		return err == nil && !couldNotStore(q, r)
+	})
+	return err
+}
+
+// couldNotStore reports whether a follower has refused entries that fit its log.
+func couldNotStore(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
+	return !r.Success && !r.NoRetryBackoff && r.Term == q.Term && r.LastLog >= q.PrevLogEntry
+}
+
+// InstallSnapshot sends snapshots until the follower has this one or a later one.
+func (t Transport) InstallSnapshot(
+	id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader,
+) (err error) {
+	to := follower{id, target, q.Term}
+	t.insist(to, func() bool {
+		// Reading a snapshot is expensive, so first make sure that the follower is there, and still needs it.
+		probe := raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
+		var answer raft.AppendEntriesResponse
+		if err = t.sendAppend(to, &probe, &answer); err != nil {
+			return false
+		}
+		*r = raft.InstallSnapshotResponse{RPCHeader: answer.RPCHeader, Term: answer.Term, Success: answer.Success}
+		if r.Success || r.Term > q.Term {
+			return true
+		}
+		if data == nil {
+			err = t.sendLatestSnapshot(to, *q, r)
+		} else if err = t.NetworkTransport.InstallSnapshot(id, target, q, r, data); err != nil {
+			t.node.Log.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
+		}
+		data = nil
+		return err == nil && r.Success
+	})
+	return err
+}
+
+// sendLatestSnapshot repeats a request whose own snapshot may have been deleted since.
+func (t Transport) sendLatestSnapshot(to follower, q raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse) error {
+	list, err := t.cfg.Snapshots.List()
+	if len(list) == 0 || list[0].Index < q.LastLogIndex {
+		return errors.Join(errors.New("raftstore: the latest snapshot cannot be read"), err)
+	}
+	meta, data, err := t.cfg.Snapshots.Open(list[0].ID)
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	q.LastLogIndex, q.LastLogTerm = meta.Index, meta.Term
+	q.Configuration, q.ConfigurationIndex = raft.EncodeConfiguration(meta.Configuration), meta.ConfigurationIndex
+	q.Size = meta.Size
+	if !t.leads(q.Term) { // the snapshot may be a later leader's
+		return errNotLeading
+	}
+	return t.NetworkTransport.InstallSnapshot(to.id, to.addr, &q, r, data)
+}
