@@ -46,7 +46,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often simulate planted robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -121,6 +121,13 @@ test-often: ## N=20 times make test, in random order, while other processes keep
 	  (while :; do :; done) & busy="$$busy $$!"; done; trap 'kill $$busy' EXIT; \
 	for i in $$(seq $(N)); do echo "run $$i of $(N)"; \
 	  $(MAKE) --no-print-directory test GOTESTFLAGS='-count=1 -shuffle=on $(GOTESTFLAGS)' || exit 1; done
+
+simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one; PKG narrows
+	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^TestSimulation$$' -count=1 -timeout 0 -v -failfast \
+	  $(GOTESTFLAGS) $(if $(filter ./...,$(PKG)),$(call packages_with,Simulation\b),$(PKG))
+
+planted: ## fail unless the simulations find each planted bug; RUN=stale narrows
+	go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))
 
 robustness: ## a random fault campaign over real processes; SEED=1 replays one, TIME=1h runs more
 	HA_DISPATCHER_REAL=1 HA_DISPATCHER_REQUIRE=netns,strace SEED=$(SEED) TIME=$(TIME) \

@@ -63,8 +63,14 @@ func randomSetup(seed uint64) Setup {
 	}
 }
 
-// Inject runs the fault of that name.
-func (s Strike) Inject(name string) {
+// Inject runs the fault of that name, and returns once it has ended.
+func (w *World) Inject(name string, victim *Host, lasts time.Duration) {
+	if !w.Failed() {
+		Strike{World: w, Victim: victim, Lasts: lasts, Dice: w.Dice(fmt.Sprint(name, w.injected.Add(1)))}.run(name)
+	}
+}
+
+func (s Strike) run(name string) {
 	i := slices.IndexFunc(s.catalog, func(f Fault) bool { return f.Name == name })
 	if i < 0 {
 		s.Failf("there is no fault %q", name)
@@ -99,7 +105,7 @@ func (w *World) round(d Dice) {
 	fault := w.pickFault(d, d.OneIn(2))
 	s := w.strike(d.Fork())
 	extra := Pick(d, 0, 1, 2, 4)
-	w.beside(d, extra, func() { s.Inject(fault.Name) })
+	w.beside(d, extra, func() { s.run(fault.Name) })
 	limit := ServeLimit
 	if extra > 0 {
 		limit = compoundLimit
@@ -119,8 +125,8 @@ func (w *World) strike(d Dice) Strike {
 	}
 	onLeader := d.OneIn(3)
 	s.Victim = Pick(d, w.Hosts()...)
-	if leader := w.Leader(); leader != nil && onLeader {
-		s.Victim = leader.Host
+	if onLeader {
+		s.Victim = w.LeadingHost()
 	}
 	return s
 }
@@ -143,7 +149,7 @@ func (w *World) accident(ctx context.Context, d Dice) {
 	fault := w.pickFault(d, false)
 	if d.OneIn(4) {
 		w.Sleep(d.Between(time.Millisecond, 2*time.Second))
-		w.strike(d).Inject(fault.Name)
+		w.strike(d).run(fault.Name)
 		return
 	}
 	moment := Pick(d, moments...) + "|" + Pick(d, moments...)
@@ -156,7 +162,7 @@ func (w *World) accident(ctx context.Context, d Dice) {
 	if !d.OneIn(4) {
 		s.Victim = h
 	}
-	s.Inject(fault.Name)
+	s.run(fault.Name)
 }
 
 // loseMinority checks that the other nodes serve while a minority is out of order.
@@ -169,7 +175,7 @@ func (w *World) loseMinority(d Dice) {
 		s.Lasts = 2 * ServeLimit
 		name := Pick(d, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
 		victims = append(victims, s.Victim)
-		faults.Go(func() { s.Inject(name) })
+		faults.Go(func() { s.run(name) })
 	}
 	w.Sleep(time.Millisecond)
 	w.CheckServing(time.Duration(len(victims))*ServeLimit, w.Others(victims...)...)

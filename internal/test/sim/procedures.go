@@ -54,7 +54,7 @@ func stranded(s Strike) {
 	}
 	s.Lasts += maxVoteAge
 	newDisk(s)
-	s.awaitOn(s.Victim, Pick(s.Dice, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
+	s.AwaitOn(s.Victim, Pick(s.Dice, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
 	s.Logf("%v are cut off", group)
 	heal()
 	s.For(s.Isolate(group...))
@@ -134,34 +134,34 @@ func recovery(s Strike) {
 
 // overwritten leaves the leader with entries that the next leader replaces, and strikes while it deletes them.
 func overwritten(s Strike) {
-	leader := s.Leader()
-	if leader == nil {
-		return
-	}
-	s.Victim = leader.Host
+	s.Victim = s.LeadingHost()
 	heal := s.Isolate(s.Victim)
 	s.Sleep(2 * time.Second)
 	heal()
-	if s.awaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
+	if s.AwaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
 		s.Sleep(time.Duration(s.Dice.IntN(15)) * s.setup.SyncTime)
-		s.Inject(Pick(s.Dice, "kill", "power", "full-disk", "failed-syncs"))
+		s.run(Pick(s.Dice, "kill", "power", "full-disk", "failed-syncs"))
 	}
 }
 
-// lagging keeps a node down until the others have compacted their logs, and strikes while it gets a snapshot.
-func lagging(s Strike) {
-	restart := s.Stop(Kill, s.Victim)
-	s.Sleep(time.Second + s.Lasts)
-	for _, h := range s.Others(s.Victim) {
-		s.snapshot(h)
+// FallBehind keeps a node down for a while, and restarts it once the others have compacted their logs.
+func (w *World) FallBehind(h *Host, d time.Duration) {
+	defer w.Stop(Kill, h)()
+	w.Sleep(d)
+	for _, other := range w.Others(h) {
+		w.snapshot(other)
 	}
-	restart()
-	if !s.awaitOn(s.Victim, Pick(s.Dice, "creating new snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
+}
+
+// lagging strikes while a node gets a snapshot.
+func lagging(s Strike) {
+	s.FallBehind(s.Victim, time.Second+s.Lasts)
+	if !s.AwaitOn(s.Victim, Pick(s.Dice, "creating new snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
 		return
 	}
 	s.Sleep(time.Duration(s.Dice.IntN(4)) * s.setup.SyncTime)
-	if leader := s.Leader(); leader != nil && s.Dice.OneIn(3) {
-		s.Victim = leader.Host
+	if s.Dice.OneIn(3) {
+		s.Victim = s.LeadingHost()
 	}
-	s.Inject(Pick(s.Dice, "reset", "mute", "power", "full-disk"))
+	s.run(Pick(s.Dice, "reset", "mute", "power", "full-disk"))
 }

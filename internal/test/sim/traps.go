@@ -52,8 +52,8 @@ func (w *World) Await(ctx context.Context, pattern string, on *Host) *Host {
 	}
 }
 
-// awaitOn is Await with a time limit. It reports whether the event has happened.
-func (w *World) awaitOn(h *Host, pattern string, limit time.Duration) bool {
+// AwaitOn is Await with a time limit. It reports whether the event has happened.
+func (w *World) AwaitOn(h *Host, pattern string, limit time.Duration) bool {
 	ctx, cancel := w.Within(limit)
 	defer cancel()
 	return w.Await(ctx, pattern, h) != nil

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,16 +48,17 @@ type World struct {
 	T   *testing.T
 	Net *simnet.Network
 
-	seed    uint64
-	setup   Setup
-	program Program
-	catalog []Fault
-	dir     string
-	trace   *trace
-	ctx     context.Context // ends with the first failure
-	cancel  context.CancelFunc
-	running sync.WaitGroup // the hosts' supervisors
-	still   longlock.Mutex // see atOnce
+	seed     uint64
+	setup    Setup
+	program  Program
+	catalog  []Fault
+	dir      string
+	trace    *trace
+	ctx      context.Context // ends with the first failure
+	cancel   context.CancelFunc
+	running  sync.WaitGroup // the hosts' supervisors
+	injected atomic.Int64   // calls of Inject
+	still    longlock.Mutex // see atOnce
 
 	mu        sync.Mutex // also guards the hosts
 	hosts     []*Host    // without the retired ones
@@ -74,6 +76,9 @@ type Setup struct {
 	SyncTime    time.Duration
 	SegmentSize int // 0 means the usual size
 }
+
+// Usual is a cluster of three nodes in one data center.
+var Usual = Setup{Nodes: 3, Latency: 200 * time.Microsecond, SyncTime: time.Millisecond}
 
 // Run creates a world in virtual time, and calls script with it. The nodes are starting by then.
 func Run(t *testing.T, seed uint64, setup Setup, program func(*World) Program, script func(*World)) {
@@ -199,3 +204,14 @@ func (w *World) Leader() (leader *Process) {
 	}
 	return leader
 }
+
+// LeadingHost returns the leader's host, or the first one if there is no leader.
+func (w *World) LeadingHost() *Host {
+	if leader := w.Leader(); leader != nil {
+		return leader.Host
+	}
+	return w.Hosts()[0]
+}
+
+// Follower returns a host that does not lead.
+func (w *World) Follower() *Host { return w.Others(w.LeadingHost())[0] }

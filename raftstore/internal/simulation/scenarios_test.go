@@ -1,0 +1,90 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// scenario runs a script on three sound nodes with the default settings, under all checks of the simulation.
+func scenario(t *testing.T, name string, script func(w *sim.World)) {
+	t.Run(name, func(t *testing.T) {
+		sim.Run(t, 1, sim.Usual, withDefaults, func(w *sim.World) {
+			w.Settle()
+			script(w)
+			w.Settle()
+		})
+	})
+}
+
+// The faults last long enough for the kernel's and raft's pauses to grow to ten seconds or more.
+func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
+	for _, fault := range []string{"switch", "power", "full-disk", "new-disk"} {
+		scenario(t, fault, func(w *sim.World) {
+			w.Inject(fault, w.Follower(), 27*time.Second)
+			w.CheckServing(sim.ServeLimit, w.Hosts()...)
+		})
+	}
+}
+
+func TestADeposedLeaderServesNoStaleRead(t *testing.T) {
+	scenario(t, "stragglers", func(w *sim.World) {
+		for range 10 {
+			w.Inject("stragglers", w.LeadingHost(), time.Second)
+			w.Settle()
+		}
+	})
+}
+
+func TestNodesAgreeOnTheMembersAfterAFailedChange(t *testing.T) {
+	scenario(t, "failed-change", func(w *sim.World) {
+		for range 4 {
+			w.Inject("failed-change", w.LeadingHost(), 2*time.Second)
+			w.Settle()
+		}
+	})
+}
+
+func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
+	scenario(t, "overwritten", func(w *sim.World) {
+		for range 5 {
+			w.Inject("overwritten", w.LeadingHost(), 100*time.Millisecond)
+			w.Settle()
+		}
+	})
+}
+
+// withShortLog makes a node that has been away need a snapshot.
+func withShortLog(w *sim.World) sim.Program {
+	p := withDefaults(w).(*program)
+	p.tune = func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }
+	return p
+}
+
+// duringSnapshot calls script when a follower has begun to receive a snapshot.
+func duringSnapshot(t *testing.T, script func(w *sim.World, follower *sim.Host)) {
+	sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
+		w.Settle()
+		follower := w.Follower()
+		w.FallBehind(follower, 2*time.Second)
+		if !w.AwaitOn(w.LeadingHost(), "installing snapshot", 3*time.Second) || !w.AwaitOn(follower, "creating new snapshot", time.Second) {
+			w.Failf("%s got no snapshot", follower)
+		}
+		script(w, follower)
+		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+	})
+}
+
+func TestAMajorityServesIfTheLeaderVanishesDuringASnapshot(t *testing.T) {
+	duringSnapshot(t, func(w *sim.World, _ *sim.Host) {
+		leader := w.LeadingHost()
+		defer w.Stop(sim.PowerLoss, leader)()
+		w.CheckServing(sim.ServeLimit, w.Others(leader)...)
+	})
+}
+
+func TestASnapshotIsRepeatedAsSoonAsTheDiskHasRoom(t *testing.T) {
+	duringSnapshot(t, func(w *sim.World, follower *sim.Host) { w.Inject("full-disk", follower, 22*time.Second) })
+}
