@@ -33,13 +33,14 @@ var everythingStored = []stored{
 	{"schedule further_run", (*campaign).startTicking, (*campaign).checkTicks},
 	{"files", func(c *campaign, t *testing.T) { check(t, c.upload(t.Context())) }, (*campaign).checkUploads},
 	{"quota claims", (*campaign).guarantee, (*campaign).checkGuarantee},
+	{"quota", (*campaign).guaranteeFirmly, (*campaign).checkFirmGuarantee},
+	{"files", (*campaign).uploadBundle, (*campaign).checkBundle},
+	{"app executor", (*campaign).runCostlyExecutor, (*campaign).checkCostlyExecutor},
+	{"schedule", (*campaign).backfillWithAnotherRule, (*campaign).checkBackfill},
 }
 
-// storedAfterTheUpgrade lists the fields that a cluster stores only once it uses the latest command set.
-var storedAfterTheUpgrade = []stored{
-	{"quota", (*campaign).guaranteeFirmly, (*campaign).checkFirmGuarantee},
-	{"app", (*campaign).runCostlyDriver, (*campaign).checkCost},
-}
+// storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
+var storedAfterTheUpgrade []stored
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
@@ -77,6 +78,7 @@ func (c *campaign) checkEverything(t *testing.T) {
 func (c *campaign) endEverything(t *testing.T) {
 	t.Helper()
 	c.session.stop(t)
+	c.must(t, "apps stop "+costlyApp)
 	c.must(t, "schedule pause tick")
 	c.must(t, "schedule pause urgent")
 	c.must(t, "kill "+c.longDriver)
@@ -151,11 +153,12 @@ func (c *campaign) checkCluster(t *testing.T) {
 }
 
 func (c *campaign) submitLongDriver(t *testing.T) (id string) {
-	return c.must(t, fmt.Sprintf("submit --name %slong --idempotency-key long %s --command 'echo started >> %s/long; sleep 3600'",
-		storedPrefix, small, c.cluster.dir))
+	return c.must(t, fmt.Sprintf("submit --name %slong --idempotency-key long %s --upload --files long.txt "+
+		"--command 'echo started >> %s/long; sleep 3600'", storedPrefix, small, c.cluster.dir))
 }
 
 func (c *campaign) startLongDriver(t *testing.T) {
+	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "long.txt"), []byte("for its executor"), 0o644))
 	c.longDriver = c.submitLongDriver(t)
 	c.awaitState(t, c.longDriver, "RUNNING")
 }
@@ -314,29 +317,21 @@ func (c *campaign) checkFirmGuarantee(t *testing.T) {
 	}
 }
 
-// runCostlyDriver runs a driver with an executor, and notes what both have cost.
-func (c *campaign) runCostlyDriver(t *testing.T) {
-	job := c.journal.runsOnSpark(c.spark, storedPrefix+"costly", "1")
-	id, _, err := c.observer.submit(t.Context(), c.cluster.up(), job, "costly")
-	check(t, err)
-	c.awaitState(t, id, "FINISHED")
-	eventually(t, "the executors of "+id+" to end", func() string {
-		if app := c.must(t, "apps status --json "+id); !strings.Contains(app, `"state": "STOPPED"`) {
-			return app
-		}
-		return ""
-	})
-	c.costlyDriver, err = c.api.Get(t.Context(), id)
-	check(t, err)
-	if cost := c.costlyDriver.Cost; cost == nil || cost.CoreHours <= cost.DriverCoreHours {
-		t.Fatalf("%s has cost %v, want more than the driver's part", id, cost)
+// uploadBundle gives a schedule so many files that its runs fetch them as one archive. They have the same content,
+// because each further one costs several syncs in every procedure.
+func (c *campaign) uploadBundle(t *testing.T) {
+	names := make([]string, 40)
+	for i := range names {
+		names[i] = fmt.Sprint("part-", i)
+		check(t, os.WriteFile(filepath.Join(c.cluster.dir, names[i]), []byte("part"), 0o644))
 	}
+	c.must(t, fmt.Sprintf("schedule set bundle --cron '0 0 29 2 *' -- %s --upload --files %s "+
+		"--command 'for f in %s; do grep -qx part .spark-bundled-resources/$f || exit 1; done'",
+		small, strings.Join(names, ","), strings.Join(names, " ")))
 }
 
-func (c *campaign) checkCost(t *testing.T) {
-	d, err := c.api.Get(t.Context(), c.costlyDriver.ID)
+func (c *campaign) checkBundle(t *testing.T) {
+	run, err := c.api.RunScheduleNow(t.Context(), "bundle")
 	check(t, err)
-	if want := c.costlyDriver.Cost; d.Cost == nil || *d.Cost != *want {
-		t.Errorf("%s has cost %v, want %v", d.ID, d.Cost, want)
-	}
+	c.awaitState(t, run.DriverID, "FINISHED")
 }

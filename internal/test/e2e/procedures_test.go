@@ -55,7 +55,25 @@ func TestRealEverythingStoredSurvivesEveryProcedure(t *testing.T) {
 			return
 		}
 	}
+	t.Run("retire and reinstate", c.goBackWhileRetired)
 	c.endEverything(t)
+}
+
+// goBackWhileRetired checks the one stored field that cannot be set while the rest is at work.
+func (c *campaign) goBackWhileRetired(t *testing.T) {
+	_, err := c.api.Retire(t.Context(), true)
+	check(t, err)
+	for _, p := range procedures {
+		if slices.Contains([]string{"restore", "recover", "move"}, p.name) {
+			check(t, p.do(c, t.Context()))
+			if !c.state(t).Framework().Retired {
+				t.Errorf("%s has ended the retirement", p.name)
+			}
+		}
+	}
+	c.must(t, "cluster reinstate --yes")
+	c.heals(t)
+	c.checkEverything(t)
 }
 
 // forgottenFor is how long a cluster works on before a procedure goes back in time. Its schedules run meanwhile.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
@@ -27,18 +28,18 @@ import (
 // two spare hosts for new nodes.
 type campaign struct {
 	*story
-	t            *testing.T
-	net          *netns.Network
-	mesos        *localmesos.Mesos
-	program      string
-	observer     *user
-	began        time.Time
-	api          *client.Client
-	session      *session
-	longDriver   string
-	costlyDriver *api.Driver
-	lastRelease  string       // its program, if the cluster is held
-	moves        atomic.Int64 // odd while the cluster is being moved
+	t           *testing.T
+	net         *netns.Network
+	mesos       *localmesos.Mesos
+	program     string
+	observer    *user
+	began       time.Time
+	api         *client.Client
+	session     *session
+	longDriver  string
+	spent       *fsmpb.Cost  // by costlyApp
+	lastRelease string       // its program, if the cluster is held
+	moves       atomic.Int64 // odd while the cluster is being moved
 
 	mu       sync.Mutex    // guards the fields below
 	uploads  []*submission // those that were acknowledged
