@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // step must be atomic, and durable once it has succeeded.
@@ -90,7 +92,7 @@ func (c *crashingNode) do(s step) error {
 func (c *crashingNode) wantAfterRestart(when string, allowed ...string) string {
 	c.t.Helper()
 	if err := c.restart(); err != nil {
-		c.t.Fatalf("%s: %v", when, err)
+		c.t.Fatalf("%s: the node does not start: %v", when, err)
 	}
 	got := c.contents()
 	if !slices.Contains(allowed, got) {
@@ -100,11 +102,8 @@ func (c *crashingNode) wantAfterRestart(when string, allowed ...string) string {
 }
 
 // atEachSync runs a test for each log store, fault and sync, until the test returns false because no sync is left.
-// Under -short, it takes one in every sample syncs.
+// It takes one in every sample syncs.
 func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(), seed int) bool) {
-	if !testing.Short() {
-		sample = 1
-	}
 	for _, kind := range []LogKind{WAL, Bolt} {
 		for i, fault := range simdisk.Faults {
 			t.Run(fmt.Sprint(kind, "/", fault.Name), func(t *testing.T) {
@@ -120,7 +119,9 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 	}
 }
 
-func TestAFaultAtAnySyncLosesNothing(t *testing.T) {
+func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 13, interruptLife) }
+
+func interruptLife(t *testing.T, sample int) {
 	var after []string // each step
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrashingNode(t, WAL, 0, 1024)
@@ -129,7 +130,7 @@ func TestAFaultAtAnySyncLosesNothing(t *testing.T) {
 			after = append(after, c.contents())
 		}
 	})
-	atEachSync(t, 13, func(c *crashingNode, arm func(), seed int) bool {
+	atEachSync(t, sample, func(c *crashingNode, arm func(), seed int) bool {
 		arm()
 		for i, s := range life {
 			err := c.do(s)
@@ -140,7 +141,7 @@ func TestAFaultAtAnySyncLosesNothing(t *testing.T) {
 			when := fmt.Sprintf("sync %d, of %s, during %s", seed, c.trap.Sprung(), s.name)
 			allowed := []string{after[i]}
 			if isDamage(err) {
-				c.t.Fatalf("%s: %v", when, err)
+				c.t.Fatalf("%s: got %v, although nothing is damaged", when, err)
 			} else if err != nil && i > 0 {
 				allowed = append(allowed, after[i-1])
 			}
@@ -216,7 +217,11 @@ func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 }
 
 func TestAnInterruptedConversionFromFormat1LosesNothing(t *testing.T) {
-	atEachSync(t, 5, func(c *crashingNode, arm func(), seed int) bool {
+	sampleAndAll(t, 5, interruptConversion)
+}
+
+func interruptConversion(t *testing.T, sample int) {
+	atEachSync(t, sample, func(c *crashingNode, arm func(), seed int) bool {
 		must(c.t, durable.MkdirAll(c.path(), 0o700))
 		must(c.t, writeFileDurably(filepath.Join(c.path(), metaFile), []byte(`{"format":1,"node_id":"n1"}`)))
 		c.found()
@@ -243,4 +248,22 @@ func TestAFailedChangeOfTheNodeFileCanBeUndone(t *testing.T) {
 	}
 	must(t, c.learnCluster())
 	c.wantAfterRestart("after the second update", want)
+}
+
+// The node is killed before it has synced the node.json that names the new log.
+func TestTheOldLogStaysUntilAConversionIsDurable(t *testing.T) {
+	slow.Require(t)
+	for seed := range 24 {
+		c := newCrashingNode(t, WAL, seed, 1024)
+		c.found()
+		want := c.contents()
+		c.kind = Bolt
+		for at := 1; !bytes.Contains(c.image()[filepath.Join(c.path(), metaFile)], []byte(Bolt)); at++ {
+			c.trap.Set(at, func() { must(t, c.disk.Kill()) })
+			_ = c.restart()
+		}
+		c.trap.Set(2+seed%2, func() { must(t, c.disk.PowerOff()) })
+		_ = c.restart()
+		c.wantAfterRestart(fmt.Sprint("seed ", seed), want)
+	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
+func init() { memoryDir = "/dev/shm" }
+
 // wantNoOpenFiles needs the garbage collector to be off, because that closes forgotten files.
 func wantNoOpenFiles(t *testing.T, dir string) {
 	t.Helper()

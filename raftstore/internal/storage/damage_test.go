@@ -101,7 +101,9 @@ func (r *trial) try(path string, h harm, allowed ...string) {
 	}
 }
 
-func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) {
+func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) { sampleAndAll(t, 60, damageFiles) }
+
+func damageFiles(t *testing.T, sample int) {
 	for i := range 8 {
 		kind, keys := []LogKind{WAL, Bolt}[i&1], []string{"", "a"}[i>>1&1]
 		snapshots := i >= 4
@@ -123,7 +125,7 @@ func TestDamageAtAnyPositionIsNoticedOrHarmless(t *testing.T) {
 				}
 				for j, h := range harms(r.intact[path], dice) {
 					switch {
-					case testing.Short() && j >= 2 && dice.IntN(60) > 0:
+					case j >= 2 && dice.IntN(sample) > 0:
 					case filepath.Ext(path) == ".wal" && (h.how == "zeros" || h.how == "cut off"):
 						r.try(path, h, withoutLast) // as after a torn write
 					default:

@@ -129,6 +129,13 @@ func TestTheLogSurvivesTheFailureOfEachSystemCall(t *testing.T) {
 			l.wantTerms(visible)
 		})
 	}
+	each("a failed commit is visible", Bolt, func(l *faultyLog, calls int) {
+		l.disk.Plan(working(calls, diskfault.Fails)...)
+		_ = l.append(1, 5, 5, 10)
+		visible := "11111"[:extent(l.Log).last] // bbolt's next commit builds on this
+		l.powerCycle()
+		l.wantTerms(visible)
+	})
 	each("a segment is full", WAL, func(l *faultyLog, calls int) {
 		l.dir.Retrier.Start(slog.New(slog.DiscardHandler), nil)
 		l.disk.Plan(working(2+3*calls, diskfault.Fails, diskfault.Fails, diskfault.Fails)...)

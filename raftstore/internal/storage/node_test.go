@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -25,10 +26,22 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
+// sampleAndAll runs a test with one in every sample cases, and as a slow test with all.
+func sampleAndAll(t *testing.T, sample int, test func(t *testing.T, sample int)) {
+	t.Run("sample", func(t *testing.T) { test(t, sample) })
+	t.Run("all", func(t *testing.T) {
+		slow.Require(t)
+		test(t, 1)
+	})
+}
+
+// memoryDir is a file system in memory, or "" if the system has none.
+var memoryDir string
+
 // fastDir returns a temporary directory, in memory if possible: bbolt syncs for real even on a simulated disk.
 func fastDir(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "storage")
+	dir, err := os.MkdirTemp(memoryDir, "storage")
 	if err != nil {
 		return t.TempDir()
 	}
