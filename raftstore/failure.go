@@ -20,10 +20,15 @@ func (s *Store) fail(err error) {
 // stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or
 // continue with bad data. It is used for a damaged log, for example.
 func (s *Store) stop(err error) {
+	s.fail(err)
+	s.abort(err)
+}
+
+// abort exits one of raft's goroutines. While raft starts, it makes Open return err.
+func (s *Store) abort(err error) {
 	if s.node.Raft == nil {
 		panic(unreadable{err}) // for openRaft
 	}
-	s.fail(err)
 	runtime.Goexit()
 }
 

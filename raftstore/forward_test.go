@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -166,7 +167,8 @@ func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
 		copy(data, "evil")
 		cancel()
 	}
-	if follower.Propose([]byte("good")); holds(leader.Inside(), "evil") {
+	follower.Propose([]byte("good"))
+	if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
 		t.Error("the leader applied a command that nobody proposed")
 	}
 }

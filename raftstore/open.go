@@ -201,33 +201,30 @@ func (s *Store) connectParts() {
 }
 
 func (s *Store) openRaft() (err error) {
-	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped)
 	conf := raftConfig(s.cfg, s.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
 	defer func() {
 		why := recover()
-		cause, _ := why.(error)
 		switch u, ok := why.(unreadable); {
 		case ok:
 			err = u.error
-		case errors.Is(cause, raft.ErrLogNotFound) && s.applier.restoreErr != nil: // raft has fallen back on an older snapshot
-			err = fmt.Errorf("raftstore: restore the latest snapshot: %w", s.applier.restoreErr)
 		case why != nil:
 			panic(why)
 		}
 	}()
-	votes := election.Votes{Votes: workaround.NewVotes(s.storage), Coordinator: s.election}
+	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.abort), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots, transport)
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots.OnlyLatest(), transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
+	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped) // not earlier, or Open would wait for the disk without a limit
 	base := format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()}
 	s.inbox = workaround.NewInbox(s.transport, s.raftLog, s.storage.Snapshots, base)
 	return nil
 }
 
-// unreadable is the panic value that carries a log read error out of NewRaft.
+// unreadable is the panic value that carries a disk error out of NewRaft.
 type unreadable struct{ error }
 
 // maxReadAhead is how many bytes of the log raft reads for one message.

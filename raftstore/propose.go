@@ -69,9 +69,12 @@ func (s *Store) propose(ctx context.Context, group [][]byte, forward bool) (resu
 	return results, err
 }
 
+// maxStorable leaves room for a stamp and for encryption in the largest entry that raft-wal can read back.
+const maxStorable = maxFrame - 1024
+
 func (s *Store) checkSize(command []byte) error {
-	if len(command) > s.cfg.MaxCommandBytes {
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(command), s.cfg.MaxCommandBytes)
+	if limit := min(s.cfg.MaxCommandBytes, maxStorable); len(command) > limit {
+		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(command), limit)
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
 
 func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte, error) {
 	for _, command := range group {
-		if len(command) > s.cfg.MaxCommandBytes {
+		if s.checkSize(command) != nil {
 			return nil, refuse(group, ErrTooLarge)
 		}
 	}

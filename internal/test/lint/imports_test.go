@@ -37,7 +37,7 @@ var doors = []struct {
 	{looplab, []string{"fsm/lifecycle"}, "lifecycle.Machine makes it safe to use in apply"},
 	{zookeeper, []string{"internal/program/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
 	{"testing", []string{
-		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow",
+		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow", "internal/test/sim",
 		"cmd/ha-dispatcher/internal/cli/clitest",
 	}, "it registers flags in every program that imports it"},
 }

@@ -105,6 +105,9 @@ func (w *World) round(d Dice) {
 	fault := w.pickFault(d, d.OneIn(2))
 	s := w.strike(d.Fork())
 	extra := Pick(d, 0, 1, 2, 4)
+	if extra == 0 && d.OneIn(3) { // long enough for any backoff to reach its limit
+		s.Lasts = d.Between(10*time.Second, 40*time.Second)
+	}
 	w.beside(d, extra, func() { s.run(fault.Name) })
 	limit := ServeLimit
 	if extra > 0 {
@@ -120,7 +123,7 @@ func (w *World) pickFault(d Dice, procedure bool) Fault {
 // strike picks a duration and a victim, which is often the leader.
 func (w *World) strike(d Dice) Strike {
 	s := Strike{World: w, Dice: d.Fork(), Lasts: d.Between(20*time.Millisecond, 5*time.Second)}
-	if d.OneIn(12) {
+	if d.OneIn(20) {
 		s.Lasts = d.Between(5*time.Second, 40*time.Second)
 	}
 	onLeader := d.OneIn(3)

@@ -39,6 +39,7 @@ var accidents = []Fault{
 	{Name: "kill", Inject: func(s Strike) { s.For(s.Stop(Kill, s.Victim)) }},
 	{Name: "power", Inject: func(s Strike) { s.For(s.Stop(PowerLoss, s.Victim)) }},
 	{Name: "blackout", Inject: func(s Strike) { s.For(s.Stop(PowerLoss, s.Hosts()...)) }},
+	{Name: "crash-loop", Inject: crashLoop},
 	{Name: "freeze", Inject: freeze},
 	{Name: "transfer", Inject: transfer},
 	{Name: "snapshot", Inject: func(s Strike) { s.snapshot(s.Victim) }},
@@ -60,6 +61,17 @@ var accidents = []Fault{
 }
 
 func (s Strike) another() *Host { return Pick(s.Dice, s.Others(s.Victim)...) }
+
+// crashLoop ends a node several times in a row, each time during one of its first syncs.
+func crashLoop(s Strike) {
+	for range 6 {
+		for range 1 + s.Dice.IntN(12) {
+			s.AwaitOn(s.Victim, "^sync", 2*restartDelay)
+		}
+		restart := s.Stop(Pick(s.Dice, Kill, PowerLoss, PowerLoss), s.Victim)
+		restart()
+	}
+}
 
 var cut = simnet.Link{Cuts: 1}
 

@@ -138,6 +138,10 @@ func (p *Process) run() {
 	h, w := p.Host, p.Host.world
 	cfg := raftstore.Config{NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(nodeLog{p})}
 	h.locked(func() { cfg.Peers = h.founders })
+	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+		w.Happened(h, "write "+op.Kind)
+		return write()
+	}
 	w.trace.add(h.ID, "starts")
 	w.Happened(h, "starts")
 	node, err := w.program.Start(p, cfg)
@@ -226,7 +230,7 @@ func (w *World) Stop(how Ending, hosts ...*Host) (restart func()) {
 		select {
 		case <-p.gone:
 		case <-time.After(2 * time.Minute):
-			w.Failf("%s does not stop", p.Host)
+			w.trace.abort(p.Host.ID + " does not stop")
 		}
 	}
 	return func() {

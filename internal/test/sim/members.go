@@ -147,6 +147,9 @@ func (w *World) agreement() (st raftstore.Status, err error) {
 	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
 		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
 	}
+	if w.Net.Stalled() {
+		return st, errors.New("a connection is stalled")
+	}
 	if !st.Ready {
 		return st, fmt.Errorf("the leader %s is not ready", st.NodeID)
 	}

@@ -15,6 +15,7 @@ var procedures = []Fault{
 	{Name: "members", Procedure: true, Inject: changeMembers},
 	{Name: "failed-change", Procedure: true, Inject: failedChange},
 	{Name: "new-disk", Procedure: true, Inject: newDisk},
+	{Name: "first-start", Procedure: true, Inject: firstStart},
 	{Name: "stranded", Procedure: true, Inject: stranded},
 	{Name: "bad-sector", Procedure: true, Inject: badSector},
 	{Name: "recovery", Procedure: true, Inject: recovery},
@@ -41,6 +42,12 @@ func newDisk(s Strike) {
 	restart := s.Stop(PowerLoss, s.Victim)
 	s.Victim.replaceDisk()
 	s.For(restart)
+}
+
+// firstStart interrupts a node while it creates its files.
+func firstStart(s Strike) {
+	newDisk(s)
+	crashLoop(s)
 }
 
 // stranded gives a node a new disk, and cuts it off while it catches up. Its members are then those of the past. If the
@@ -156,7 +163,7 @@ func (w *World) FallBehind(h *Host, d time.Duration) {
 // lagging strikes while a node gets a snapshot.
 func lagging(s Strike) {
 	s.FallBehind(s.Victim, time.Second+s.Lasts)
-	if !s.AwaitOn(s.Victim, Pick(s.Dice, "creating new snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
+	if !s.AwaitOn(s.Victim, Pick(s.Dice, "write snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
 		return
 	}
 	s.Sleep(time.Duration(s.Dice.IntN(4)) * s.setup.SyncTime)

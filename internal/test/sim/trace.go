@@ -89,13 +89,18 @@ func (t *trace) watchForHangs() (stop func()) {
 			t.mu.Unlock()
 			metrics.Read(heap)
 			if seconds > hangSeconds || heap[0].Value.Uint64() > maxHeap {
-				fmt.Printf("simulation failed: virtual time stands still, or memory grows without bound\n%s\n", t)
-				_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1) // the process ends either way
-				os.Exit(1)
+				t.abort("virtual time stands still, or memory grows without bound")
 			}
 		}
 	}()
 	return stop
+}
+
+// abort ends the test process, for a failure after which the simulation cannot end by itself.
+func (t *trace) abort(why string) {
+	fmt.Printf("simulation failed: %s\n%s\n", why, t)
+	_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1) // the process ends either way
+	os.Exit(1)
 }
 
 // nodeLog is the slog.Handler of a process. Its messages go to the trace, the traps and the checks.

@@ -7,7 +7,7 @@ import (
 )
 
 // moments are patterns for the events at which a fault is most likely to do harm. An event is a log message of a node,
-// "starts", or "sync" and a path.
+// "starts", "write" and the kind of a raftstore.DiskOp, or "sync" and a path.
 var moments = []string{
 	"starts",
 	"entering candidate state",

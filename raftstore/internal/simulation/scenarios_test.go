@@ -69,7 +69,7 @@ func duringSnapshot(t *testing.T, script func(w *sim.World, follower *sim.Host))
 		w.Settle()
 		follower := w.Follower()
 		w.FallBehind(follower, 2*time.Second)
-		if !w.AwaitOn(w.LeadingHost(), "installing snapshot", 3*time.Second) || !w.AwaitOn(follower, "creating new snapshot", time.Second) {
+		if !w.AwaitOn(follower, "write snapshot", 3*time.Second) {
 			w.Failf("%s got no snapshot", follower)
 		}
 		script(w, follower)

@@ -29,12 +29,11 @@ func (d *Dir) raiseFormat(m *NodeInfo) {
 // hasFormat1Files reports whether the log and the votes are in format 1. They are converted only when a node starts.
 func (m NodeInfo) hasFormat1Files() bool { return m.Format == 1 || m.Unconverted }
 
-// awaitsFormat3 reports whether the directory has yet to reach the version for format 3.
 func (d *Dir) awaitsFormat3() bool { return d.Info().Version < d.format3Since }
 
-// prepareFor must be called before data of a committed version is stored.
+// prepareFor must be called before data of a committed version is stored. Releases with format 3 go by that version.
 func (d *Dir) prepareFor(version uint32) error {
-	if !d.awaitsFormat3() || version < d.format3Since {
+	if d.format3Since == 0 || version < d.format3Since || version <= d.Info().Version {
 		return nil
 	}
 	return d.Update(func(m *NodeInfo) { m.Version = max(m.Version, version) })
@@ -50,7 +49,7 @@ type versionedLog struct {
 func (l versionedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 func (l versionedLog) StoreLogs(entries []*raft.Log) error {
-	if l.dir.awaitsFormat3() {
+	if l.dir.format3Since > 0 {
 		var version uint32
 		for _, entry := range entries {
 			version = max(version, l.versionOf(entry))

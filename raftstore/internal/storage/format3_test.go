@@ -69,6 +69,10 @@ func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
 	if info := d.Info(); info.Format != 3 || info.Version != 9 {
 		t.Errorf("got %+v, want format 3 and version 9", info)
 	}
+	must(t, save(4, 10))
+	if got := d.Info().Version; got != 10 {
+		t.Errorf("got version %d after a snapshot of version 10, so a release with version 9 would read it", got)
+	}
 }
 
 // A node that is upgraded from the first release keeps its files until its next start.

@@ -37,7 +37,9 @@ func (l loopback) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Transport, raft.AppendPipeline) {
 	t.Helper()
 	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
-	trans := NewTransport(node, Config{Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, Stored: func(string, format.Position) {}})
+	trans := NewTransport(node, Config{
+		Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, Stored: func(string, format.Position) {},
+	})
 	trans.leads = func(uint64) bool { return true }
 	t.Cleanup(func() { trans.CloseStreams(); trans.Close() })
 	go func() {

@@ -1,7 +1,7 @@
 package workaround
 
 import (
-	"runtime"
+	"fmt"
 
 	"github.com/hashicorp/raft"
 
@@ -14,13 +14,16 @@ import (
 // there is no error that raft could handle.
 type Votes struct {
 	*storage.Votes
-	disk *storage.Storage
+	disk   *storage.Storage
+	giveUp func(error)
 }
 
 var _ raft.StableStore = (*Votes)(nil)
 
-// NewVotes returns raft's store for a node's term and vote.
-func NewVotes(disk *storage.Storage) *Votes { return &Votes{disk.Files.Votes, disk} }
+// NewVotes returns raft's store for a node's term and vote. giveUp must not return.
+func NewVotes(disk *storage.Storage, giveUp func(error)) *Votes {
+	return &Votes{disk.Files.Votes, disk, giveUp}
+}
 
 // Set saves a vote, unless Stand has done so.
 func (s *Votes) Set(key, val []byte) error {
@@ -46,7 +49,7 @@ func (s *Votes) Stand(term uint64, self []byte) error {
 func (s *Votes) persist(write func() error) error {
 	err := s.disk.Dir.Retrier.Do("save term or vote", func() error { return s.disk.SaveVote(write) })
 	if err != nil {
-		runtime.Goexit()
+		s.giveUp(fmt.Errorf("raftstore: cannot save the term or the vote: %w", err))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 	defer disk.Close(time.Minute)
 	disk.Dir.Retrier.Start(log, nil)
 
-	votes, key := NewVotes(disk), []byte("CurrentTerm")
+	votes, key := NewVotes(disk, func(err error) { t.Fatal(err) }), []byte("CurrentTerm")
 	if err := votes.SetUint64(key, 7); err != nil {
 		t.Fatalf("raft would panic with: %v", err)
 	}

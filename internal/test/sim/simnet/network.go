@@ -59,6 +59,18 @@ func (n *Network) Reset(host string) {
 	}
 }
 
+// Stalled reports whether a connection that is open at both ends is waiting to send a lost packet again.
+func (n *Network) Stalled() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.backoff > 0 && !c.closed && !c.peer.closed {
+			return true
+		}
+	}
+	return false
+}
+
 func (n *Network) passes(from, to string) bool {
 	return n.links[[2]string{from, to}].Cuts == 0 && !n.off[from] && !n.off[to]
 }
