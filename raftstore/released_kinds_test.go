@@ -43,9 +43,9 @@ type kioskRefund struct {
 }
 
 var (
-	kioskKinds  raftstore.Kinds[kiosk]
-	sell        = raftstore.Register(&kioskKinds, "sell", (*kiosk).sell)
-	refundLater = raftstore.Register(&kioskKinds, "refund-later", (*kiosk).refundLater)
+	kioskKinds raftstore.Kinds[kiosk]
+	sell       = raftstore.Register(&kioskKinds, "sell", (*kiosk).sell)
+	_          = raftstore.Register(&kioskKinds, "refund-later", (*kiosk).refundLater)
 
 	errNoPrice = errors.New("no price")
 )

@@ -29,8 +29,6 @@ func (d *Dir) raiseFormat(m *NodeInfo) {
 // hasFormat1Files reports whether the log and the votes are in format 1. They are converted only when a node starts.
 func (m NodeInfo) hasFormat1Files() bool { return m.Format == 1 || m.Unconverted }
 
-func (d *Dir) awaitsFormat3() bool { return d.Info().Version < d.format3Since }
-
 // prepareFor must be called before data of a committed version is stored. Releases with format 3 go by that version.
 func (d *Dir) prepareFor(version uint32) error {
 	if d.format3Since == 0 || version < d.format3Since || version <= d.Info().Version {

@@ -119,7 +119,7 @@ func (s *Storage) detectDataLoss() error {
 	case founding:
 		return s.Files.Votes.write(voteRecord{})
 	case last == 0 && len(snaps) == 0:
-		return s.Dir.RecordDataLoss(s.logger, "its log is empty")
+		return s.Dir.RecordDataLoss(s.logger, "its log is empty; if it stopped right after its admission, it had nothing to lose")
 	}
 	return nil
 }
