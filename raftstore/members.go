@@ -26,7 +26,18 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 		return fmt.Errorf("raftstore: join %q at %q: an address is required, "+
 			"and the id must have 1 to 63 characters from [A-Za-z0-9._-]", p.ID, p.Addr)
 	}
-	return s.onLeader(ctx, "Join", wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}, func() error { return s.membership.Join(ctx, raftnode.Peer(p), voter) })
+	q := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
+	return s.onLeader(ctx, "Join", q, func() error { return s.joinLocal(ctx, p, voter) })
+}
+
+func (s *Store) joinLocal(ctx context.Context, p Peer, voter bool) error {
+	if p.ID != s.cfg.NodeID || voter {
+		return s.membership.Join(ctx, raftnode.Peer(p), voter)
+	}
+	if err := s.makeWay(ctx); err != nil {
+		return err
+	}
+	return s.Join(ctx, p, voter)
 }
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
@@ -80,17 +91,21 @@ func (s *Store) removeLocal(ctx context.Context, id string) error {
 		return fmt.Errorf("%w: %q", ErrUnknownMember, id)
 	}
 	if id == s.cfg.NodeID {
-		if err := s.membership.CheckMajorityWithout(ctx, id); err != nil {
-			return err
-		}
-		// Let the next leader do it: once removed, this node would be ignored.
-		if err := s.transferAway(ctx, ""); err != nil {
-			return err
-		}
-		if err := s.WaitLeader(ctx); err != nil {
+		if err := s.makeWay(ctx); err != nil {
 			return err
 		}
 		return s.Remove(ctx, id)
 	}
 	return s.membership.Remove(ctx, id)
+}
+
+// makeWay hands leadership to a node that can then take this one's vote away. Without its vote, a leader would be ignored.
+func (s *Store) makeWay(ctx context.Context) error {
+	if err := s.membership.CheckMajorityWithout(ctx, s.cfg.NodeID); err != nil {
+		return err
+	}
+	if err := s.transferAway(ctx, ""); err != nil {
+		return err
+	}
+	return s.WaitLeader(ctx)
 }

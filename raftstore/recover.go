@@ -47,7 +47,7 @@ const recoveryTerms = 1_000_000
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 // Repeating such a recovery keeps the id, unless the members have changed since.
 //
-// If a recovery fails or is interrupted, repeat it before you start the node.
+// All of the peers get a vote. If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
 	defer exportError(&err)
 	o, err := openOffline(dataDir, keyFile, nil)
@@ -84,6 +84,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		next := *c
 		if !repeated {
 			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
+		}
+		for _, p := range peers {
+			next = *next.WithVote(p.ID, true)
 		}
 		id = next.Cluster
 		f.metadata.Store(&next)

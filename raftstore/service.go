@@ -39,7 +39,7 @@ func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
 
 func (v *service) Join(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) error {
-		return v.s.membership.Join(ctx, raftnode.Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
+		return v.s.joinLocal(ctx, Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
 	})
 }
 

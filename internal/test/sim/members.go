@@ -86,6 +86,16 @@ func (w *World) join(through, h *Host, voter bool) error {
 	})
 }
 
+// Demote has a node of a sound cluster give up its vote.
+func (w *World) Demote(h *Host) {
+	after := w.members()
+	after[h.ID] = false
+	w.allow(after)
+	if err := w.join(h, h, false); err != nil {
+		w.Failf("%s cannot give up its vote: %v", h, err)
+	}
+}
+
 // failedChange makes the leader's disk fail while it writes a change of members.
 func failedChange(s Strike) {
 	how := Pick(s.Dice, full, hung, flaky)

@@ -81,11 +81,13 @@ func (m *Monitor) Run() {
 		cancel()
 		wg.Wait()
 	}()
-	m.Refresh()
+	tick := time.NewTicker(EchoEvery)
+	defer tick.Stop()
 	for {
+		m.reconcile(ctx, &wg)
 		select {
 		case <-m.changed:
-			m.reconcile(ctx, &wg)
+		case <-tick.C: // raft does not tell when it takes the members from a snapshot, or undoes a change
 		case <-m.node.Stopped:
 			return
 		}

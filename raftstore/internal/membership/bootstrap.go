@@ -94,7 +94,7 @@ func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
 		if err := m.votes.ResetTerm(); err != nil {
 			return err
 		}
-		if err := m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers)).Error(); err != nil {
+		if err := m.node.Wait(m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers))); err != nil {
 			return err
 		}
 	}

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// keepAlive makes the kernel drop a peer that has been silent for about 10 s.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 4 * time.Second, Interval: 2 * time.Second, Count: 3}
+// keepAlive makes the kernel drop a peer that has been silent for about 10 s. The probes are frequent, because only
+// they end the wait for an answer from a host that has rebooted.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 9}
 
 // ListenTCP opens a TCP port.
 func ListenTCP(addr string) (net.Listener, error) {

@@ -43,7 +43,7 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 // a context. They complete in log order, so one goroutine is enough.
 func (n *Node) AwaitFutures() {
 	for p := range n.futures {
-		if err := n.wait(p.future); err != nil {
+		if err := n.Wait(p.future); err != nil {
 			p.then(nil, err)
 		} else if _, halted := p.future.Response().(NotApplied); halted {
 			p.then(nil, raft.ErrRaftShutdown)
@@ -53,9 +53,9 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-// wait returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
+// Wait returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
 // give up once their ShutdownCh is closed, but raft leaves that field nil, and does not export their types.
-func (n *Node) wait(f raft.Future) error {
+func (n *Node) Wait(f raft.Future) error {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
 		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(n.Stopped))
 	}
@@ -108,7 +108,7 @@ func (n *Node) Await(ctx context.Context, request func() raft.Future) error {
 		return err
 	}
 	done := make(chan error, 1)
-	n.Background.Go(func() { done <- n.wait(request()) })
+	n.Background.Go(func() { done <- n.Wait(request()) })
 	select {
 	case err := <-done:
 		switch {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -79,7 +80,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 
 func (p *program) Serve(ctx context.Context, process *sim.Process) error {
 	if _, err := p.do(ctx, process, p.newCommand()); err != nil {
-		return err
+		return fmt.Errorf("write: %w", err)
 	}
 	return p.read(ctx, process)
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -87,4 +88,42 @@ func TestAMajorityServesIfTheLeaderVanishesDuringASnapshot(t *testing.T) {
 
 func TestASnapshotIsRepeatedAsSoonAsTheDiskHasRoom(t *testing.T) {
 	duringSnapshot(t, func(w *sim.World, follower *sim.Host) { w.Inject("full-disk", follower, 22*time.Second) })
+}
+
+func TestANodeServesSoonAfterAnInterruptedFirstStart(t *testing.T) {
+	scenario(t, "first-start", func(w *sim.World) {
+		for range 4 {
+			w.Inject("first-start", w.Follower(), 100*time.Millisecond)
+			w.CheckServing(sim.ServeLimit, w.Hosts()...)
+			w.Settle()
+		}
+	})
+}
+
+func TestALeaderGivesUpItsVoteAndGetsItBackFromARecovery(t *testing.T) {
+	scenario(t, "recovery", func(w *sim.World) {
+		h := w.LeadingHost()
+		w.Demote(h)
+		w.Settle()
+		w.Inject("recovery", h, 100*time.Millisecond)
+		w.Settle()
+		w.Inject("kill", h, time.Second) // only another leader would take the vote away again
+		w.Sleep(time.Second)
+	})
+}
+
+func TestACandidateThatHasLostFollowsTheWinner(t *testing.T) {
+	five := sim.Usual
+	five.Nodes = 5
+	sim.Run(t, 1, five, withDefaults, func(w *sim.World) {
+		w.Settle()
+		var faults sync.WaitGroup
+		faults.Go(func() { w.Inject("kill", w.LeadingHost(), time.Second) })
+		loser := w.Await(w.T.Context(), "entering candidate state", nil)
+		w.Inject("hung-disk", loser, 4*time.Second)
+		faults.Wait()
+		w.Sleep(time.Second)
+		defer w.Stop(sim.Kill, w.Others(loser, w.LeadingHost())[:2]...)()
+		w.CheckServing(time.Second, loser)
+	})
 }

@@ -71,6 +71,7 @@ func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
 
 func (in *Inbox) deliver(rpc raft.RPC) {
 	if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		in.concede(q)
 		if in.conflicts(q) {
 			in.refuse(q, rpc)
 			return

@@ -20,8 +20,8 @@ const (
 	lastRetransmission  = 2 * time.Minute
 
 	// An idle connection is probed as raftstore.TCP has it probed.
-	keepAliveIdle     = 4 * time.Second
-	keepAliveInterval = 2 * time.Second
+	keepAliveIdle     = time.Second
+	keepAliveInterval = time.Second
 	keepAliveLimit    = 10 * time.Second
 )
 
