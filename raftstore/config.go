@@ -122,7 +122,7 @@ type Config struct {
 	EncryptionKeyFile string
 	// LogStore selects the log's storage: WAL (the default) or Bolt.
 	LogStore LogStore
-	// MaxCommandBytes is the maximum size of a command. Default 1 MiB.
+	// MaxCommandBytes is the maximum size of a command. Default 1 MiB. No command can exceed 64 MiB less 1 KiB.
 	MaxCommandBytes int
 	// SnapshotThreshold is the number of commands between snapshots, but a snapshot is
 	// also taken after 64 MiB of log. By default, both limits grow with the latest snapshot: one
