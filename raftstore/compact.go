@@ -59,11 +59,13 @@ func (s *Store) compact() {
 		wait := s.cfg.SnapshotInterval + rand.N(s.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
 		case <-time.After(wait):
+			if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, s.cfg.SnapshotThreshold, s.latestSnapshotSize) {
+				continue
+			}
+		case err := <-s.storage.Snapshots.Unreadable: // a follower that needs it could never catch up
+			s.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
 		case <-s.node.Stopped:
 			return
-		}
-		if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, s.cfg.SnapshotThreshold, s.latestSnapshotSize) {
-			continue
 		}
 		trailing := s.cfg.TrailingLogs
 		if size := t.bytes.Load() - bytes; size > 0 {

@@ -112,6 +112,32 @@ func failedChange(s Strike) {
 	breaking.Wait()
 }
 
+// missedChange adds two voters while a node is down. When that returns, it is left with those whom it does not know.
+func missedChange(s Strike) {
+	old := s.Others(s.Victim)
+	if len(old) > 2 {
+		changeMembers(s)
+		return
+	}
+	restart := s.Stop(Kill, s.Victim)
+	for range 2 {
+		s.joinInTheEnd(old[0], s.addHost(nil))
+	}
+	s.allow(voters(s.Hosts()))
+	s.CheckServing(settleLimit, s.Others(s.Victim)...)
+	defer s.Stop(Pick(s.Dice, Kill, PowerLoss), old...)()
+	restart()
+	s.CheckServing(2*settleLimit, s.Others(old...)...) // accidents may be under way
+}
+
+// joinInTheEnd adds a voter, however many attempts that takes.
+func (w *World) joinInTheEnd(through, h *Host) {
+	w.Until(3*time.Minute, h.ID+" to join", func() error {
+		w.Sleep(time.Second / 2)
+		return w.join(through, h, true)
+	})
+}
+
 // settleLimit is how long a cluster without faults may take to become entirely sound.
 const settleLimit = time.Minute
 

@@ -14,6 +14,7 @@ import (
 var procedures = []Fault{
 	{Name: "members", Procedure: true, Inject: changeMembers},
 	{Name: "failed-change", Procedure: true, Inject: failedChange},
+	{Name: "missed-change", Procedure: true, Inject: missedChange},
 	{Name: "new-disk", Procedure: true, Inject: newDisk},
 	{Name: "first-start", Procedure: true, Inject: firstStart},
 	{Name: "stranded", Procedure: true, Inject: stranded},
@@ -127,10 +128,7 @@ func recovery(s Strike) {
 	}
 	restart()
 	for _, h := range lost {
-		s.Until(3*time.Minute, h.ID+" to join", func() error {
-			s.Sleep(time.Second / 2)
-			return s.join(s.Victim, h, true)
-		})
+		s.joinInTheEnd(s.Victim, h)
 	}
 	s.allow(voters(s.Hosts()))
 	if s.Dice.OneIn(2) { // its snapshot has only the survivors as members

@@ -39,7 +39,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 	case same && m.Replaying():
 		return nil
 	case same && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
-		if m.othersKnow(c.ID) { // it joined while this node was down, or its removal may yet be undone
+		// It may have joined while this node was down, or its removal may yet be undone. Only a majority would know.
+		if listed, majority := m.askAbout(c.ID); listed || (!majority && end.Before(c.Log)) {
 			return nil
 		}
 	case same && c.Log != format.Position{}:
@@ -48,20 +49,24 @@ func (m *Manager) Authorize(c network.Caller) error {
 	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)
 }
 
-// othersKnow reports whether any other member lists id as a member.
-func (m *Manager) othersKnow(id string) bool {
+// askAbout reports whether another member lists id as a member, and if not, whether a majority of the voters was heard.
+func (m *Manager) askAbout(id string) (listed, majority bool) {
 	if !m.node.Gate.Enter() {
-		return false
+		return false, true // a node that is stopping lets nobody in
 	}
 	defer m.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), m.probeTimeout())
 	defer cancel()
-	for _, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
+	heard := map[string]bool{m.node.ID: true}
+	for from, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
 		if slices.Contains(h.Members, id) {
-			return true
+			return true, false
 		}
+		heard[from] = !h.LostData
 	}
-	return false
+	voters := m.node.Voters()
+	needed := len(voters)/2 + 1
+	return false, len(slices.DeleteFunc(voters, func(v raft.Server) bool { return !heard[string(v.ID)] })) >= needed
 }
 
 // NoteRemoval is called when a member has refused this node as a non-member. The

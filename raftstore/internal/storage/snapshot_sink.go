@@ -131,6 +131,7 @@ func (s *snapshotSink) Close() error {
 			return err
 		}
 	}
+	s.store.noteLatest()
 	if err := s.store.reap(); err != nil {
 		s.store.log.Warn("raftstore: could not remove an old snapshot; trying again after the next one", "error", err)
 	}

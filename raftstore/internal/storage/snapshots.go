@@ -45,6 +45,9 @@ type SnapshotStore struct {
 	Outdated atomic.Bool
 	retrier  *Retrier
 
+	// Unreadable receives an error when the latest snapshot is needed, but cannot be read.
+	Unreadable chan error
+	latest     atomic.Pointer[string]     // its id
 	prepareFor func(version uint32) error // see Dir.prepareFor
 
 	naming longlock.Mutex // a node can take a snapshot while it receives one
@@ -64,6 +67,8 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
 	s.prepareFor = d.prepareFor
+	s.Unreadable = make(chan error)
+	s.noteLatest()
 	return s, s.check()
 }
 
@@ -119,21 +124,11 @@ func parseSnapshotID(name string) (id snapshotID) {
 
 func (id snapshotID) String() string { return fmt.Sprintf("%d-%d-%d", id.term, id.index, id.millis) }
 
-// OnlyLatest returns the store without its older snapshots. If raft cannot restore the latest, it falls back on those,
-// and with an empty log it does not notice what is missing.
-func (s *SnapshotStore) OnlyLatest() raft.SnapshotStore { return latestSnapshot{s} }
-
-type latestSnapshot struct{ *SnapshotStore }
-
-func (s latestSnapshot) List() ([]*raft.SnapshotMeta, error) {
-	list, err := s.SnapshotStore.List()
-	return list[:min(len(list), 1)], err
-}
-
 // Open returns a snapshot's plaintext, with its position in the header.
 func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := s.open(id)
 	if err != nil {
+		s.reportUnreadable(id, err)
 		return nil, nil, err // avoid a non-nil interface that holds a nil *crypt.File
 	}
 	return meta, state, nil

@@ -83,7 +83,7 @@ func (t Transport) InstallSnapshot(
 		}
 		if data == nil {
 			err = t.sendLatestSnapshot(to, *q, r)
-		} else if err = t.NetworkTransport.InstallSnapshot(id, target, q, r, data); err != nil {
+		} else if err = t.sendSnapshot(to, q, r, data); err != nil {
 			t.node.Log.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
 		}
 		data = nil
@@ -109,5 +109,10 @@ func (t Transport) sendLatestSnapshot(to follower, q raft.InstallSnapshotRequest
 	if !t.leads(q.Term) { // the snapshot may be a later leader's
 		return errNotLeading
 	}
-	return t.NetworkTransport.InstallSnapshot(to.id, to.addr, &q, r, data)
+	return t.sendSnapshot(to, &q, r, data)
+}
+
+func (t Transport) sendSnapshot(to follower, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
+	defer t.pins.pin(q.LastLogIndex)()
+	return t.NetworkTransport.InstallSnapshot(to.id, to.addr, q, r, data)
 }

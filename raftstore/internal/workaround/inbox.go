@@ -66,6 +66,12 @@ func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
 			return
 		}
 	}
+	switch q := rpc.Command.(type) {
+	case *raft.RequestVoteRequest:
+		q.ID = in.voterID(q.ID, format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
+	case *raft.RequestPreVoteRequest:
+		q.ID = in.voterID(q.ID, format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
+	}
 	in.deliver(rpc)
 }
 

@@ -21,6 +21,7 @@ type Transport struct {
 	inbox         chan raft.RPC // see inbox.go
 	idle          *idleness
 	confirmations *confirmations
+	pins          *pins
 	failing       *sync.Map // has the ids of the followers whose messages are being repeated
 }
 
@@ -48,7 +49,7 @@ func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	return Transport{
 		NetworkTransport: inner, node: node, cfg: cfg, leads: node.LeadsIn, inbox: make(chan raft.RPC),
 		idle:          &idleness{maxSilence: cfg.Lease / 2, followers: map[raft.ServerID]rest{}},
-		confirmations: newConfirmations(), failing: new(sync.Map),
+		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
 	}
 }
 

@@ -22,6 +22,7 @@ type Log struct {
 	dir  *storage.Dir
 	stop func(error) // stops the node and doesn't return
 	idle *idleness
+	pins *pins
 
 	lastChange atomic.Uint64 // no entry after this index changes the members
 	truncated  atomic.Bool   // raft has deleted conflicting entries and is about to append
@@ -31,7 +32,7 @@ type Log struct {
 
 // NewLog wraps a node's log. stop stops the node and doesn't return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
-	l := &Log{LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, idle: t.idle}
+	l := &Log{LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, idle: t.idle, pins: t.pins}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastChange.Store(last)
 	return l
@@ -58,6 +59,9 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 func (l *Log) DeleteRange(first, last uint64) error {
 	write := func() error { return l.LogStore.DeleteRange(first, last) }
 	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
+		if last = l.pins.limit(last); last < first {
+			return nil
+		}
 		return write() // a compaction, which the next one can make up for
 	}
 	err := l.dir.Retrier.Do("delete the end of the log", func() error {
