@@ -160,7 +160,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 			continue
 		}
 		done := s.runEpoch(ctx, ep, term, lead)
-		ep.Tasks.Done()
+		s.node.Leadership.Leave()
 		if done {
 			backoff = 100 * time.Millisecond
 		} else {

@@ -116,7 +116,7 @@ func (s *Store) readIndex(local bool) (format.Position, error) {
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
 // confirm that this node is still the leader.
 func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
-	ep, term, err := s.node.WaitConfirmed(ctx)
+	_, term, err := s.node.WaitConfirmed(ctx)
 	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
 		err = s.node.NotLeader()
 	}
@@ -124,9 +124,6 @@ func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
 		return format.Position{}, err
 	}
 	index := s.node.Raft.CommitIndex()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(ep.Ctx, cancel)()
 	if !s.transport.ConfirmLeadership(ctx, term) {
 		return format.Position{}, s.node.NotLeader()
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -60,7 +59,7 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 		return err
 	}
 	defer s.leader.restoring.Unlock()
-	ep, term, err := s.lead(ctx)
+	term, err := s.lead(ctx)
 	if err != nil {
 		return err
 	}
@@ -73,13 +72,12 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 		return err
 	}
 	defer release()
-	return s.replaceState(ctx, ep, term, state)
+	return s.replaceState(ctx, term, state)
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint64, state io.WriterTo) error {
-	// The next epoch begins with a tick, which also drops the parts of a failed restore. Stop the current
-	// epoch, not just ep: if ep has ended, a part may have been committed in a later one.
+func (s *Store) replaceState(ctx context.Context, term uint64, state io.WriterTo) error {
+	// The next epoch begins with a tick, which also drops the parts of a failed restore.
 	defer s.node.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
 	if _, err := state.WriteTo(parts); err != nil {
@@ -88,7 +86,7 @@ func (s *Store) replaceState(ctx context.Context, ep *raftnode.Epoch, term uint6
 	if err := parts.flush(); err != nil {
 		return err
 	}
-	s.node.Leadership.Revoke(ctx, ep)
+	s.node.Leadership.Revoke(ctx)
 	s.leader.stamps.close()
 	defer s.leader.stamps.open()
 	if err := ctx.Err(); err != nil {
@@ -141,21 +139,21 @@ func (s *Store) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta
 
 // lead makes this node the leader. Another node may win the election that follows
 // a handover, so it tries again until ctx ends.
-func (s *Store) lead(ctx context.Context) (*raftnode.Epoch, uint64, error) {
+func (s *Store) lead(ctx context.Context) (term uint64, _ error) {
 	for {
-		ep, term, err := s.node.WaitConfirmed(ctx)
+		_, term, err := s.node.WaitConfirmed(ctx)
 		if !errors.Is(err, ErrNotLeader) {
-			return ep, term, err
+			return term, err
 		}
 		err = s.Transfer(ctx, s.cfg.NodeID)
 		if !retry.Sleep(ctx, time.Millisecond) { // this node may not know of the new leader yet
-			return nil, 0, ctx.Err()
+			return 0, ctx.Err()
 		}
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
-			return nil, 0, err
+			return 0, err
 		}
 		if err := s.WaitLeader(ctx); err != nil {
-			return nil, 0, err
+			return 0, err
 		}
 	}
 }

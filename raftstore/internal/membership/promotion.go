@@ -181,9 +181,8 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 	return &next, true
 }
 
-// votersAreUpToDate reports whether every voter's log has the current configuration. raft rejects a candidate that is
-// a non-voter in the recipient's configuration, so if the leader died now, a voter with an old one could
-// block the next election.
+// votersAreUpToDate reports whether every voter's log has the current configuration. Releases up to 0.6.0 reject a
+// candidate that is a non-voter in their own, so if the leader died now, a voter with an old one could block the next election.
 func (m *maintainer) votersAreUpToDate() bool {
 	end := m.node.Position()
 	for _, srv := range m.node.Voters() {

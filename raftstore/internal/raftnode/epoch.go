@@ -12,6 +12,7 @@ type Leadership struct {
 	changed chan struct{}
 	epoch   *Epoch // nil unless raft says that this node leads
 	ended   bool
+	tasks   int // leader tasks that are still running, also those of earlier epochs
 }
 
 // Epoch is one period of this node's leadership.
@@ -20,8 +21,6 @@ type Epoch struct {
 	cancel context.CancelFunc
 	// term is set once an entry of this term is committed and applied here; 0 before.
 	term uint64
-	// Tasks counts the leader tasks that are still running in this epoch.
-	Tasks sync.WaitGroup
 }
 
 func (l *Leadership) init() { l.changed = make(chan struct{}) }
@@ -86,23 +85,35 @@ func (l *Leadership) Enter(ep *Epoch) bool {
 	if l.epoch != ep {
 		return false
 	}
-	ep.Tasks.Add(1)
+	l.tasks++
 	return true
 }
 
-// Revoke ends ep while this node remains raft's leader, and waits for its tasks to stop, or for ctx to end.
-func (l *Leadership) Revoke(ctx context.Context, ep *Epoch) {
+// Leave must be called when a task has ended.
+func (l *Leadership) Leave() {
 	l.mu.Lock()
-	if l.epoch == ep {
-		l.stopLocked()
+	defer l.mu.Unlock()
+	l.tasks--
+	l.wakeLocked()
+}
+
+// Revoke ends the current epoch while this node remains raft's leader. It waits until no task runs, or until ctx ends.
+func (l *Leadership) Revoke(ctx context.Context) {
+	for ctx.Err() == nil {
+		l.mu.Lock()
+		if l.epoch != nil {
+			l.stopLocked()
+		}
+		tasks, changed := l.tasks, l.changed
+		l.mu.Unlock()
+		if tasks == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
 	}
-	l.mu.Unlock()
-	ctx, stopped := context.WithCancel(ctx)
-	go func() {
-		ep.Tasks.Wait()
-		stopped()
-	}()
-	<-ctx.Done()
 }
 
 // End ends the current epoch and prevents new ones.

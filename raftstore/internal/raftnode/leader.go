@@ -12,16 +12,16 @@ import (
 // State returns raft's state, except that a suspended leader is a follower.
 func (n *Node) State() raft.RaftState {
 	state := n.Raft.State()
-	if state == raft.Leader && n.suspended.Load() {
+	if state == raft.Leader && n.suspended.Load() != nil {
 		return raft.Follower
 	}
 	return state
 }
 
-// LeaderWithID is raft's method, except that a suspended leader knows no leader.
+// LeaderWithID is raft's method, except that a suspended leader knows only its successor.
 func (n *Node) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if n.suspended.Load() {
-		return "", ""
+	if next := n.suspended.Load(); next != nil {
+		return next.addr, next.id
 	}
 	return n.Raft.LeaderWithID()
 }
@@ -29,11 +29,26 @@ func (n *Node) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 // Suspend ends this node's leadership while raft's main goroutine is held up, and so cannot step down. After resume,
 // a new epoch begins, unless raft then learns of another leader.
 func (n *Node) Suspend() (resume func()) {
-	n.suspended.Store(true)
+	n.suspended.Store(&successor{term: n.Raft.CurrentTerm()})
 	n.RenewEpoch()
 	return func() {
-		n.suspended.Store(false)
+		n.suspended.Store(nil)
 		n.RenewEpoch()
+	}
+}
+
+// successor is the latest leader that a suspended one has heard from. At first, it has only the node's own term.
+type successor struct {
+	term uint64
+	id   raft.ServerID
+	addr raft.ServerAddress
+}
+
+// NoteHeartbeat tells a suspended leader where to forward its requests.
+func (n *Node) NoteHeartbeat(q *raft.AppendEntriesRequest) {
+	if known := n.suspended.Load(); known != nil && q.Term > known.term {
+		n.suspended.CompareAndSwap(known, &successor{q.Term, raft.ServerID(q.ID), raft.ServerAddress(q.Addr)})
+		n.Leadership.Wake()
 	}
 }
 
@@ -104,7 +119,7 @@ func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {
 
 // Deposed reports whether a node other than id is known to lead.
 func (n *Node) Deposed(id string) bool {
-	_, leader := n.Raft.LeaderWithID()
+	_, leader := n.LeaderWithID()
 	return leader != "" && string(leader) != id
 }
 

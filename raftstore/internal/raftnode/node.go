@@ -27,8 +27,8 @@ type Node struct {
 	Stopped    chan struct{}  // when closed, background goroutines end
 	Background sync.WaitGroup // those goroutines
 
-	futures       chan pending // read by AwaitFutures
-	suspended     atomic.Bool
+	futures       chan pending              // read by AwaitFutures
+	suspended     atomic.Pointer[successor] // nil unless it is
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration

@@ -1,8 +1,9 @@
 package simulation
 
 import (
-	"os"
-	"path/filepath"
+	"context"
+	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -63,77 +64,6 @@ func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
 	scenario(t, "missed-change", func(w *sim.World) { w.Inject("missed-change", w.Follower(), 0) })
 }
 
-// withShortLog makes a node that has been away need a snapshot.
-func withShortLog(w *sim.World) sim.Program {
-	p := withDefaults(w).(*program)
-	p.tune = func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }
-	return p
-}
-
-// duringSnapshot calls script when a follower has begun to receive a snapshot.
-func duringSnapshot(t *testing.T, script func(w *sim.World, follower *sim.Host)) {
-	sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
-		w.Settle()
-		follower := w.Follower()
-		w.FallBehind(follower, 2*time.Second)
-		if !w.AwaitOn(follower, "write snapshot", 3*time.Second) {
-			w.Failf("%s got no snapshot", follower)
-		}
-		script(w, follower)
-		w.CheckServing(sim.ServeLimit, w.Hosts()...)
-	})
-}
-
-func TestAMajorityServesIfTheLeaderVanishesDuringASnapshot(t *testing.T) {
-	duringSnapshot(t, func(w *sim.World, _ *sim.Host) {
-		leader := w.LeadingHost()
-		defer w.Stop(sim.PowerLoss, leader)()
-		w.CheckServing(sim.ServeLimit, w.Others(leader)...)
-	})
-}
-
-func TestASnapshotIsRepeatedAsSoonAsTheDiskHasRoom(t *testing.T) {
-	duringSnapshot(t, func(w *sim.World, follower *sim.Host) { w.Inject("full-disk", follower, 22*time.Second) })
-}
-
-func TestALeaderReplacesASnapshotThatItCannotRead(t *testing.T) {
-	for name, spoil := range map[string]func(dir string) error{
-		"damaged": func(dir string) error { return os.Truncate(filepath.Join(dir, "state.bin"), 100) },
-		"deleted": os.RemoveAll,
-	} {
-		t.Run(name, func(t *testing.T) {
-			sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
-				w.Settle()
-				w.FallBehind(w.Follower(), 2*time.Second)
-				dirs, _ := filepath.Glob(filepath.Join(w.LeadingHost().DataDir(), "snapshots", "*")) // the pattern is valid
-				if len(dirs) != 1 || spoil(dirs[0]) != nil {
-					w.Failf("cannot spoil the snapshot among %v", dirs)
-				}
-				w.CheckServing(sim.ServeLimit, w.Hosts()...)
-			})
-		})
-	}
-}
-
-func TestACompactionKeepsWhatFollowsASnapshotThatIsBeingInstalled(t *testing.T) {
-	duringSnapshot(t, func(w *sim.World, follower *sim.Host) {
-		var faults sync.WaitGroup
-		defer faults.Wait()
-		faults.Go(func() { w.Inject("hung-disk", follower, time.Second) })
-		for range 3 {
-			w.CheckServing(sim.ServeLimit, w.LeadingHost())
-		}
-		w.Inject("snapshot", w.LeadingHost(), 0)
-		installed := 0
-		for w.AwaitOn(follower, "Installed remote snapshot", 3*time.Second) {
-			installed++
-		}
-		if installed != 1 {
-			w.Failf("%s has installed %d snapshots, want 1", follower, installed)
-		}
-	})
-}
-
 func TestANodeServesSoonAfterAnInterruptedFirstStart(t *testing.T) {
 	scenario(t, "first-start", func(w *sim.World) {
 		for range 4 {
@@ -169,5 +99,59 @@ func TestACandidateThatHasLostFollowsTheWinner(t *testing.T) {
 		w.Sleep(time.Second)
 		defer w.Stop(sim.Kill, w.Others(loser, w.LeadingHost())[:2]...)()
 		w.CheckServing(time.Second, loser)
+	})
+}
+
+func TestALeaderThatCannotWriteAChangeForwardsToItsSuccessor(t *testing.T) {
+	scenario(t, "full-disk", func(w *sim.World) {
+		h := w.LeadingHost()
+		var faults sync.WaitGroup
+		defer faults.Wait()
+		faults.Go(func() { w.Inject("failed-change", h, 8*time.Second) })
+		w.Sleep(4 * time.Second)
+		if got, want := h.Process().Store.LeaderID(), w.LeadingHost().ID; got != want || got == h.ID {
+			w.Failf("%s takes %q for the leader, and the others %s", h, got, want)
+		}
+	})
+}
+
+// idle is a program without clients.
+type idle struct{ sim.Program }
+
+func (idle) Work(context.Context) {}
+
+func TestMessagesDoNotPileUpWhileADiskHangs(t *testing.T) {
+	sim.Run(t, 1, sim.Usual, func(w *sim.World) sim.Program { return idle{withDefaults(w)} }, func(w *sim.World) {
+		w.Settle()
+		h := w.Follower()
+		var faults sync.WaitGroup
+		defer faults.Wait()
+		faults.Go(func() { w.Inject("hung-disk", h, time.Minute) })
+		w.Sleep(time.Millisecond)
+		w.Inject("kill", w.LeadingHost(), time.Second) // raft then waits until it can save the new term
+		w.Sleep(15 * time.Second)
+		before := runtime.NumGoroutine()
+		w.Sleep(40 * time.Second)
+		if after := runtime.NumGoroutine(); after > before+10 {
+			w.Failf("the goroutines have grown from %d to %d", before, after)
+		}
+	})
+}
+
+func TestALeaderIsConfirmedThroughoutARestore(t *testing.T) {
+	scenario(t, "restore", func(w *sim.World) {
+		leader := w.Leader()
+		ctx, stop := w.Within(time.Minute)
+		defer stop()
+		go func() {
+			for ctx.Err() == nil {
+				if err := leader.Store.VerifyLeader(ctx); errors.Is(err, raftstore.ErrNotLeader) {
+					w.Failf("VerifyLeader on the leader: %v", err)
+				}
+			}
+		}()
+		for range 4 {
+			w.Inject("restore", leader.Host, time.Millisecond)
+		}
 	})
 }

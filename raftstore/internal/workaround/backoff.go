@@ -16,6 +16,12 @@ import (
 // maxPause is the longest pause between two attempts.
 const maxPause = 500 * time.Millisecond
 
+// A follower that cannot store a snapshot says so only after it has received all of it. So large ones are repeated less often.
+const (
+	resendBytesPerSecond = 8 << 20
+	maxResendPause       = 10 * time.Second
+)
+
 // errNotLeading keeps a former leader silent. raft would go on sending heartbeats until its last append has returned.
 var errNotLeading = fmt.Errorf("this node no longer leads: %w", net.ErrClosed)
 
@@ -30,17 +36,26 @@ type follower struct {
 func (t Transport) insist(to follower, send func() (done bool)) {
 	for pause := 10 * time.Millisecond; !send() && t.replicatesTo(to); pause = min(2*pause, maxPause) {
 		t.failing.Store(to.id, true)
-		select {
-		case <-time.After(pause):
-		case <-t.cfg.Reconnected(string(to.id)):
-		case <-t.node.Stopped:
-			return
-		}
+		t.pause(to, pause)
 	}
 	t.failing.Delete(to.id)
 }
 
+// pause ends early if the follower is reached anew, or the node stops.
+func (t Transport) pause(to follower, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-t.cfg.Reconnected(string(to.id)):
+	case <-t.node.Closing:
+	}
+}
+
 func (t Transport) replicatesTo(f follower) bool {
+	select {
+	case <-t.node.Closing:
+		return false
+	default:
+	}
 	r := t.node.Raft
 	return r.State() == raft.Leader && r.CurrentTerm() == f.term && t.node.AddrOf(string(f.id)) == string(f.addr)
 }
@@ -71,6 +86,11 @@ func (t Transport) InstallSnapshot(
 ) (err error) {
 	to := follower{id, target, q.Term}
 	t.insist(to, func() bool {
+		first := data
+		data = nil
+		if file, ok := first.(io.Closer); ok {
+			defer file.Close() // raft would keep it open, and its space in use, until the follower is back
+		}
 		// Reading a snapshot is expensive, so first make sure that the follower is there, and still needs it.
 		probe := raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
 		var answer raft.AppendEntriesResponse
@@ -81,12 +101,11 @@ func (t Transport) InstallSnapshot(
 		if r.Success || r.Term > q.Term {
 			return true
 		}
-		if data == nil {
+		if first == nil {
 			err = t.sendLatestSnapshot(to, *q, r)
-		} else if err = t.sendSnapshot(to, q, r, data); err != nil {
+		} else if err = t.sendSnapshot(to, q, r, first); err != nil {
 			t.node.Log.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
 		}
-		data = nil
 		return err == nil && r.Success
 	})
 	return err
@@ -113,6 +132,12 @@ func (t Transport) sendLatestSnapshot(to follower, q raft.InstallSnapshotRequest
 }
 
 func (t Transport) sendSnapshot(to follower, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	defer t.pins.pin(q.LastLogIndex)()
-	return t.NetworkTransport.InstallSnapshot(to.id, to.addr, q, r, data)
+	*r = raft.InstallSnapshotResponse{}
+	release := t.pins.pin(q.LastLogIndex)
+	err := t.NetworkTransport.InstallSnapshot(to.id, to.addr, q, r, data)
+	release()
+	if refused := !r.Success && r.Term == q.Term; refused {
+		t.pause(to, min(time.Duration(q.Size/resendBytesPerSecond)*time.Second, maxResendPause))
+	}
+	return err
 }

@@ -29,7 +29,7 @@ func newConfirmations() *confirmations {
 }
 
 // ConfirmLeadership waits until a majority of the voters has accepted a message of this term that was sent after the
-// call began. No other node had been elected by then. It returns false if ctx ends first. Calls must not overlap.
+// call began. No other node had been elected by then. It returns false if ctx or the leadership ends first. Calls must not overlap.
 func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	c := t.confirmations
 	want := confirmation{term, c.begin()}
@@ -39,13 +39,18 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 		}
 	}
 	for {
-		_, _, membersChanged := t.node.Leadership.Watch()
+		_, _, changed := t.node.Leadership.Watch()
+		if !t.leads(term) {
+			return false
+		}
 		if c.hasMajority(t.node.Voters(), t.node.ID, want) {
 			return t.leads(term)
 		}
 		select {
 		case <-c.changed:
-		case <-membersChanged:
+		case <-changed:
+		case <-t.node.Closing:
+			return false
 		case <-ctx.Done():
 			return false
 		}

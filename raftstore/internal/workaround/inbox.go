@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -31,6 +32,8 @@ type Inbox struct {
 	base format.Position
 	// conflict is the term of a leader whose log disagrees with base, or 0.
 	conflict uint64
+
+	steps atomic.Uint64 // grows before and after each message from another node
 }
 
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
@@ -40,10 +43,13 @@ func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.P
 
 // Run delivers messages until the node stops. While abstains returns true, it refuses those that belong to an election.
 func (in *Inbox) Run(abstains func() bool) {
+	in.trans.node.Background.Go(in.shed)
 	for {
 		select {
 		case rpc := <-in.trans.NetworkTransport.Consumer():
+			in.steps.Add(1)
 			in.receive(rpc, abstains)
+			in.steps.Add(1)
 		case <-in.stopped:
 			return
 		}

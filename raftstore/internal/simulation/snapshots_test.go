@@ -1,0 +1,83 @@
+package simulation
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// withShortLog makes a node that has been away need a snapshot.
+func withShortLog(w *sim.World) sim.Program {
+	p := withDefaults(w).(*program)
+	p.tune = func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }
+	return p
+}
+
+// duringSnapshot calls script when a follower has begun to receive a snapshot.
+func duringSnapshot(t *testing.T, script func(w *sim.World, follower *sim.Host)) {
+	sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
+		w.Settle()
+		follower := w.Follower()
+		w.FallBehind(follower, 2*time.Second)
+		if !w.AwaitOn(follower, "write snapshot", 3*time.Second) {
+			w.Failf("%s got no snapshot", follower)
+		}
+		script(w, follower)
+		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+	})
+}
+
+func TestAMajorityServesIfTheLeaderVanishesDuringASnapshot(t *testing.T) {
+	duringSnapshot(t, func(w *sim.World, _ *sim.Host) {
+		leader := w.LeadingHost()
+		defer w.Stop(sim.PowerLoss, leader)()
+		w.CheckServing(sim.ServeLimit, w.Others(leader)...)
+	})
+}
+
+func TestASnapshotIsRepeatedAsSoonAsTheDiskHasRoom(t *testing.T) {
+	duringSnapshot(t, func(w *sim.World, follower *sim.Host) { w.Inject("full-disk", follower, 22*time.Second) })
+}
+
+func TestALeaderReplacesASnapshotThatItCannotRead(t *testing.T) {
+	for name, spoil := range map[string]func(dir string) error{
+		"damaged": func(dir string) error { return os.Truncate(filepath.Join(dir, "state.bin"), 100) },
+		"deleted": os.RemoveAll,
+	} {
+		t.Run(name, func(t *testing.T) {
+			sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
+				w.Settle()
+				w.FallBehind(w.Follower(), 2*time.Second)
+				dirs, _ := filepath.Glob(filepath.Join(w.LeadingHost().DataDir(), "snapshots", "*")) // the pattern is valid
+				if len(dirs) != 1 || spoil(dirs[0]) != nil {
+					w.Failf("cannot spoil the snapshot among %v", dirs)
+				}
+				w.CheckServing(sim.ServeLimit, w.Hosts()...)
+			})
+		})
+	}
+}
+
+func TestACompactionKeepsWhatFollowsASnapshotThatIsBeingInstalled(t *testing.T) {
+	duringSnapshot(t, func(w *sim.World, follower *sim.Host) {
+		var faults sync.WaitGroup
+		defer faults.Wait()
+		faults.Go(func() { w.Inject("hung-disk", follower, time.Second) })
+		for range 3 {
+			w.CheckServing(sim.ServeLimit, w.LeadingHost())
+		}
+		w.Inject("snapshot", w.LeadingHost(), 0)
+		installed := 0
+		for w.AwaitOn(follower, "Installed remote snapshot", 3*time.Second) {
+			installed++
+		}
+		if installed != 1 {
+			w.Failf("%s has installed %d snapshots, want 1", follower, installed)
+		}
+	})
+}

@@ -1,0 +1,38 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestARepeatedRestoreWaitsForTheLeaderTasksOfTheFirst(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		s := c.Leader().Store()
+		var archive bytes.Buffer
+		wantError(t, "save", s.SaveSnapshot(c.Ctx(), &archive), nil)
+		var started, ended atomic.Bool
+		go func() {
+			_ = s.RunWhileLeader(t.Context(), func(ctx context.Context, _ uint64) error { // it ends with the test
+				started.Store(true)
+				<-ctx.Done()
+				time.Sleep(2 * time.Second)
+				ended.Store(true)
+				return nil
+			})
+		}()
+		c.Until("the task to start", started.Load)
+		hasty, cancel := context.WithTimeout(c.Ctx(), time.Second)
+		defer cancel()
+		wantError(t, "the first restore", s.RestoreSnapshot(hasty, bytes.NewReader(archive.Bytes())), context.DeadlineExceeded)
+		wantError(t, "the second restore", s.RestoreSnapshot(c.Ctx(), &archive), nil)
+		if !ended.Load() {
+			t.Error("the state was replaced while a leader task was running")
+		}
+	})
+}
