@@ -48,6 +48,14 @@ func newDisk(s Strike) {
 // firstStart interrupts a node while it creates its files.
 func firstStart(s Strike) {
 	newDisk(s)
+	file := Pick(s.Dice, `node\.json`, `\.db`, `\.db`, "wal")
+	for range 8 {
+		for range 1 + s.Dice.IntN(2) {
+			s.AwaitOn(s.Victim, "^sync .*"+file, 3*restartDelay)
+		}
+		restart := s.Stop(PowerLoss, s.Victim)
+		restart()
+	}
 	crashLoop(s)
 }
 
