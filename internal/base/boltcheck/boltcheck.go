@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"slices"
 
@@ -93,6 +94,9 @@ func Bytes(data []byte) (size int, err error) {
 		b.checkFreePages()
 		return nil
 	})
+	if _, outside := errors.AsType[runtime.Error](err); outside {
+		err = errors.New("it is cut off, or one of its pages is unreadable")
+	}
 	return int(b.pages * b.size), err
 }
 

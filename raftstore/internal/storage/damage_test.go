@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -155,6 +156,42 @@ func TestDamageThatACompleteWriteFollowsIsNoticedWithoutTheMark(t *testing.T) {
 	}
 }
 
+// A copy of a running node has the files of different moments.
+func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
+	for size := 8; size <= sectorSize; size += 8 {
+		n := newMember(t, WAL, "", 4096)
+		must(t, n.append(1, 2, 2, size))
+		want, earlier := n.contents(), n.image()[n.tail()]
+		used, err := readFrames(n.tail())
+		must(t, errors.Join(err, n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
+		n.load(n.image().with(n.tail(), earlier))
+		if likeALostSector := len(used)%sectorSize == 0; likeALostSector {
+			if err := n.restart(); !isDamage(err) || !strings.Contains(err.Error(), `delete the file "mark"`) {
+				t.Fatalf("got %v, want a DamagedError with advice for a copy", err)
+			}
+			must(t, os.Remove(filepath.Join(n.path(), logPaths[WAL], walMarkFile)))
+		}
+		must(t, n.restart())
+		if got := n.contents(); got != want {
+			t.Errorf("the copy has\n%s, want\n%s", got, want)
+		}
+	}
+}
+
+func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
+	n := newMember(t, WAL, "", 4096)
+	must(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))
+	original := filepath.Join(n.path(), snapshotsDir, *n.Snapshots.latest.Load())
+	must(t, os.CopyFS(original+".bak", os.DirFS(original)))
+	for i, want := range []int{1, 2, 2} {
+		must(t, n.restart())
+		if list, err := n.Snapshots.List(); len(list) != want {
+			t.Errorf("got %d snapshots and %v, want %d", len(list), err, want)
+		}
+		must(t, n.snapshot(1, uint64(3+i), "n1"))
+	}
+}
+
 // The start of a page has its number of elements, and the numbers of other pages. Those may then name an older version.
 func TestFlippedBitsInTheTreeOfABoltLogAreNoticed(t *testing.T) {
 	n := newMember(t, Bolt, "", 0)
@@ -223,6 +260,14 @@ func TestFilesThatAreMissingBesideASnapshotAreDataLoss(t *testing.T) {
 		must(t, n.restart())
 		if got := n.Dir.Info().Status(); got != DataLost {
 			t.Errorf("without %s, the status is %d, want DataLost", pattern, got)
+		}
+		n.stop()
+		var log strings.Builder
+		stopped, err := OpenStopped(n.path(), "", slog.New(slog.NewTextHandler(&log, nil)))
+		must(t, err)
+		stopped.Close()
+		if !strings.Contains(log.String(), "has lost data") {
+			t.Errorf("without %s, the tools for stopped nodes log %q, want a warning", pattern, &log)
 		}
 	}
 }

@@ -234,7 +234,8 @@ func (d *Dir) checkMeta(id string) error {
 		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, format3)
 	}
 	if id != "" && d.meta.NodeID != id {
-		return fmt.Errorf("%w: %s holds the data of node %q, not %q", errs.ErrWrongNode, d.Path, d.meta.NodeID, id)
+		return fmt.Errorf("%w: %s holds the data of node %q, not %q; check the node id and the path",
+			errs.ErrWrongNode, d.Path, d.meta.NodeID, id)
 	}
 	return nil
 }

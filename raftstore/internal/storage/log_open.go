@@ -105,8 +105,6 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	return s, nil
 }
 
-const missingFiles = "its log or its votes are missing"
-
 // reopen closes what readLogFiles has returned, and opens it for writing. If the log or the votes are missing, the node
 // has lost data, and that is recorded.
 func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles, error) {
@@ -115,7 +113,7 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 		return nil, cannotUse(d.Path, err)
 	}
 	if read.missing {
-		if err := d.RecordDataLoss(log, missingFiles); err != nil {
+		if err := d.RecordDataLoss(log, "its log or its votes are missing"); err != nil {
 			return nil, err
 		}
 	}

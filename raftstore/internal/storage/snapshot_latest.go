@@ -46,6 +46,7 @@ func (s *SnapshotStore) reportUnreadable(id string, why error) {
 	if latest := s.latest.Load(); latest == nil || *latest != id {
 		return
 	}
+	s.spoiled.Store(&id)
 	select {
 	case s.Unreadable <- fmt.Errorf("%s: %w", filepath.Join(s.dir, id), why):
 	default:

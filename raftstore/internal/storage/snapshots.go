@@ -48,6 +48,7 @@ type SnapshotStore struct {
 	// Unreadable receives an error when the latest snapshot is needed, but cannot be read.
 	Unreadable chan error
 	latest     atomic.Pointer[string]     // its id
+	spoiled    atomic.Pointer[string]     // the id of the last one that could not be read
 	prepareFor func(version uint32) error // see Dir.prepareFor
 
 	naming longlock.Mutex // a node can take a snapshot while it receives one
@@ -100,7 +101,7 @@ func (s *SnapshotStore) check() error {
 func (s *SnapshotStore) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	for _, e := range entries {
-		if e.IsDir() && !strings.HasSuffix(e.Name(), tmpSuffix) {
+		if e.IsDir() && parseSnapshotID(e.Name()).String() == e.Name() { // neither temporary, nor an operator's spare copy
 			ids = append(ids, e.Name())
 		}
 	}
@@ -111,6 +112,14 @@ func (s *SnapshotStore) ids() (ids []string, err error) {
 	return ids, err
 }
 
+// List leaves out spare copies, which raft's store lists under the ids of their originals.
+func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	list, listErr := s.SnapshotStore.List()
+	ids, err := s.ids()
+	list = slices.DeleteFunc(list, func(m *raft.SnapshotMeta) bool { return !slices.Contains(ids, m.ID) })
+	return slices.CompactFunc(list, func(a, b *raft.SnapshotMeta) bool { return a.ID == b.ID }), errors.Join(listErr, err)
+}
+
 // snapshotID is the name of a snapshot's directory.
 type snapshotID struct {
 	term, index uint64
@@ -118,7 +127,7 @@ type snapshotID struct {
 }
 
 func parseSnapshotID(name string) (id snapshotID) {
-	_, _ = fmt.Sscanf(name, "%d-%d-%d", &id.term, &id.index, &id.millis) // open refuses any other name
+	_, _ = fmt.Sscanf(name, "%d-%d-%d", &id.term, &id.index, &id.millis) // ids skips any other name
 	return id
 }
 
@@ -184,11 +193,15 @@ func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
 	return nil
 }
 
-// reap removes all but the newest snapshots.
+// reap removes all but the newest snapshots. It also removes an unreadable one that has been replaced, because that would
+// keep the node from starting.
 func (s *SnapshotStore) reap() error {
 	ids, err := s.ids()
-	for i := s.retain; err == nil && i < len(ids); i++ {
-		err = s.remove(ids[i])
+	spoiled := s.spoiled.Load()
+	for i := 1; err == nil && i < len(ids); i++ {
+		if i >= s.retain || (spoiled != nil && ids[i] == *spoiled) {
+			err = s.remove(ids[i])
+		}
 	}
 	return err
 }

@@ -32,8 +32,8 @@ func OpenStopped(dataDir, keyFile string, logger *slog.Logger) (*Stopped, error)
 		d.Close()
 		return nil, err
 	}
-	if s.Files.missing && d.Info().Status() == Member {
-		logger.Error("raftstore: this node has lost data", "why", missingFiles, "data_dir", d.Path)
+	if status := d.Info().Status(); status == DataLost || (status == Member && s.Files.missing) {
+		logger.Error("raftstore: this node has lost data; another node or a backup may have more", "data_dir", d.Path)
 	}
 	return s, nil
 }

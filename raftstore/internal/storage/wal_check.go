@@ -131,8 +131,8 @@ func (c *walContents) checkTail(path string) error {
 	}
 
 	end := c.last.end
-	if end < mark.Start || (end == mark.Start && end < mark.End && !data.looksTorn(end, mark.End)) {
-		return fmt.Errorf("it is unreadable from entry %d at offset %d, but was written up to offset %d", c.next, end, mark.End)
+	if err := c.checkMark(path, data); err != nil {
+		return err
 	}
 	for at := max(end, mark.Lookalikes); at < c.used; at += frameHeader {
 		if !data[end:].mayStartBatch(at-end, c.next) {
@@ -146,6 +146,24 @@ func (c *walContents) checkTail(path string) error {
 		return fmt.Errorf("it lacks entry %d, with which the log starts", tail.MinIndex)
 	}
 	return nil
+}
+
+// checkMark makes sure that a tail which ends before its mark has a torn write, or is an earlier version of itself. A copy
+// of a running node's directory can have such a version.
+func (c *walContents) checkMark(path string, data frames) error {
+	end, mark := c.last.end, c.mark
+	if end > mark.Start || end >= mark.End || (end == mark.Start && data.looksTorn(end, mark.End)) {
+		return nil
+	}
+	short := fmt.Errorf("it is unreadable from entry %d at offset %d, but was written up to offset %d", c.next, end, mark.End)
+	if c.used > end {
+		return short
+	}
+	// Damage leaves such a clean end only at the start of a sector, or by cutting the file off.
+	if info, err := os.Stat(path); err == nil && info.Size() >= mark.End && end%sectorSize != 0 {
+		return nil
+	}
+	return fmt.Errorf("%w; if the directory was copied while its node ran, delete the file %q beside it", short, walMarkFile)
 }
 
 // readFrames reads a segment without the zeros at its end.

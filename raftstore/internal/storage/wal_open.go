@@ -23,8 +23,8 @@ func readWAL(dir string, log *slog.Logger) (closableLog, error) {
 	if err != nil || len(found.list.Segments) == 0 {
 		return nil, err
 	}
-	if found.last.end == found.mark.Start && found.last.end < found.mark.End {
-		log.Warn("raftstore: the last write to the log is incomplete although it was synced, and is ignored; check the disk",
+	if found.last.end < found.mark.End {
+		log.Warn("raftstore: the end of the log is missing although it was synced; unless this is a copy, check the disk",
 			"log", dir, "entry", found.next)
 	}
 	w := newWALLog(dir, found, new(Retrier))

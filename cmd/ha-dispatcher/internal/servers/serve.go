@@ -99,7 +99,8 @@ func (f *serveFlags) remedy(err error) error {
 		return nodeadmin.WithKeyAdvice(err)
 	}
 	return fmt.Errorf("%w\nWhile the other nodes have a leader, run 'ha-dispatcher cluster repair --offline %s --node-id %s' "+
-		"and start this node again: it will copy the data of the others", err, f.dataDir, f.nodeID)
+		"and start this node again: it will copy the data of the others\n"+
+		"If no other node has the data, see 'If the last copy is damaged' in docs/runbooks.md", err, f.dataDir, f.nodeID)
 }
 
 // writeReady tells the process that started this one where the node listens.
