@@ -122,9 +122,9 @@ test-often: ## N=20 times make test, in random order, while other processes keep
 	for i in $$(seq $(N)); do echo "run $$i of $(N)"; \
 	  $(MAKE) --no-print-directory test GOTESTFLAGS='-count=1 -shuffle=on $(GOTESTFLAGS)' || exit 1; done
 
-simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one; PKG narrows
+simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one
 	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^TestSimulation$$' -count=1 -timeout 0 -v -failfast \
-	  $(GOTESTFLAGS) $(if $(filter ./...,$(PKG)),$(call packages_with,Simulation\b),$(PKG))
+	  $(GOTESTFLAGS) $(call packages_with,Simulation\b)
 
 planted: ## fail unless the simulations find each planted bug; RUN=stale narrows
 	go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))

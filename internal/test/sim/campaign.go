@@ -27,16 +27,16 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 	first, more := uint64(1), func(done int) bool { return done < n }
 	if limit := os.Getenv("TIME"); limit != "" {
 		d, err := time.ParseDuration(limit)
-		if err != nil {
-			t.Fatalf("TIME: %v", err)
+		if err != nil || d <= 0 {
+			t.Fatalf("TIME=%s: give a positive duration, such as 30s or 1h", limit)
 		}
 		end := time.Now().Add(d)
-		first, more = rand.Uint64N(1e12), func(int) bool { return time.Now().Before(end) }
+		first, more = rand.Uint64N(1e12), func(done int) bool { return done == 0 || time.Now().Before(end) }
 	}
 	if seed := os.Getenv("SEED"); seed != "" {
 		var err error
 		if first, err = strconv.ParseUint(seed, 10, 64); err != nil {
-			t.Fatalf("SEED: %v", err)
+			t.Fatalf("SEED=%s: give the number from the name of a failed test, such as 7", seed)
 		}
 		n = 1
 	}

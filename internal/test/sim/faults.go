@@ -143,9 +143,10 @@ func slowDisk(s Strike) {
 	s.Victim.Disk.Change(func(c *simdisk.Condition) { c.Latency -= extra })
 }
 
-func transfer(s Strike) {
-	to := Pick(s.Dice, "", s.another().ID)
-	_ = s.Operate(s.Victim, "transfer to "+cmp.Or(to, "any node"), s.Lasts, func(ctx context.Context, p *Process) error { // it may fail
+func transfer(s Strike) { s.transfer(s.Victim, Pick(s.Dice, "", s.another().ID), s.Lasts) }
+
+func (w *World) transfer(through *Host, to string, limit time.Duration) {
+	_ = w.Operate(through, "transfer to "+cmp.Or(to, "any node"), limit, func(ctx context.Context, p *Process) error { // it may fail
 		return p.Store.Transfer(ctx, to)
 	})
 }

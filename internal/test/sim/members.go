@@ -125,7 +125,13 @@ func missedChange(s Strike) {
 	}
 	s.allow(voters(s.Hosts()))
 	s.CheckServing(settleLimit, s.Others(s.Victim)...)
-	defer s.Stop(Pick(s.Dice, Kill, PowerLoss), old...)()
+	down := old
+	if s.Dice.OneIn(2) { // one of the others is there, but knows no more than the victim
+		down = old[1:]
+		newDisk(Strike{World: s.World, Victim: old[0], Lasts: maxVoteAge})
+		s.AwaitOn(old[0], "admitted to the cluster", 5*time.Second)
+	}
+	defer s.Stop(Pick(s.Dice, Kill, PowerLoss), down...)()
 	restart()
 	s.CheckServing(2*settleLimit, s.Others(old...)...) // accidents may be under way
 }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -21,6 +23,7 @@ var procedures = []Fault{
 	{Name: "bad-sector", Procedure: true, Inject: badSector},
 	{Name: "recovery", Procedure: true, Inject: recovery},
 	{Name: "overwritten", Procedure: true, Inject: overwritten},
+	{Name: "deposed", Procedure: true, Inject: deposed},
 	{Name: "lagging", Procedure: true, Inject: lagging},
 }
 
@@ -48,13 +51,14 @@ func newDisk(s Strike) {
 // firstStart interrupts a node while it creates its files.
 func firstStart(s Strike) {
 	newDisk(s)
-	file := Pick(s.Dice, `node\.json`, `\.db`, `\.db`, "wal")
-	for range 8 {
-		for range 1 + s.Dice.IntN(2) {
-			s.AwaitOn(s.Victim, "^sync .*"+file, 3*restartDelay)
+	for _, file := range []string{`node\.json`, `votes\.db`, `wal|log\.db`} {
+		for range 4 {
+			for range Pick(s.Dice, 1, 2, 2, 2) { // bbolt writes between two syncs
+				s.AwaitOn(s.Victim, "^sync .*("+file+")", 3*restartDelay)
+			}
+			restart := s.Stop(PowerLoss, s.Victim)
+			restart()
 		}
-		restart := s.Stop(PowerLoss, s.Victim)
-		restart()
 	}
 	crashLoop(s)
 }
@@ -149,11 +153,40 @@ func recovery(s Strike) {
 func overwritten(s Strike) {
 	s.Victim = s.LeadingHost()
 	heal := s.Isolate(s.Victim)
-	s.Sleep(2 * time.Second)
+	_ = s.Call(s.Victim, "a request", time.Second, s.program.Serve) // it cannot be committed
+	s.Sleep(time.Second)
+	healRest := s.separate([]*Host{s.Victim}, []*Host{s.LeadingHost()})
 	heal()
-	if s.AwaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
+	s.Sleep(2 * time.Second) // the followers see how far its log has got
+	healRest()
+	if !s.AwaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
+		return
+	}
+	if s.Dice.OneIn(2) {
+		s.AwaitOn(s.Victim, "write append", time.Second)
+	} else {
 		s.Sleep(time.Duration(s.Dice.IntN(15)) * s.setup.SyncTime)
-		s.run(Pick(s.Dice, "kill", "power", "full-disk", "failed-syncs"))
+	}
+	s.run(Pick(s.Dice, "kill", "power", "power", "full-disk", "failed-syncs"))
+}
+
+// deposed has one leader after another replaced before it knows, while answers to it are still on their way.
+func deposed(s Strike) {
+	for range 4 {
+		s.Victim = s.LeadingHost()
+		successor := s.another()
+		s.Logf("%s is deposed by %s", s.Victim, successor)
+		heal := s.impair(s.Others(successor), []*Host{s.Victim}, simnet.Link{Jitter: 300 * time.Millisecond})
+		s.Sleep(50 * time.Millisecond)
+		var handover sync.WaitGroup
+		handover.Go(func() { s.transfer(s.Victim, successor.ID, time.Second) })
+		s.AwaitOn(successor, "entering candidate state", time.Second)
+		reconnect := s.Isolate(s.Victim)
+		heal()
+		s.Sleep(time.Second / 2)
+		reconnect()
+		handover.Wait()
+		s.Sleep(time.Second)
 	}
 }
 

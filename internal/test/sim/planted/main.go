@@ -34,17 +34,24 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	var names []string
+	for _, b := range bugs {
+		names = append(names, b.name())
+	}
 	bugs = slices.DeleteFunc(bugs, func(b bug) bool { return !pattern.MatchString(b.path) })
+	if len(bugs) == 0 {
+		log.Fatalf("no bug matches %q; choose among %s", *only, strings.Join(names, ", "))
+	}
 	found := 0
 	for _, b := range bugs {
 		report, err := b.search(*limit)
 		if err == nil {
 			found++
 		}
-		fmt.Printf("%-28s %v\n", strings.TrimSuffix(filepath.Base(b.path), ".patch"), cmp.Or[any](err, report))
+		fmt.Printf("%-28s %v\n", b.name(), cmp.Or[any](err, report))
 	}
 	fmt.Printf("the simulations found %d of %d bugs\n", found, len(bugs))
-	if found == 0 || found < len(bugs) {
+	if found < len(bugs) {
 		os.Exit(1)
 	}
 }
@@ -56,6 +63,8 @@ type bug struct {
 	patch  []byte
 	expect *regexp.Regexp
 }
+
+func (b bug) name() string { return strings.TrimSuffix(filepath.Base(b.path), ".patch") }
 
 var (
 	expectLine  = regexp.MustCompile(`(?m)^Expect: (.+)$`)
