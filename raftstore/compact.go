@@ -55,6 +55,7 @@ type tally struct{ entries, commands, bytes atomic.Uint64 }
 func (s *Store) compact() {
 	t := &s.applier.tally
 	var entries, commands, bytes uint64 // at the last snapshot
+	var replaced time.Time              // when an unreadable snapshot last called for a new one
 	for {
 		wait := s.cfg.SnapshotInterval + rand.N(s.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
@@ -63,6 +64,10 @@ func (s *Store) compact() {
 				continue
 			}
 		case err := <-s.storage.Snapshots.Unreadable: // a follower that needs it could never catch up
+			if time.Since(replaced) < time.Second { // the disk may refuse the new one too
+				continue
+			}
+			replaced = time.Now()
 			s.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
 		case <-s.node.Stopped:
 			return

@@ -159,9 +159,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 			}
 			continue
 		}
-		done := s.runEpoch(ctx, ep, term, lead)
-		s.node.Leadership.Leave()
-		if done {
+		if s.runEpoch(ctx, ep, term, lead) {
 			backoff = 100 * time.Millisecond
 		} else {
 			s.passOn(ctx, ep, backoff)
@@ -175,6 +173,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 
 // runEpoch calls lead and waits for the epoch to end. It returns false if lead fails before that.
 func (s *Store) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
+	defer s.node.Leadership.Leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ep.Ctx, cancel)()

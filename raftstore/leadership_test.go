@@ -104,6 +104,9 @@ func TestMetricsReachPrometheus(t *testing.T) {
 	m := meters{}
 	c := newCluster(t, storetest.Options{Nodes: 1, Tune: m.attach})
 	c.Leader().Propose([]byte("x"))
+	if _, err := c.Leader().Store().Linearize(t.Context()); err != nil || m.sum(t, "ha_dispatcher_raft_verify_leader") < 1 {
+		t.Errorf("a read returned %v, or raft.verify_leader did not count it", err)
+	}
 	if m.sum(t, "ha_dispatcher_raft_apply") < 1 {
 		t.Error("raft.apply did not count")
 	}

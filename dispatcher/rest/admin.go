@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Admin has the operations for operators. If a Dispatcher implements it, it
@@ -181,6 +182,9 @@ func (x *exchange) restoreSnapshot() {
 		return
 	}
 	if err := x.restoreBackup(a); err != nil {
+		if errors.Is(err, raftstore.ErrOutcomeUnknown) { // nothing else would explain the changes that it may have undone
+			x.detail = unconfirmed
+		}
 		x.failAdmin(err)
 		return
 	}

@@ -88,6 +88,20 @@ func TestClusterRoutesCallTheAdmin(t *testing.T) {
 	}
 }
 
+func TestOnlyARestoreThatMayHaveTakenEffectIsInTheJournal(t *testing.T) {
+	for err, want := range map[error]string{
+		raftstore.ErrOutcomeUnknown: "snapshot restored unconfirmed: the request ended before its outcome was known",
+		raftstore.ErrNoLeader:       "",
+		context.Canceled:            "",
+	} {
+		n := &adminNode{node: newNode(), err: err}
+		do(newServer(t, testConfig(), n), http.MethodPost, "/v1/cluster/restore", "archive")
+		if got := strings.Join(n.told, "; "); got != want {
+			t.Errorf("after %v, the journal was told %q, want %q", err, got, want)
+		}
+	}
+}
+
 func TestARefusedClusterChangeIsAConflict(t *testing.T) {
 	for _, err := range []error{
 		raftstore.ErrUnknownMember, raftstore.ErrWrongNode, raftstore.ErrTimersDiffer,

@@ -25,10 +25,13 @@ func (x *exchange) journal() {
 	x.replyJSON(api.Journal{Events: query.Journal(v, x.role.Includes(fsm.RoleOperate))})
 }
 
+// unconfirmed is the detail of an action that is recorded although it may not have taken effect.
+const unconfirmed = "unconfirmed: the request ended before its outcome was known"
+
 // record adds an operator's action to the journal. A driver's actions on its own application are not recorded.
 func (x *exchange) record() {
 	a, unsupported := x.s.service.admin.get()
-	if unsupported != nil || x.route.event == "" || x.result() != done || secret.IsOfApp(bearer(x.r)) {
+	if unsupported != nil || x.route.event == "" || (x.result() != done && x.detail != unconfirmed) || secret.IsOfApp(bearer(x.r)) {
 		return
 	}
 	e := &fsm.ClusterEvent{What: x.route.event, User: x.user, Message: x.detail, Change: x.changed}

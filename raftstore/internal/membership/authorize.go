@@ -39,8 +39,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 	case same && m.Replaying():
 		return nil
 	case same && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
-		// It may have joined while this node was down, or its removal may yet be undone. Only a majority would know.
-		if listed, majority := m.askAbout(c.ID); listed || (!majority && end.Before(c.Log)) {
+		// It may have joined while this node was down, or its removal may yet be undone.
+		if listed, denied := m.askAbout(c); listed || (!denied && end.Before(c.Log)) {
 			return nil
 		}
 	case same && c.Log != format.Position{}:
@@ -49,24 +49,23 @@ func (m *Manager) Authorize(c network.Caller) error {
 	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)
 }
 
-// askAbout reports whether another member lists id as a member, and if not, whether a majority of the voters was heard.
-func (m *Manager) askAbout(id string) (listed, majority bool) {
+// askAbout reports whether another member lists the caller as a member, and if not, whether one of them would know.
+// A member that is behind the caller may have missed its join too.
+func (m *Manager) askAbout(c network.Caller) (listed, denied bool) {
 	if !m.node.Gate.Enter() {
 		return false, true // a node that is stopping lets nobody in
 	}
 	defer m.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), m.probeTimeout())
 	defer cancel()
-	heard := map[string]bool{m.node.ID: true}
-	for from, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
-		if slices.Contains(h.Members, id) {
+	denied = m.node.IsLeader()
+	for _, h := range m.monitor.ProbeAll(ctx, m.node.Servers()) {
+		if slices.Contains(h.Members, c.ID) {
 			return true, false
 		}
-		heard[from] = !h.LostData
+		denied = denied || h.Leads || (!h.LostData && h.Applied >= c.Log.Index)
 	}
-	voters := m.node.Voters()
-	needed := len(voters)/2 + 1
-	return false, len(slices.DeleteFunc(voters, func(v raft.Server) bool { return !heard[string(v.ID)] })) >= needed
+	return false, denied
 }
 
 // NoteRemoval is called when a member has refused this node as a non-member. The

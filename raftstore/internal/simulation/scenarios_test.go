@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"runtime"
@@ -34,9 +35,9 @@ func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
 }
 
 func TestADeposedLeaderServesNoStaleRead(t *testing.T) {
-	scenario(t, "stragglers", func(w *sim.World) {
-		for range 10 {
-			w.Inject("stragglers", w.LeadingHost(), time.Second)
+	scenario(t, "deposed", func(w *sim.World) {
+		for range 3 {
+			w.Inject("deposed", w.LeadingHost(), 0)
 			w.Settle()
 		}
 	})
@@ -61,7 +62,13 @@ func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
 }
 
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
-	scenario(t, "missed-change", func(w *sim.World) { w.Inject("missed-change", w.Follower(), 0) })
+	for seed := range uint64(4) {
+		sim.Run(t, seed, sim.Usual, withDefaults, func(w *sim.World) {
+			w.Settle()
+			w.Inject("missed-change", w.Follower(), 0)
+			w.Settle()
+		})
+	}
 }
 
 func TestANodeServesSoonAfterAnInterruptedFirstStart(t *testing.T) {
@@ -120,8 +127,9 @@ type idle struct{ sim.Program }
 
 func (idle) Work(context.Context) {}
 
+func withoutClients(w *sim.World) sim.Program { return idle{withDefaults(w)} }
 func TestMessagesDoNotPileUpWhileADiskHangs(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, func(w *sim.World) sim.Program { return idle{withDefaults(w)} }, func(w *sim.World) {
+	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
 		w.Settle()
 		h := w.Follower()
 		var faults sync.WaitGroup
@@ -152,6 +160,23 @@ func TestALeaderIsConfirmedThroughoutARestore(t *testing.T) {
 		}()
 		for range 4 {
 			w.Inject("restore", leader.Host, time.Millisecond)
+		}
+	})
+}
+
+func TestARestoreDoesNotWaitForATaskThatHasPanicked(t *testing.T) {
+	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
+		w.Settle()
+		store := w.Leader().Store
+		ctx, stop := w.Within(sim.ServeLimit)
+		defer stop()
+		func() {
+			defer func() { _ = recover() }()
+			_ = store.RunWhileLeader(ctx, func(context.Context, uint64) error { panic("a bug") })
+		}()
+		var archive bytes.Buffer
+		if err := errors.Join(store.SaveSnapshot(ctx, &archive), store.RestoreSnapshot(ctx, &archive)); err != nil {
+			w.Failf("restore: %v", err)
 		}
 	})
 }

@@ -58,6 +58,8 @@ func TestALeaderReplacesASnapshotThatItCannotRead(t *testing.T) {
 					w.Failf("cannot spoil the snapshot among %v", dirs)
 				}
 				w.CheckServing(sim.ServeLimit, w.Hosts()...)
+				w.Inject("shutdown", w.LeadingHost(), 0)
+				w.Settle()
 			})
 		})
 	}

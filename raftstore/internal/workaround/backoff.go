@@ -135,7 +135,7 @@ func (t Transport) sendSnapshot(to follower, q *raft.InstallSnapshotRequest, r *
 	*r = raft.InstallSnapshotResponse{}
 	release := t.pins.pin(q.LastLogIndex)
 	err := t.NetworkTransport.InstallSnapshot(to.id, to.addr, q, r, data)
-	release()
+	release(r.Success)
 	if refused := !r.Success && r.Term == q.Term; refused {
 		t.pause(to, min(time.Duration(q.Size/resendBytesPerSecond)*time.Second, maxResendPause))
 	}

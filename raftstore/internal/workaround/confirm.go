@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -31,6 +32,7 @@ func newConfirmations() *confirmations {
 // ConfirmLeadership waits until a majority of the voters has accepted a message of this term that was sent after the
 // call began. No other node had been elected by then. It returns false if ctx or the leadership ends first. Calls must not overlap.
 func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
+	gometrics.IncrCounter([]string{"raft", "verify_leader"}, 1) // as raft's VerifyLeader does
 	c := t.confirmations
 	want := confirmation{term, c.begin()}
 	for _, voter := range t.node.Voters() {

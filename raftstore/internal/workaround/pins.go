@@ -11,12 +11,20 @@ type pins struct {
 	indexes sync.Map // its keys point to the last index of each such snapshot
 }
 
-// pin keeps the entries from index on. After release, they stay for as long again, so that the follower can fetch them.
-func (p *pins) pin(index uint64) (release func()) {
+// maxPinned keeps a follower that hangs from filling the leader's disk. raft would wait for hours if the snapshot is large.
+const maxPinned = 5 * time.Minute
+
+// pin keeps the entries from index on. After an installation, they stay for as long again, so that the follower can fetch them.
+func (p *pins) pin(index uint64) (release func(installed bool)) {
 	began := time.Now()
 	p.indexes.Store(&index, nil)
-	return func() {
-		time.AfterFunc(time.Since(began), func() { p.indexes.Delete(&index) })
+	unpin := time.AfterFunc(maxPinned, func() { p.indexes.Delete(&index) })
+	return func(installed bool) {
+		if installed {
+			unpin.Reset(time.Since(began))
+		} else {
+			unpin.Reset(0)
+		}
 	}
 }
 
