@@ -69,6 +69,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err != nil {
 		return err
 	}
+	if info.LastIndex == 0 && info.SnapshotIndex == 0 {
+		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; recover another node, or restore a backup", dataDir)
+	}
 	repeated := recoveredWith(info, peers)
 	var skipped uint64
 	if len(peers) > 1 {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -40,6 +42,18 @@ func (h *Host) loseData() {
 func (h *Host) replaceDisk() {
 	h.loseData()
 	h.world.atOnce(func() { h.world.must(h.Disk.Replace()) })
+}
+
+// CopyLog copies the first file of a node's raft-wal. goBack puts the copy in its place, once the node has stopped.
+func (h *Host) CopyLog() (goBack func()) {
+	const segment = "wal/00000000000000000001-0000000000000000.wal"
+	data, err := os.ReadFile(filepath.Join(h.DataDir(), segment))
+	h.world.must(err)
+	return func() {
+		h.loseData()
+		h.locked(func() { h.damaged = true })
+		h.world.must(os.WriteFile(filepath.Join(h.DataDir(), segment), data, 0o600))
+	}
 }
 
 func newDisk(s Strike) {

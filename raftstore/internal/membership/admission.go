@@ -144,9 +144,15 @@ func (m *Manager) probeTimeout() time.Duration {
 	return min(max(2*m.cfg.Profile.Heartbeat, time.Second), 2*time.Second)
 }
 
-// detectRollback asks the other members whether this node once had a longer log. That
+// detectRollback finds out, from its files or from the other members, whether this node once had a longer log. That
 // happens when an old copy of its disk is restored.
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
+	if m.dir.Info().Shortened {
+		if len(members) > 1 {
+			return m.dir.RecordDataLoss(m.node.Log, "its log is an earlier version of itself, as in a copy of a running node")
+		}
+		return m.dir.Update(func(info *storage.NodeInfo) { info.Shortened = false }) // no other node has more
+	}
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
 	explained := m.MemberUntil().Max(m.dir.Info().Discarded)

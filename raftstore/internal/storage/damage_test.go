@@ -183,10 +183,12 @@ func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
 	must(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))
 	original := filepath.Join(n.path(), snapshotsDir, *n.Snapshots.latest.Load())
 	must(t, os.CopyFS(original+".bak", os.DirFS(original)))
+	wrong := fmt.Appendf(nil, `{"Version":1,"ID":%q,"Index":99,"Term":1}`, filepath.Base(original))
+	must(t, os.WriteFile(filepath.Join(original+".bak", description), wrong, 0o600))
 	for i, want := range []int{1, 2, 2} {
 		must(t, n.restart())
-		if list, err := n.Snapshots.List(); len(list) != want {
-			t.Errorf("got %d snapshots and %v, want %d", len(list), err, want)
+		if list, err := n.Snapshots.List(); len(list) != want || list[0].Index != uint64(2+i) {
+			t.Errorf("got %d snapshots and %v, want %d, up to entry %d", len(list), err, want, 2+i)
 		}
 		must(t, n.snapshot(1, uint64(3+i), "n1"))
 	}

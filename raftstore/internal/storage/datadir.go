@@ -54,6 +54,8 @@ type NodeInfo struct {
 	// Discarded is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
 	// position, although the log now ends before it.
 	Discarded format.Position `json:"discarded,omitzero"`
+	// Shortened means that the log is an earlier version of itself, and that the node has yet to act on that.
+	Shortened bool `json:"shortened,omitempty"`
 }
 
 // Status says whether a node may take part in a cluster. Only a member may.
@@ -82,7 +84,7 @@ func (m NodeInfo) Status() Status {
 
 // Join makes the node a member.
 func (m *NodeInfo) Join() {
-	m.LostData, m.Founding = false, false
+	m.LostData, m.Founding, m.Shortened = false, false, false
 	m.AdmittedAt = format.Position{}
 }
 

@@ -48,7 +48,7 @@ func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 		if err := format.VerifyChecksum(l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d was damaged in transit: %w", l.Index, err)
 		}
-		if len(l.Extensions) != format.ChecksumLen && s.checksums() {
+		if len(l.Extensions) != format.ChecksumLen && (s.required || s.checksums()) {
 			format.AddChecksum(l)
 		}
 	}

@@ -39,6 +39,7 @@ type LogFiles struct {
 	Votes     *Votes
 	closeLog  func() error
 	missing   bool // the log or the votes were not found, and read as empty
+	shortened bool // see NodeInfo.Shortened
 }
 
 // closableLog is the lowest layer of a log.
@@ -102,6 +103,9 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	s := d.layers(name, store)
 	s.Votes = &Votes{rec: vote, end: func() error { return nil }}
 	s.missing = missing
+	if w, ok := store.(*walLog); ok {
+		s.shortened = w.files.found.last.end < w.files.found.mark.Start
+	}
 	return s, nil
 }
 
@@ -120,7 +124,11 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	if d.meta.hasFormat1Files() {
 		return d.openFormat1(want, log)
 	}
-	if err := d.Update(func(m *NodeInfo) { m.Log = cmp.Or(m.Log, want) }); err != nil {
+	err := d.Update(func(m *NodeInfo) {
+		m.Log = cmp.Or(m.Log, want)
+		m.Shortened = m.Shortened || read.shortened // opening the log resets its mark
+	})
+	if err != nil {
 		return nil, err
 	}
 	if err := d.dropOtherLogs(); err != nil {

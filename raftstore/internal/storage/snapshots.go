@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -96,8 +97,7 @@ func (s *SnapshotStore) check() error {
 	return nil
 }
 
-// ids lists the snapshots in the same order as List, from the latest to the oldest. It goes by their names, because List
-// skips a description that it cannot read, and believes a damaged one.
+// ids lists the snapshots by their names, from the latest to the oldest.
 func (s *SnapshotStore) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	for _, e := range entries {
@@ -112,12 +112,16 @@ func (s *SnapshotStore) ids() (ids []string, err error) {
 	return ids, err
 }
 
-// List leaves out spare copies, which raft's store lists under the ids of their originals.
-func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	list, listErr := s.SnapshotStore.List()
+// List describes the snapshots, from the latest to the oldest. raft's store would also list a spare copy, under the id of
+// its original. A damaged description is skipped here; check and LatestSnapshot report it.
+func (s *SnapshotStore) List() (list []*raft.SnapshotMeta, err error) {
 	ids, err := s.ids()
-	list = slices.DeleteFunc(list, func(m *raft.SnapshotMeta) bool { return !slices.Contains(ids, m.ID) })
-	return slices.CompactFunc(list, func(a, b *raft.SnapshotMeta) bool { return a.ID == b.ID }), errors.Join(listErr, err)
+	for _, id := range ids {
+		if meta, err := readDescription(filepath.Join(s.dir, id)); err == nil {
+			list = append(list, meta)
+		}
+	}
+	return list, err
 }
 
 // snapshotID is the name of a snapshot's directory.
@@ -145,7 +149,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 
 func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error) {
 	// The checksums come first, so that damage is not mistaken for an unknown key or version.
-	if err := checkDescription(filepath.Join(s.dir, id)); err != nil {
+	if _, err := readDescription(filepath.Join(s.dir, id)); err != nil {
 		return nil, nil, err
 	}
 	meta, rc, err := s.SnapshotStore.Open(id) // verifies raft's checksum of the state
@@ -153,9 +157,6 @@ func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error)
 		return nil, nil, err
 	}
 	rc.Close()
-	if name := parseSnapshotID(id); meta.ID != id || meta.Term != name.term || meta.Index != name.index {
-		return nil, nil, errors.New("its description does not match its name")
-	}
 	state, err := s.keys.Open(filepath.Join(s.dir, id, stateFile))
 	if err != nil {
 		return nil, nil, err
@@ -266,22 +267,28 @@ const (
 	descriptionSum = "meta.sum"
 )
 
-// checkDescription accepts a snapshot without a checksum, which earlier releases can leave.
-func checkDescription(dir string) error {
-	want, err := os.ReadFile(filepath.Join(dir, descriptionSum))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+// readDescription accepts a snapshot without a checksum, which earlier releases can leave.
+func readDescription(dir string) (*raft.SnapshotMeta, error) {
+	content, err := os.ReadFile(filepath.Join(dir, description))
+	if err != nil {
+		return nil, err
 	}
-	content, readErr := os.ReadFile(filepath.Join(dir, description))
-	if err := errors.Join(err, readErr); err != nil {
-		return err
+	switch want, err := os.ReadFile(filepath.Join(dir, descriptionSum)); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return nil, err
+	case !bytes.Equal(sumOf(content), want):
+		return nil, errors.New("wrong checksum of " + description)
 	}
-	if !bytes.Equal(sumOf(content), want) {
-		return errors.New("wrong checksum of " + description)
+	meta := new(raft.SnapshotMeta)
+	if err := json.Unmarshal(content, meta); err != nil {
+		return nil, err
 	}
-	return nil
+	if name := parseSnapshotID(filepath.Base(dir)); meta.ID != name.String() || meta.Term != name.term || meta.Index != name.index {
+		return nil, errors.New("its description does not match its name")
+	}
+	return meta, nil
 }
-
 func sumOf(content []byte) []byte {
 	return fmt.Appendf(nil, "%08x\n", crc32.Checksum(content, format.Castagnoli))
 }

@@ -1,0 +1,48 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestANodeWithAnEarlierVersionOfItsLogDoesNotVote(t *testing.T) {
+	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
+		w.Settle()
+		leader, victim := w.LeadingHost(), w.Follower()
+		startBehind := w.Stop(sim.Kill, w.Others(leader, victim)...)
+		goBack := victim.CopyLog()
+		for range 3 {
+			w.CheckServing(sim.ServeLimit, leader)
+		}
+		startLeader, startVictim := w.Stop(sim.Kill, leader), w.Stop(sim.Kill, victim)
+		goBack()
+		startBehind()
+		startVictim()
+		w.Sleep(5 * time.Second)
+		startLeader()
+		w.Settle()
+	})
+}
+
+func TestANodeWithoutALogOrASnapshotCannotBeRecovered(t *testing.T) {
+	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
+		w.Settle()
+		h, dir := w.Follower(), t.TempDir()
+		defer w.Stop(sim.Shutdown, h)()
+		if err := errors.Join(os.CopyFS(dir, os.DirFS(h.DataDir())), os.RemoveAll(filepath.Join(dir, "wal"))); err != nil {
+			w.Failf("%v", err)
+		}
+		machine := raftstore.MachineFor(raftstore.Config{}, func(s *state, c command) (transition, error) { return s.apply(c), nil })
+		if err := raftstore.RecoverPeers(dir, "", machine, []raftstore.Peer{h.Peer}); !strings.Contains(fmt.Sprint(err), "restore a backup") {
+			w.Failf("got %v, want the advice to restore a backup", err)
+		}
+	})
+}
