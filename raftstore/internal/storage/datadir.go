@@ -84,7 +84,8 @@ func (m NodeInfo) Status() Status {
 
 // Join makes the node a member.
 func (m *NodeInfo) Join() {
-	m.LostData, m.Founding, m.Shortened = false, false, false
+	m.LostData, m.Founding = false, false
+	m.Shortened = false
 	m.AdmittedAt = format.Position{}
 }
 
