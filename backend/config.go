@@ -82,6 +82,8 @@ type Config struct {
 	Context Context
 	// Master is the Mesos master, in the format of mesosutil.ParseMaster.
 	Master string
+	// Dialer connects to the master. Default: TCP.
+	Dialer mesosutil.Dialer
 	// Credentials authenticate the framework to Mesos. Default: those from the properties or the
 	// environment.
 	Credentials *mesosutil.Credentials
@@ -264,7 +266,7 @@ func (c *Config) newDriver(framework scheduler.Framework, gate func(context.Cont
 	}
 	dc := scheduler.Config{
 		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate, Logger: c.Logger, Registerer: c.Registerer,
-		ReadOnlyOffers: true,
+		ReadOnlyOffers: true, Dialer: c.Dialer,
 	}
 	if c.TuneMesos != nil {
 		c.TuneMesos(&dc)

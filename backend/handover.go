@@ -89,7 +89,7 @@ func (d *duty) reach(ctx context.Context) (err error) {
 	if master == "" {
 		return errors.New("cannot check whether Mesos is reachable; set Config.Master")
 	}
-	return scheduler.Reach(ctx, scheduler.Config{Master: master})
+	return scheduler.Reach(ctx, scheduler.Config{Master: master, Dialer: c.cfg.Dialer})
 }
 
 func (d *duty) stuckClosed(why error) {

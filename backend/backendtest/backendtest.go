@@ -15,6 +15,8 @@
 //	c.Network.Isolate(n.Addr)       // n reaches neither
 //
 // A leader that is cut off only from Mesos hands over to a node that is not.
+//
+// If Mesos has the option VirtualTime, the cluster runs in virtual time too, with the default timers.
 package backendtest
 
 import (
@@ -32,9 +34,9 @@ import (
 )
 
 // Start starts a cluster on m, with three nodes by default, and stops it when the test ends. It
-// returns when the application is registered with Mesos. The nodes always use loopback TCP.
+// returns when the application is registered with Mesos. The nodes use loopback TCP, or the network of m.
 //
-// create is called each time a node starts, with State, Log, LogTime, Master and Logger already set.
+// create is called each time a node starts, with State, Log, LogTime, Master, Dialer and Logger already set.
 // It fills in the rest, at least Context, and returns the result of backend.New or backend.NewFine.
 // The cluster starts and closes that backend.
 func Start[B interface {
@@ -52,7 +54,7 @@ func Start[B interface {
 		if err != nil {
 			return storetest.Process[B]{}, err
 		}
-		app, err := create(backend.Config{State: state, Log: store, LogTime: clock.Now, Master: master, Logger: cfg.Logger})
+		app, err := create(backend.Config{State: state, Log: store, LogTime: clock.Now, Master: master, Dialer: m.Network(), Logger: cfg.Logger})
 		if err != nil {
 			store.Crash()
 			return storetest.Process[B]{}, err
@@ -66,7 +68,7 @@ func Start[B interface {
 }
 
 // Replicate is like Start for a framework from backend.Replicate, whose state it checks as storetest.Replicate does. It
-// sets cfg.Master. Set the fields of the raftstore.Config in opts.Tune.
+// sets cfg.Master and cfg.Dialer. Set the fields of the raftstore.Config in opts.Tune.
 func Replicate[S, C, R any](t storetest.TB, m *mesostest.Mesos, cfg backend.Config, p backend.Program[S, C, R], opts storetest.Options) *storetest.Cluster[*backend.Framework[S, C, R]] {
 	t.Helper()
 	if m == nil {
@@ -74,7 +76,7 @@ func Replicate[S, C, R any](t storetest.TB, m *mesostest.Mesos, cfg backend.Conf
 	}
 	return start(t, m, opts, func(ctx context.Context, node raftstore.Config, master string) (out storetest.Process[*backend.Framework[S, C, R]], err error) {
 		own := cfg
-		own.Master = master
+		own.Master, own.Dialer = master, m.Network()
 		if out.Inside, err = backend.Replicate(ctx, node, own, p); err == nil {
 			out.Store, out.Close, out.Crash = out.Inside.Store, out.Inside.Close, out.Inside.Crash
 		}
@@ -86,7 +88,7 @@ func Replicate[S, C, R any](t storetest.TB, m *mesostest.Mesos, cfg backend.Conf
 func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesostest.Mesos, opts storetest.Options,
 	open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error)) *storetest.Cluster[B] {
 	t.Helper()
-	opts.TCP = true
+	opts.TCP, opts.Loopback = true, m.Network()
 	var started sync.Map // the result of each backend's Start, by node id
 	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error) {
 		p, err := open(ctx, cfg, master)

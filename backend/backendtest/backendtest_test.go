@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"go.uber.org/goleak"
@@ -40,25 +41,27 @@ func TestTheNextLeaderReplacesAFailedExecutor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := mesostest.Start(t, mesostest.Options{Simulated: true})
-			c := backendtest.Start(t, m, coarse, storetest.Options{})
-			old := c.Leader()
-			if err := old.Inside().RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 2}); err != nil {
-				t.Fatal(err)
-			}
-			c.Until("two executors", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
+			synctest.Test(t, func(t *testing.T) {
+				m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+				c := backendtest.Start(t, m, coarse, storetest.Options{})
+				old := c.Leader()
+				if err := old.Inside().RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 2}); err != nil {
+					t.Fatal(err)
+				}
+				c.Until("two executors", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
 
-			fault(c, old)
-			m.EndTask(m.Tasks()[0], 1)
-			c.Until("a replacement", func() bool { return len(m.Tasks()) == 3 && len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
+				fault(c, old)
+				m.EndTask(m.Tasks()[0], 1)
+				c.Until("a replacement", func() bool { return len(m.Tasks()) == 3 && len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
 
-			c.Network.Heal()
-			old.Start()
-			old.Lead()
-			c.Try("the end of the application", func(ctx context.Context) error { return old.Inside().Stop(ctx) })
-			if tasks := m.Tasks(); len(tasks) != 3 {
-				t.Errorf("tasks = %v, want 3", tasks)
-			}
+				c.Network.Heal()
+				old.Start()
+				old.Lead()
+				c.Try("the end of the application", func(ctx context.Context) error { return old.Inside().Stop(ctx) })
+				if tasks := m.Tasks(); len(tasks) != 3 {
+					t.Errorf("tasks = %v, want 3", tasks)
+				}
+			})
 		})
 	}
 }
@@ -90,22 +93,24 @@ func TestMistakesFailTheTest(t *testing.T) {
 }
 
 func TestANodeThatRestartsDuringStopStillEndsTheExecutors(t *testing.T) {
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
-	n := c.Leader()
-	app := n.Inside()
-	request := func() error { return app.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}) }
-	if err := request(); err != nil {
-		t.Fatal(err)
-	}
-	c.Until("an executor", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		app := n.Inside()
+		request := func() error { return app.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}) }
+		if err := request(); err != nil {
+			t.Fatal(err)
+		}
+		c.Until("an executor", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
 
-	c.Network.Cut(n.Addr, m.Addr())
-	c.Until("the subscription to end", func() bool { return !app.Status().Subscribed })
-	go app.Stop(t.Context())
-	c.Until("the stop to be committed", func() bool { return errors.Is(request(), backend.ErrStopped) })
-	n.Crash()
-	c.Network.Heal()
-	n.Start()
-	c.Until("the executor to end", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 0 })
+		c.Network.Cut(n.Addr, m.Addr())
+		c.Until("the subscription to end", func() bool { return !app.Status().Subscribed })
+		go app.Stop(t.Context())
+		c.Until("the stop to be committed", func() bool { return errors.Is(request(), backend.ErrStopped) })
+		n.Crash()
+		c.Network.Heal()
+		n.Start()
+		c.Until("the executor to end", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 0 })
+	})
 }

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -27,33 +27,35 @@ func scale(c *cluster, n *member, executors int) {
 }
 
 func TestALeaderThatCannotReachMesosHandsOverToANodeThatRunsTheBackend(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Start(t, m, coarse, storetest.Options{})
-	old := c.Leader()
-	scale(c, old, 2)
-	others := c.Others(old)
-	others[0].Inside().Close()
-	c.Network.Cut(old.Addr, m.Addr())
-	c.Network.Reset(old.Addr, m.Addr())
-	c.Until("the third node to subscribe", func() bool { return others[1].Inside().Status().Subscribed })
-	if all := m.Tasks(); len(all) != 2 || len(m.Tasks(mesos.TASK_RUNNING)) != 2 {
-		t.Errorf("tasks = %v, want the same two to run", all)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Start(t, m, coarse, storetest.Options{})
+		old := c.Leader()
+		scale(c, old, 2)
+		others := c.Others(old)
+		others[0].Inside().Close()
+		c.Network.Cut(old.Addr, m.Addr())
+		c.Network.Reset(old.Addr, m.Addr())
+		c.Until("the third node to subscribe", func() bool { return others[1].Inside().Status().Subscribed })
+		if all := m.Tasks(); len(all) != 2 || len(m.Tasks(mesos.TASK_RUNNING)) != 2 {
+			t.Errorf("tasks = %v, want the same two to run", all)
+		}
+	})
 }
 
 func TestALeaderThatCannotHandOverSaysSoUntilMesosIsBack(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
-	n := c.Leader()
-	c.Network.Cut(n.Addr, m.Addr())
-	c.Network.Reset(n.Addr, m.Addr())
-	c.Until("the problem", func() bool { return errors.Is(n.Inside().Status().Problem, raftstore.ErrNoneAble) })
-	c.Network.Heal()
-	c.Until("its end", func() bool { return n.Inside().Status().Problem == nil })
+	synctest.Test(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		c.Network.Cut(n.Addr, m.Addr())
+		c.Network.Reset(n.Addr, m.Addr())
+		c.Until("the problem", func() bool { return errors.Is(n.Inside().Status().Problem, raftstore.ErrNoneAble) })
+		c.Network.Heal()
+		c.Until("its end", func() bool { return n.Inside().Status().Problem == nil })
+	})
 }
 
 func TestAClosedBackendHandsOverOnlyIfThatStrandsNoOther(t *testing.T) {

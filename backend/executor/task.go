@@ -12,6 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -28,7 +29,7 @@ type Task struct {
 	cancel context.CancelFunc
 	limit  *time.Timer // of max_completion_time
 
-	sendMu   sync.Mutex // orders the updates; held while one waits for space
+	sendMu   longlock.Mutex // orders the updates; held while one waits for space
 	lastSent mesos.TaskState
 
 	mu       sync.Mutex

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 )
 
 // Config configures a Client.
@@ -33,6 +36,10 @@ type Config struct {
 	RetryFor time.Duration
 	// Stale lets any node answer reads from its own state, without a leader.
 	Stale bool
+	// Dialer connects to a server's host:port. Default: TCP. In a test in virtual time, pass mesostest.Mesos.Network.
+	Dialer interface {
+		Dial(ctx context.Context, addr string) (net.Conn, error)
+	}
 }
 
 // Client is a client for one cluster. It is safe for concurrent use.
@@ -66,7 +73,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	c.http = &http.Client{
 		Transport: &http.Transport{
-			DialContext:           (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
+			DialContext:           dial.Over(cfg.Dialer, net.Dialer{Timeout: 3 * time.Second}),
 			TLSClientConfig:       cfg.TLS,
 			TLSHandshakeTimeout:   5 * time.Second,
 			ExpectContinueTimeout: time.Second,

@@ -67,6 +67,10 @@ type Config struct {
 	// Auth determines who may do what. Its AllowUnauthenticated also permits Raft without TLS
 	// beyond loopback.
 	Auth rest.AuthConfig
+
+	// Network replaces TCP for the HTTP ports and the connections to Mesos, as Raft.Transport does for the log. Its addresses
+	// are host:port. Package nodetest sets it for a test in virtual time.
+	Network raftstore.Transport
 }
 
 // complete returns the configuration with its defaults, or everything that is wrong with it.
@@ -92,7 +96,7 @@ func (c Config) complete() (node.Config, error) {
 		Master: strings.TrimPrefix(c.Master, "mesos://"), Spark: sparkconf.New(c.Properties), Backends: true,
 		RESTAddr: c.RESTAddr, WebUIAddr: c.WebAddr, SparkAddr: c.SparkAddr, PublicHost: c.PublicHost,
 		REST: rest.Config{TLS: c.TLS, Auth: c.Auth}, WebTLS: c.TLS,
-		Version: version(), Registry: registry,
+		Version: version(), Registry: registry, Network: c.Network,
 	}.WithRaft(c.Raft), nil
 }
 

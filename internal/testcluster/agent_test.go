@@ -2,7 +2,6 @@ package testcluster_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -12,7 +11,7 @@ import (
 
 // An agent restarts while it fetches the files of a driver, which is then launched again.
 func TestADriverIsRelaunchedIfItsAgentRestartsDuringTheFetchOnEachMesos(t *testing.T) {
-	t.Run("embedded", func(t *testing.T) {
+	subtest(t, "embedded", func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		interruptFetch(t, c, func(d *fsm.Driver) {
 			c.Do(c.Mesos.StopAgent(d.Current().AgentID))
@@ -34,15 +33,14 @@ func TestADriverIsRelaunchedIfItsAgentRestartsDuringTheFetchOnEachMesos(t *testi
 
 func interruptFetch(t *testing.T, c *testcluster.Cluster, restart func(*fsm.Driver)) {
 	asked, restarted := make(chan struct{}, 10), make(chan struct{})
-	files := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	files := c.Serve(func(_ http.ResponseWriter, r *http.Request) {
 		asked <- struct{}{}
 		select {
 		case <-restarted:
 		case <-r.Context().Done():
 		}
-	}))
-	t.Cleanup(files.Close)
-	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files.URL + "/file"}})
+	})
+	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files + "/file"}})
 	c.Until("the agent to fetch the file", func() bool { return len(asked) > 0 })
 	restart(c.In(id, fsm.DriverLaunching))
 	close(restarted)

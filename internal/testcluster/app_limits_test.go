@@ -36,89 +36,91 @@ func (h *hosting) scheduledRun(t *testing.T) (framework string) {
 
 // Two applications of each mode belong to one scheduled run, and so share the limit of its queue.
 func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
-	h := newHosting(t, testcluster.Options{TuneHost: echoExecutors(t)})
-	h.Ready()
-	framework := h.scheduledRun(t)
-	limit := func(cores float64) {
-		h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: &cores}, nil)
-	}
-	within := func(cores float64) {
-		for _, n := range h.Running() {
-			if used := n.State().View().Usage(fsm.Account{Queue: "default"}); used.TotalCores > cores {
-				t.Fatalf("%+v is used under a limit of %g", used, cores)
-			}
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{TuneHost: echoExecutors})
+		h.Ready()
+		framework := h.scheduledRun(t)
+		limit := func(cores float64) {
+			h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: &cores}, nil)
 		}
-	}
-	limit(7.1)
-
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	var sessions []*taskDriver
-	for _, id := range []string{"fine-1", "fine-2"} {
-		h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false",
-			"spark.mesos.mesosExecutor.cores", "0.25"))
-		d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
-		sessions = append(sessions, d)
-		running.Go(func() {
-			for i := 0; retry.Sleep(ctx, 5*time.Millisecond); i++ {
-				if nodes := h.Running(); len(nodes) > 0 {
-					d.connect(ctx, nodes[i%len(nodes)].Inside().RESTURL()+"/v1/apps/"+id+"/tasks")
+		within := func(cores float64) {
+			for _, n := range h.Running() {
+				if used := n.State().View().Usage(fsm.Account{Queue: "default"}); used.TotalCores > cores {
+					t.Fatalf("%+v is used under a limit of %g", used, cores)
 				}
 			}
-		})
-	}
-	progress := func() {
-		for _, d := range sessions {
-			done := func() int {
-				d.mu.Lock()
-				defer d.mu.Unlock()
-				return len(d.done)
-			}
-			before := done()
-			h.Until("more jobs", func() bool {
-				within(7.1)
-				return done() > before+3
+		}
+		limit(7.1)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		var sessions []*taskDriver
+		for _, id := range []string{"fine-1", "fine-2"} {
+			h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false",
+				"spark.mesos.mesosExecutor.cores", "0.25"))
+			d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
+			sessions = append(sessions, d)
+			running.Go(func() {
+				for i := 0; retry.Sleep(ctx, 5*time.Millisecond); i++ {
+					if nodes := h.Running(); len(nodes) > 0 {
+						d.connect(ctx, nodes[i%len(nodes)].Inside().RESTURL()+"/v1/apps/"+id+"/tasks")
+					}
+				}
 			})
 		}
-	}
-	progress()
-	coarse := []string{"coarse-1", "coarse-2"}
-	for _, id := range coarse {
-		h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.executor.cores", "2"))
-		h.scale(id, 1)
-	}
-	h.crashes(backend.FailIntentCommitted, func() {}).Start()
-	for _, id := range coarse {
-		h.running(id, 1)
-	}
-	progress()
+		progress := func() {
+			for _, d := range sessions {
+				done := func() int {
+					d.mu.Lock()
+					defer d.mu.Unlock()
+					return len(d.done)
+				}
+				before := done()
+				h.Until("more jobs", func() bool {
+					within(7.1)
+					return done() > before+3
+				})
+			}
+		}
+		progress()
+		coarse := []string{"coarse-1", "coarse-2"}
+		for _, id := range coarse {
+			h.register(application(id, mesosutil.FrameworkIDKey, framework, "spark.executor.cores", "2"))
+			h.scale(id, 1)
+		}
+		h.crashes(backend.FailIntentCommitted, func() {}).Start()
+		for _, id := range coarse {
+			h.running(id, 1)
+		}
+		progress()
 
-	// Without the sessions, one more executor fits. The other waits for a higher limit, which the next leader sees.
-	cancel()
-	for _, id := range []string{"fine-1", "fine-2"} {
-		h.ok("DELETE", "/v1/apps/"+id, nil, nil)
-	}
-	h.scale("coarse-1", 2)
-	h.running("coarse-1", 2)
-	h.scale("coarse-2", 2)
-	leader := h.Ready()
-	leader.Crash()
-	h.await("coarse-2", "the limit as the reason", func(st api.AppStatus) bool {
-		within(7.1)
-		return st.Waiting != nil && st.Waiting.Reason == "queue 'default' uses 6.1 of 7.1 cores in total, and an executor needs 2"
+		// Without the sessions, one more executor fits. The other waits for a higher limit, which the next leader sees.
+		cancel()
+		for _, id := range []string{"fine-1", "fine-2"} {
+			h.ok("DELETE", "/v1/apps/"+id, nil, nil)
+		}
+		h.scale("coarse-1", 2)
+		h.running("coarse-1", 2)
+		h.scale("coarse-2", 2)
+		leader := h.Ready()
+		leader.Crash()
+		h.await("coarse-2", "the limit as the reason", func(st api.AppStatus) bool {
+			within(7.1)
+			return st.Waiting != nil && st.Waiting.Reason == "queue 'default' uses 6.1 of 7.1 cores in total, and an executor needs 2"
+		})
+		limit(8.1)
+		h.running("coarse-2", 2)
+		leader.Start()
+
+		// The applications end with their driver, and leave nothing in the account.
+		h.End("run", 0)
+		h.Ready().WaitState("the driver to end", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0 })
+		for _, id := range coarse {
+			h.await(id, "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Reason == "its driver has ended" })
+		}
+		h.Ready().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
+		h.Same()
 	})
-	limit(8.1)
-	h.running("coarse-2", 2)
-	leader.Start()
-
-	// The applications end with their driver, and leave nothing in the account.
-	h.End("run", 0)
-	h.Ready().WaitState("the driver to end", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0 })
-	for _, id := range coarse {
-		h.await(id, "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Reason == "its driver has ended" })
-	}
-	h.Ready().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
-	h.Same()
 }

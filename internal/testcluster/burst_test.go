@@ -43,7 +43,7 @@ func newBurstOn(t *testing.T, master string, conf map[string]string) *burst {
 	}
 	conf["spark.home"], conf["spark.mesos.dispatcher.driverMaster"], conf["spark.mesos.dispatcher.pluginUri"] = b.home, "spark+mesos://", script
 	b.Cluster = testcluster.New(t, testcluster.Options{
-		Master: master, Backends: true, Memory: true, Conf: conf, Mesos: localmesos.Options{Resources: "cpus:4;mem:16384"},
+		Master: master, Backends: true, Conf: conf, Mesos: localmesos.Options{Resources: "cpus:4;mem:16384"},
 		TuneHost: func(c *host.Config) {
 			timing := c.Tune
 			c.Tune = func(cfg *backend.Config) {
@@ -54,6 +54,7 @@ func newBurstOn(t *testing.T, master string, conf map[string]string) *burst {
 			}
 		},
 	})
+	b.Journal.Install("spark-submit", func(p *localmesos.Process, args []string) int { return b.Journal.Await(p, args[1]) })
 	b.Ready()
 	return b
 }
@@ -104,7 +105,8 @@ func (b *burst) finish(ids []string) {
 			v.Live(d.Name, func(e *fsm.Executor) bool {
 				if e.State == fsm.ExecutorRunning {
 					b.ok("DELETE", "/v1/apps/"+d.Name, nil, nil)
-					b.Do(os.WriteFile(filepath.Join(b.home, d.Name), nil, 0o644))
+					b.Do(os.WriteFile(filepath.Join(b.home, d.Name), nil, 0o644)) // for a real Mesos
+					b.End(d.Name, 0)
 				}
 				return e.State != fsm.ExecutorRunning
 			})
@@ -114,35 +116,41 @@ func (b *burst) finish(ids []string) {
 }
 
 func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
-	b := newBurst(t, map[string]string{})
-	b.submit(10)
-	b.settled(4, "waiting for room for an executor: the driver fits, but not together with its first executor")
-	dead := b.Ready()
-	dead.Crash()
-	b.settled(4, "those of 4 launched drivers")
-	dead.Start()
+	inVirtualTime(t, func(t *testing.T) {
+		b := newBurst(t, map[string]string{})
+		b.submit(10)
+		b.settled(4, "waiting for room for an executor: the driver fits, but not together with its first executor")
+		dead := b.Ready()
+		dead.Crash()
+		b.settled(4, "those of 4 launched drivers")
+		dead.Start()
 
-	trap := b.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
-	b.finish(b.ids[:1])
-	b.Snap(trap).Start()
-	b.finish(b.ids)
-	b.Same()
+		trap := b.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+		b.finish(b.ids[:1])
+		b.Snap(trap).Start()
+		b.finish(b.ids)
+		b.Same()
+	})
 }
 
 func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
-	b := newBurst(t, map[string]string{})
-	b.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: new(5.0)}, nil)
-	b.submit(5)
-	b.settled(2, "queue 'default' uses 4 of 5 cores in total, and this driver with one executor needs 2")
-	if backlog := b.Ready().State().View().Backlog(); backlog.Shared > 1 {
-		t.Errorf("drivers without room for an executor don't count as held: %+v", backlog)
-	}
-	b.Ready().Crash()
-	b.finish(b.ids)
+	inVirtualTime(t, func(t *testing.T) {
+		b := newBurst(t, map[string]string{})
+		b.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: new(5.0)}, nil)
+		b.submit(5)
+		b.settled(2, "queue 'default' uses 4 of 5 cores in total, and this driver with one executor needs 2")
+		if backlog := b.Ready().State().View().Backlog(); backlog.Shared > 1 {
+			t.Errorf("drivers without room for an executor don't count as held: %+v", backlog)
+		}
+		b.Ready().Crash()
+		b.finish(b.ids)
+	})
 }
 
 func TestDriversFillTheClusterWithoutTheReserve(t *testing.T) {
-	b := newBurst(t, map[string]string{"spark.mesos.dispatcher.reserveForExecutors": "false"})
-	b.submit(9)
-	b.settled(8, "0 of 2 agents have 1 cpu free")
+	inVirtualTime(t, func(t *testing.T) {
+		b := newBurst(t, map[string]string{"spark.mesos.dispatcher.reserveForExecutors": "false"})
+		b.submit(9)
+		b.settled(8, "0 of 2 agents have 1 cpu free")
+	})
 }

@@ -87,7 +87,7 @@ func (n *Node) Get(ctx context.Context, path string, web bool) (status int, body
 	if err != nil {
 		return 0, "", err
 	}
-	resp, err := n.c.http.Do(req)
+	resp, err := n.c.HTTP.Do(req)
 	if err != nil {
 		return 0, "", err
 	}
@@ -109,7 +109,7 @@ func (n *Node) ask(ctx context.Context, method, path string, body []byte, key st
 	if key != "" {
 		req.Header.Set("Idempotency-Key", key)
 	}
-	resp, err := n.c.http.Do(req)
+	resp, err := n.c.HTTP.Do(req)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return Answer{Outcome: Refused, Err: err}
 	}

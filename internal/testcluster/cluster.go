@@ -3,47 +3,40 @@ package testcluster
 import (
 	"cmp"
 	"context"
+	"net"
 	"net/http"
-	"path/filepath"
+	"net/http/httptest"
 	"slices"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/mesosproxy"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// Options configure a cluster. The zero value starts three nodes over loopback TCP
-// and a Mesos with two agents.
+// Options configure a cluster. The zero value starts three nodes and a Mesos with two agents, all with the default timers.
 type Options struct {
-	Memory bool // nodes use an in-memory network instead of loopback TCP
 	// Before is called after Mesos has started and before the first node does.
 	Before func(*Cluster)
 
-	// Mesos configures the embedded Mesos. Zero fields get timeouts suitable for
-	// tests.
+	// Mesos configures the embedded Mesos.
 	Mesos localmesos.Options
-	// Master is the host:port of an external Mesos for the nodes to use instead of Cluster.Mesos.
+	// Master is the host:port of a real Mesos. The cluster then runs in real time and over TCP, without Cluster.Mesos.
 	Master string
 	// Conf are spark.* properties of all nodes.
 	Conf map[string]string
-	// Alone keeps a test that needs the processors from running in parallel with others, where they would
-	// starve each other until their waits time out.
-	Alone bool
-	// Steady chooses timers that outlast a pause of the test process, for tests that expect no election.
-	Steady bool
-	// Backends enables hosting of applications in client mode. TuneHost changes
-	// its configuration, after the timeouts for tests are set.
+	// Backends enables hosting of applications in client mode. TuneHost changes its configuration.
 	Backends bool
 	TuneHost func(h *host.Config)
-	// DeadlockAfter is as in node.Config.
-	DeadlockAfter time.Duration
-	// Tune changes the configuration of a node, after the timeouts for tests are
-	// set.
+	// Tune changes the configuration of a node.
 	Tune func(d *dispatcher.Config, r *raftstore.Config)
 }
 
@@ -53,52 +46,50 @@ type Cluster struct {
 	Mesos   *localmesos.Mesos
 	Journal *Journal
 	History *History
-
-	t     storetest.TB
-	opts  Options
-	nodes []*Node
-	http  *http.Client
-	traps traps
-	log   tail
+	// Loopback is where everything listens. Faults of Cluster.Network do not affect its other users.
+	Loopback raftstore.Transport
+	HTTP     *http.Client // on Loopback
+	t        storetest.TB
+	opts     Options
+	nodes    []*Node
+	traps    traps
+	log      tail
 }
 
-// New starts Mesos and all nodes, and stops them at the end of the test. It does
-// not wait for a leader. Because clusters mostly wait, the test then runs in
-// parallel with others, unless it is Alone.
+// InVirtualTime runs a test of a cluster, in parallel with others.
+func InVirtualTime(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC))) // virtual time starts in 2000, too early for a backfill
+		test(t)
+	})
+}
+
+// New starts Mesos and all nodes, and stops them at the end of the test. It does not wait for a leader.
 func New(t storetest.TB, opts Options) *Cluster {
 	t.Helper()
-	if p, ok := t.(interface{ Parallel() }); ok && !opts.Alone {
-		p.Parallel()
-	}
-	c := &Cluster{
-		t: t, opts: opts, History: &History{},
-		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}, Timeout: 30 * time.Second},
-	}
-	t.Cleanup(c.http.CloseIdleConnections)
-	dir := t.TempDir()
-	var err error
-	c.Journal, err = newJournal(filepath.Join(dir, "journal"))
-	c.Do(err)
-	c.Mesos, err = localmesos.Start(t.Context(), mesosOptions(opts.Mesos, dir))
-	c.Do(err)
-	t.Cleanup(c.endMesos)
-	master := opts.Master
+	c := &Cluster{t: t, opts: opts, History: &History{}, Journal: NewJournal(), Loopback: raftstore.TCP{}}
+	master, network := opts.Master, storetest.Options{TCP: true}
 	if master == "" {
-		master = c.Mesos.Addr()
+		c.startMesos()
+		master, network.Loopback = c.Mesos.Addr(), c.Loopback
 	}
+	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.Over(c.Loopback, net.Dialer{}), MaxIdleConnsPerHost: 64}}
+	t.Cleanup(c.HTTP.CloseIdleConnections)
 	if opts.Before != nil {
 		opts.Before(c)
 	}
 	byID := make(map[string]*Node)
 	for _, id := range []string{"n1", "n2", "n3"} {
-		p, err := mesosproxy.New(master, raftstore.TCP{})
+		p, err := mesosproxy.New(master, c.Loopback)
 		c.Do(err)
 		t.Cleanup(p.Close)
 		byID[id] = &Node{c: c, mesos: p}
 	}
 	c.Cluster = storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*node.Node], error) {
 		return byID[cfg.NodeID].open(ctx, cfg)
-	}, storetest.Options{TCP: !opts.Memory})
+	}, network)
 	for _, n := range c.Cluster.Nodes {
 		byID[n.ID].Node = n
 		c.nodes = append(c.nodes, byID[n.ID])
@@ -108,21 +99,37 @@ func New(t storetest.TB, opts Options) *Cluster {
 	return c
 }
 
-func (c *Cluster) endMesos() {
-	c.Mesos.SetFaults(localmesos.Faults{})
-	c.Mesos.Release()
-	c.Do(c.Mesos.Close())
-}
-
-// mesosOptions sets values suitable for tests: two agents with 16 CPUs, and fast
-// retries of updates.
-func mesosOptions(o localmesos.Options, dir string) localmesos.Options {
+// startMesos starts a network and a Mesos in virtual time. By default, that has two agents with 16 CPUs.
+func (c *Cluster) startMesos() {
+	if !simnet.InVirtualTime() {
+		c.t.Fatal("testcluster: call New within InVirtualTime")
+	}
+	c.Loopback = simnet.Loopback(c.t)
+	o := c.opts.Mesos
 	if o.Agents == 0 && len(o.AgentOptions) == 0 {
 		o.Agents = 2
 	}
 	o.Resources = cmp.Or(o.Resources, "cpus:16;mem:65536;disk:8192;ports:[31000-31999]")
-	o.WorkDir = cmp.Or(o.WorkDir, filepath.Join(dir, "mesos"))
-	return o.Brisk()
+	o.Network, o.Program = c.Loopback, c.Journal.Execute
+	var err error
+	c.Mesos, err = localmesos.Start(c.t.Context(), o)
+	c.Do(err)
+	c.t.Cleanup(func() {
+		c.Mesos.SetFaults(localmesos.Faults{})
+		c.Mesos.Release()
+		c.Do(c.Mesos.Close())
+	})
+}
+
+// Serve starts a web server that the clients and agents can reach, and returns its URL.
+func (c *Cluster) Serve(handler http.HandlerFunc) string {
+	c.t.Helper()
+	listener, err := c.Loopback.Listen("127.0.0.1:0")
+	c.Do(err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	c.t.Cleanup(server.Close)
+	return server.URL
 }
 
 // Node returns a node by its number, starting at 0.

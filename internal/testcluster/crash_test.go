@@ -11,8 +11,8 @@ import (
 // TestDriversOutliveTheirLeader is the main promise: the leader dies while a
 // driver is running, and everything continues.
 func TestDriversOutliveTheirLeader(t *testing.T) {
-	overBoth(t, func(t *testing.T, opts testcluster.Options) {
-		c := testcluster.New(t, opts)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
 		leader := c.Ready()
 		before := c.Submit(leader, testcluster.Submission{Key: "before"})
 		c.In(before, fsm.DriverRunning)
@@ -21,8 +21,11 @@ func TestDriversOutliveTheirLeader(t *testing.T) {
 		after := c.Submit(c.Running()[0], testcluster.Submission{Key: "after"})
 		c.End("before", 0)
 		c.End("after", 0)
-		c.In(before, fsm.DriverFinished)
-		c.In(after, fsm.DriverFinished)
+		for _, id := range []string{before, after} {
+			if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
+				t.Errorf("%s took %d attempts, want 1", d.Name, len(d.Attempts))
+			}
+		}
 		if runs := c.Runs("before", 1); len(runs) != 1 || runs[0].PID != run.PID {
 			t.Errorf("not the process from before the crash: %+v", runs)
 		}
@@ -42,32 +45,30 @@ func TestADriverRunsOnceWhereverTheLeaderCrashesInItsLaunch(t *testing.T) {
 		dispatcher.FailStatusReceived,  // status received, not committed
 		dispatcher.FailStatusCommitted, // committed, not acknowledged
 	} {
-		t.Run(place, func(t *testing.T) {
-			overBoth(t, func(t *testing.T, opts testcluster.Options) {
-				c := testcluster.New(t, opts)
-				leader := c.Ready()
-				trap := c.Arm(place, testcluster.CrashThere)
-				// The response may be lost with the leader.
-				a := leader.Submit(c.Ctx(), testcluster.Submission{Key: "d", Command: c.Journal.Until("d")})
-				if a.Outcome == testcluster.Refused {
-					t.Fatalf("refused: %+v", a)
-				}
-				crashed := c.Snap(trap)
-				next := c.Ready()
-				id := c.Only(next, "d")
-				c.In(id, fsm.DriverRunning)
-				c.End("d", 0)
-				d := c.In(id, fsm.DriverFinished)
-				if runs := c.Runs("d", 1); len(runs) != 1 {
-					t.Errorf("%d processes: %+v", len(runs), runs)
-				}
-				if started := startedAttempts(d); started != 1 {
-					t.Errorf("%d attempts were started", started)
-				}
-				crashed.Start()
-				c.Consistent()
-				c.Acknowledged()
-			})
+		subtest(t, place, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
+			leader := c.Ready()
+			trap := c.Arm(place, testcluster.CrashThere)
+			// The response may be lost with the leader.
+			a := leader.Submit(c.Ctx(), testcluster.Submission{Key: "d", Command: c.Journal.Until("d")})
+			if a.Outcome == testcluster.Refused {
+				t.Fatalf("refused: %+v", a)
+			}
+			crashed := c.Snap(trap)
+			next := c.Ready()
+			id := c.Only(next, "d")
+			c.In(id, fsm.DriverRunning)
+			c.End("d", 0)
+			d := c.In(id, fsm.DriverFinished)
+			if runs := c.Runs("d", 1); len(runs) != 1 {
+				t.Errorf("%d processes: %+v", len(runs), runs)
+			}
+			if started := startedAttempts(d); started != 1 {
+				t.Errorf("%d attempts were started", started)
+			}
+			crashed.Start()
+			c.Consistent()
+			c.Acknowledged()
 		})
 	}
 }
@@ -87,8 +88,8 @@ func startedAttempts(d *fsm.Driver) int {
 func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{dispatcher.FailStatusReceived, dispatcher.FailStatusCommitted} {
-		t.Run(place, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true})
+		subtest(t, place, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
 			leader := c.Ready()
 			id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
 			c.In(id, fsm.DriverRunning)
@@ -110,8 +111,8 @@ func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 // TestTheNextLeaderSendsACommittedKillOfADriver crashes the leader when the kill is
 // committed but not sent.
 func TestTheNextLeaderSendsACommittedKillOfADriver(t *testing.T) {
-	overBoth(t, func(t *testing.T, opts testcluster.Options) {
-		c := testcluster.New(t, opts)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
 		leader := c.Ready()
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
 		c.Runs("d", 1)

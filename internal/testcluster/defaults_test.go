@@ -2,7 +2,6 @@ package testcluster_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -11,21 +10,23 @@ import (
 )
 
 func TestADefaultTimeLimitEndsADriverWhoseDownloadHangs(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Conf: map[string]string{
-		"spark.mesos.dispatcher.driverDefault.spark.mesos.dispatcher.driver.maxRunTime": "2s",
-	}})
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		select {
-		case <-r.Context().Done():
-		case <-t.Context().Done():
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
+			"spark.mesos.dispatcher.driverDefault.spark.mesos.dispatcher.driver.maxRunTime": "2s",
+		}})
+		silent := c.Serve(func(_ http.ResponseWriter, r *http.Request) {
+			select {
+			case <-r.Context().Done():
+			case <-t.Context().Done():
+			}
+		})
+		leader := c.Ready()
+		conf := map[string]string{"spark.mesos.uris": silent + "/a.jar"}
+		id := c.Submit(leader, testcluster.Submission{Key: "hangs", Supervise: true, Conf: conf})
+		c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > 0 })
+		leader.Crash()
+		if d := c.In(id, fsm.DriverKilled); !strings.Contains(d.Reason, "has not started within its maximum time of 2s") {
+			t.Errorf("reason = %q, want it to say that the driver has not started within 2s", d.Reason)
 		}
-	}))
-	t.Cleanup(silent.Close)
-	leader := c.Ready()
-	id := c.Submit(leader, testcluster.Submission{Key: "hangs", Supervise: true, Conf: map[string]string{"spark.mesos.uris": silent.URL + "/a.jar"}})
-	c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > 0 })
-	leader.Crash()
-	if d := c.In(id, fsm.DriverKilled); !strings.Contains(d.Reason, "has not started within its maximum time of 2s") {
-		t.Errorf("reason = %q, want it to say that the driver has not started within 2s", d.Reason)
-	}
+	})
 }

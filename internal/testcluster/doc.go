@@ -1,5 +1,5 @@
 // Package testcluster runs dispatcher nodes inside a test, with a small Mesos,
-// and injects faults.
+// and injects faults. Everything runs in virtual time, over a network in memory, with the default timers.
 //
 // A Cluster is a storetest.Cluster of three nodes, which are configured as in the
 // command ha-dispatcher: each has its own log on disk, REST port and web port.
@@ -11,7 +11,7 @@
 //     waits or gets an error
 //   - Mesos itself, through the methods of Cluster.Mesos
 //
-// Drivers are shell scripts that write a journal: which attempt ran, in which
+// Drivers are functions that write a journal: which attempt ran, as which
 // process, and whether an earlier attempt was still running at that moment. Check
 // compares the journal, the replicated state and Mesos' view, and reports
 // contradictions.

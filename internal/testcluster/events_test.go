@@ -26,13 +26,15 @@ func tell(c *testcluster.Cluster, events ...string) {
 
 // The leader is killed and comes back.
 func TestEveryNodeReportsTheEvents(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	old := c.Ready()
-	tell(c, "leader elected: "+old.ID+", term ")
-	old.Crash()
-	tell(c, "leader elected: "+c.Leader().ID+", term ")
-	tell(c, "node unhealthy: "+old.ID)
-	old.Start()
-	tell(c, "node started: "+old.ID+", version test", "node unhealthy: "+old.ID)
-	c.Consistent()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		old := c.Ready()
+		tell(c, "leader elected: "+old.ID+", term ")
+		old.Crash()
+		tell(c, "leader elected: "+c.Leader().ID+", term ")
+		tell(c, "node unhealthy: "+old.ID)
+		old.Start()
+		tell(c, "node started: "+old.ID+", version test", "node unhealthy: "+old.ID)
+		c.Consistent()
+	})
 }

@@ -1,7 +1,6 @@
 package testcluster_test
 
 import (
-	"syscall"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
@@ -52,38 +51,42 @@ func (h *hosting) runs(executor string) {
 // An acknowledged request to scale takes effect wherever the leader dies, and no
 // executor is started twice.
 func TestScalingTakesEffectWhereverTheLeaderCrashes(t *testing.T) {
-	h, before := scaled(t, 1)
-	n := int64(1)
-	for _, place := range []string{
-		backend.FailTotalsCommitted, backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted,
-	} {
-		t.Log(place)
-		n++
-		dead := h.crashes(place, func() { h.scale("a", n) })
-		after := h.running("a", int(n))
-		h.kept(before, after, "0")
-		dead.Start()
-		h.Same()
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		h, before := scaled(t, 1)
+		n := int64(1)
+		for _, place := range []string{
+			backend.FailTotalsCommitted, backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted,
+		} {
+			t.Log(place)
+			n++
+			dead := h.crashes(place, func() { h.scale("a", n) })
+			after := h.running("a", int(n))
+			h.kept(before, after, "0")
+			dead.Start()
+			h.Same()
+		}
+	})
 }
 
 func TestTheNextLeaderSendsACommittedKillOfAnExecutor(t *testing.T) {
-	h, before := scaled(t, 3)
-	h.scale("a", 2)
-	h.crashes(backend.FailKillCommitted, func() {
-		h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{"1"}}, nil)
+	inVirtualTime(t, func(t *testing.T) {
+		h, before := scaled(t, 3)
+		h.scale("a", 2)
+		h.crashes(backend.FailKillCommitted, func() {
+			h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{"1"}}, nil)
+		})
+		h.kept(before, h.running("a", 2), "0", "2")
+		h.gone(map[string]int{"1": before["1"]})
 	})
-	h.kept(before, h.running("a", 2), "0", "2")
-	h.gone(map[string]int{"1": before["1"]})
 }
 
 // Its last status is not lost, and it is replaced once.
 func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 	for _, place := range []string{backend.FailStatusReceived, backend.FailStatusCommitted} {
-		t.Run(place, func(t *testing.T) {
+		subtest(t, place, func(t *testing.T) {
 			h, before := scaled(t, 2)
 			h.Acknowledged() // nothing is under way
-			dead := h.crashes(place, func() { h.Do(syscall.Kill(before["0"], syscall.SIGKILL)) })
+			dead := h.crashes(place, h.Runs("a-0", 1)[0].Kill)
 			h.runs("2") // in its place
 			h.kept(before, h.running("a", 2), "1")
 			dead.Start()
@@ -96,18 +99,22 @@ func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 }
 
 func TestTheNextLeaderFinishesStoppingAnApplication(t *testing.T) {
-	h, pids := scaled(t, 2)
-	h.crashes(backend.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
-	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Live == 0 })
-	h.gone(pids)
+	inVirtualTime(t, func(t *testing.T) {
+		h, pids := scaled(t, 2)
+		h.crashes(backend.FailKillCommitted, func() { h.ok("DELETE", "/v1/apps/a", nil, nil) })
+		h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Live == 0 })
+		h.gone(pids)
+	})
 }
 
 // The old executor ends although it has been replaced.
 func TestAReplacedExecutorIsKilledWhenItsAgentReturns(t *testing.T) {
-	h, before := scaled(t, 1)
-	old, _ := h.Ready().State().Executor("a", "0")
-	h.Do(h.Mesos.LoseAgent(old.AgentID))
-	h.runs("1") // in its place
-	h.Do(h.Mesos.ReturnAgent(old.AgentID))
-	h.gone(before)
+	inVirtualTime(t, func(t *testing.T) {
+		h, before := scaled(t, 1)
+		old, _ := h.Ready().State().Executor("a", "0")
+		h.Do(h.Mesos.LoseAgent(old.AgentID))
+		h.runs("1") // in its place
+		h.Do(h.Mesos.ReturnAgent(old.AgentID))
+		h.gone(before)
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 )
 
 // tailLines is how much of the log a failed test prints.
@@ -45,7 +47,10 @@ func (c *Cluster) explainFailure() {
 	for _, n := range c.Running() {
 		fmt.Fprintf(&report, "%s: %+v\n", n.ID, n.Store().Status())
 	}
-	frameworks := c.Mesos.Frameworks()
+	var frameworks []localmesos.FrameworkView
+	if c.Mesos != nil {
+		frameworks = c.Mesos.Frameworks()
+	}
 	for _, f := range frameworks[:min(10, len(frameworks))] {
 		fmt.Fprintf(&report, "in Mesos: %+v\n", f)
 	}

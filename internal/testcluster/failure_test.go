@@ -5,30 +5,43 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
+
+// failsWith returns a command that prints a line and fails.
+func failsWith(c *testcluster.Cluster, file, line string) string {
+	return c.Journal.Script(func(p *localmesos.Process, _ []string) int {
+		p.Println(file, line)
+		return 3
+	})
+}
 
 // The leader dies when it has read why a driver failed, but has
 // not committed it.
 func TestNextLeaderExplainsAFailure(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	leader := c.Ready()
-	trap := c.Arm(dispatcher.FailFailureRead, testcluster.CrashThere)
-	id := c.Submit(leader, testcluster.Submission{Key: "d", Command: "echo java.lang.Error: no input >&2; exit 3"})
-	c.Snap(trap)
-	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
-	if f := d.Current().Failure; f.Reason != "java.lang.Error: no input" || len(d.Attempts) != 1 {
-		t.Errorf("%v after %d attempts", f, len(d.Attempts))
-	}
-	c.Same()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		trap := c.Arm(dispatcher.FailFailureRead, testcluster.CrashThere)
+		id := c.Submit(leader, testcluster.Submission{Key: "d", Command: failsWith(c, "stderr", "java.lang.Error: no input")})
+		c.Snap(trap)
+		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
+		if f := d.Current().Failure; f.Reason != "java.lang.Error: no input" || len(d.Attempts) != 1 {
+			t.Errorf("%v after %d attempts", f, len(d.Attempts))
+		}
+		c.Same()
+	})
 }
 
 // Many programs print their errors there.
 func TestTheReasonForAFailureIsAlsoFoundInStdout(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "echo ERROR: no database; exit 3"})
-	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
-	if why := d.Current().Failure.Reason; why != `the output ends with "ERROR: no database"` {
-		t.Errorf("reason = %q, want it to say that the output ends with %q", why, "ERROR: no database")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: failsWith(c, "stdout", "ERROR: no database")})
+		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
+		if why := d.Current().Failure.Reason; why != `the output ends with "ERROR: no database"` {
+			t.Errorf("reason = %q, want it to say that the output ends with %q", why, "ERROR: no database")
+		}
+	})
 }

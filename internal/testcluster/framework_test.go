@@ -26,33 +26,37 @@ func frameworks(t *testing.T, c *testcluster.Cluster) {
 
 // Mesos knows the framework, but the leader dies before this is committed.
 func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
-	var trap *testcluster.Trap
-	c := testcluster.New(t, testcluster.Options{Memory: true, Before: func(c *testcluster.Cluster) {
-		trap = c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
-	}})
-	c.Snap(trap)
-	c.Ready()
-	frameworks(t, c)
+	inVirtualTime(t, func(t *testing.T) {
+		var trap *testcluster.Trap
+		c := testcluster.New(t, testcluster.Options{Before: func(c *testcluster.Cluster) {
+			trap = c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
+		}})
+		c.Snap(trap)
+		c.Ready()
+		frameworks(t, c)
+	})
 }
 
 // The same for the framework of an application.
 func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
-	h := newHosting(t, testcluster.Options{})
-	h.Ready()
-	trap := h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
-	h.register(application("a"))
-	h.Snap(trap).Start()
-	h.scale("a", 1)
-	h.running("a", 1)
-	frameworks(t, h.Cluster)
-	trap = h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
-	h.register(application("b"))
-	h.Snap(trap)
-	h.ok("DELETE", "/v1/apps/b", nil, nil)
-	h.await("b", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
-	for _, f := range h.Mesos.Frameworks() {
-		if f.Name == "b" && !f.Completed {
-			t.Errorf("left behind: %+v", f)
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		h.Ready()
+		trap := h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
+		h.register(application("a"))
+		h.Snap(trap).Start()
+		h.scale("a", 1)
+		h.running("a", 1)
+		frameworks(t, h.Cluster)
+		trap = h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
+		h.register(application("b"))
+		h.Snap(trap)
+		h.ok("DELETE", "/v1/apps/b", nil, nil)
+		h.await("b", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
+		for _, f := range h.Mesos.Frameworks() {
+			if f.Name == "b" && !f.Completed {
+				t.Errorf("left behind: %+v", f)
+			}
 		}
-	}
+	})
 }

@@ -66,12 +66,8 @@ func (h *History) byKey() map[string]*byKey {
 // flight. overlaps allows two processes of one driver to run at the same time, for example after an agent was
 // unreachable.
 func (c *Cluster) Check(n *Node, overlaps bool) error {
-	runs, err := c.Journal.Runs()
-	if err != nil {
-		return err
-	}
 	v := n.State().View()
-	return errors.Join(c.checkSubmissions(v), checkRuns(v, runs, overlaps))
+	return errors.Join(c.checkSubmissions(v), checkRuns(v, c.Journal.Runs(), overlaps))
 }
 
 // checkSubmissions checks that no acknowledged submission is lost, that no

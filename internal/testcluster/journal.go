@@ -2,130 +2,162 @@ package testcluster
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
+	"path"
+	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 )
 
-// Journal is written by the drivers of a cluster: one line at the start of an
-// attempt and one at its end.
-type Journal struct{ dir string }
+// Program stands in for an executable on the agents. args are the words that follow its name. It returns the exit code.
+type Program func(p *localmesos.Process, args []string) int
 
-// script is the program of a driver. It runs until it is told to end, or for
-// some time. It records whether a process of the same driver was still running
-// when it started.
-const script = `#!/bin/sh
-# driver.sh KEY [SECONDS CODE]: without SECONDS it runs until a file says how to end.
-dir=%s key=$1 task=$MESOS_TASK_ID
-note() { echo "$1 $key $task $$" >> "$dir/journal"; }
-trap 'note killed; exit 143' TERM
-for f in "$dir/pids/$key".*; do
-	[ -e "$f" ] && old=$(cat "$f") && [ -n "$old" ] && kill -0 "$old" 2>/dev/null && note overlap
-done
-echo $$ > "$dir/pids/$key.$$"
-note start
-if [ -n "$2" ]; then
-	sleep "$2"; code=$3
-else
-	while :; do
-		for f in "$dir/end/$task" "$dir/end/$key"; do [ -e "$f" ] && break 2; done
-		sleep 0.1
-	done
-	code=$(cat "$f")
-fi
-rm "$dir/pids/$key.$$"
-note end
-exit "$code"
-`
-
-func newJournal(dir string) (*Journal, error) {
-	j := &Journal{dir: dir}
-	for _, sub := range []string{"pids", "end"} {
-		if err := os.MkdirAll(filepath.Join(dir, sub), 0o755); err != nil {
-			return nil, err
-		}
-	}
-	return j, os.WriteFile(j.script(), fmt.Appendf(nil, script, dir), 0o755)
-}
-
-func (j *Journal) script() string { return filepath.Join(j.dir, "driver.sh") }
-
-// Until returns the command of a driver that runs until End.
-func (j *Journal) Until(key string) string { return "exec " + j.script() + " " + key }
-
-// For returns the command of a driver that runs for d and then exits with code.
-func (j *Journal) For(key string, d time.Duration, code int) string {
-	return fmt.Sprintf("exec %s %s %.3f %d", j.script(), key, d.Seconds(), code)
-}
-
-// End makes a driver (by its key) or an attempt (by its task id) exit with
-// code.
-func (j *Journal) End(keyOrTask string, code int) error {
-	path := filepath.Join(j.dir, "end", keyOrTask)
-	if err := os.WriteFile(path+".tmp", []byte(strconv.Itoa(code)), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+// Journal has the programs that tasks can run, and records the runs of drivers.
+type Journal struct {
+	mu       sync.Mutex
+	programs map[string]Program
+	runs     []*Run
+	ends     map[string]int // exit codes, by key or task
+	changed  chan struct{}  // closed when ends grows
 }
 
 // Run is one process of a driver.
 type Run struct {
+	*localmesos.Process
 	Key    string
 	TaskID string
-	PID    int
-	Killed bool // it got SIGTERM
-	// Overlap means that an earlier process of the same driver was running when
-	// it started.
+	Killed bool // by a signal
+	// Overlap means that an earlier process of the same driver was running when it started.
 	Overlap bool
 }
 
+// NewJournal returns a journal with the programs true, false and sleep. The last never ends by itself.
+func NewJournal() *Journal {
+	j := &Journal{ends: make(map[string]int), changed: make(chan struct{})}
+	j.programs = map[string]Program{
+		"true":      func(*localmesos.Process, []string) int { return 0 },
+		"false":     func(*localmesos.Process, []string) int { return 1 },
+		"sleep":     func(p *localmesos.Process, _ []string) int { return j.Await(p) },
+		"run-until": func(p *localmesos.Process, args []string) int { return j.Drive(p, args[0]) },
+	}
+	return j
+}
+
+// Install adds a program.
+func (j *Journal) Install(name string, program Program) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.programs[name] = program
+}
+
+// Script adds a program under a new name, and returns that.
+func (j *Journal) Script(program Program) string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	name := fmt.Sprint("script-", len(j.programs))
+	j.programs[name] = program
+	return name
+}
+
+// Execute is a localmesos.Options.Program. It runs the first program that the last line of the command names.
+// Earlier lines belong to the script that passes signals on.
+func (j *Journal) Execute(p *localmesos.Process) int {
+	command := strings.Join(p.Args, " ")
+	lastLine := command[strings.LastIndex(command, "\n")+1:]
+	words := strings.FieldsFunc(lastLine, func(r rune) bool { return strings.ContainsRune(" '\"", r) })
+	for i, word := range words {
+		j.mu.Lock()
+		program := j.programs[path.Base(word)]
+		j.mu.Unlock()
+		if program != nil {
+			return program(p, words[i+1:])
+		}
+	}
+	p.Println("stderr", "command not found:", p.Args)
+	return 127
+}
+
+// Until returns the command of a driver that runs until End.
+func (j *Journal) Until(key string) string { return "run-until " + key }
+
+// For returns the command of a driver that runs for d and then exits with code.
+func (j *Journal) For(key string, d time.Duration, code int) string {
+	return j.Script(func(p *localmesos.Process, _ []string) int {
+		defer j.record(p, key)()
+		retry.Sleep(p.Ctx, d)
+		return code
+	})
+}
+
+// Drive is the program of Until.
+func (j *Journal) Drive(p *localmesos.Process, key string) int {
+	defer j.record(p, key)()
+	return j.Await(p, p.Getenv("MESOS_TASK_ID"), key)
+}
+
+func (j *Journal) record(p *localmesos.Process, key string) (ended func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	run := &Run{Process: p, Key: key, TaskID: p.Getenv("MESOS_TASK_ID")}
+	run.Overlap = slices.ContainsFunc(j.runs, func(r *Run) bool { return r.Key == key && r.Ctx.Err() == nil })
+	j.runs = append(j.runs, run)
+	return func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		run.Killed = p.Ctx.Err() != nil
+	}
+}
+
+// Await waits until the process is killed, or End has been called for one of the names. It returns the exit code.
+func (j *Journal) Await(p *localmesos.Process, names ...string) int {
+	for {
+		code, changed := j.exitCode(names)
+		if changed == nil {
+			return code
+		}
+		select {
+		case <-changed:
+		case <-p.Ctx.Done():
+			return 0
+		}
+	}
+}
+
+// exitCode returns a channel instead if there is no code yet.
+func (j *Journal) exitCode(names []string) (int, <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, name := range names {
+		if code, ended := j.ends[name]; ended {
+			return code, nil
+		}
+	}
+	return 0, j.changed
+}
+
+// End makes a driver (by its key) or an attempt (by its task id) exit with code.
+func (j *Journal) End(keyOrTask string, code int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.ends[keyOrTask] = code
+	close(j.changed)
+	j.changed = make(chan struct{})
+}
+
 // Runs returns all processes so far, in start order.
-func (j *Journal) Runs() ([]Run, error) {
-	raw, err := os.ReadFile(filepath.Join(j.dir, "journal"))
-	if os.IsNotExist(err) {
-		return nil, nil
+func (j *Journal) Runs() (runs []Run) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, r := range j.runs {
+		runs = append(runs, *r)
 	}
-	if err != nil {
-		return nil, err
-	}
-	var runs []Run
-	open := make(map[string]int) // task and pid → index in runs
-	overlaps := make(map[string]bool)
-	for line := range strings.Lines(string(raw)) {
-		f := strings.Fields(line)
-		if len(f) != 4 {
-			return nil, fmt.Errorf("journal: %q is not a valid line", line)
-		}
-		pid, err := strconv.Atoi(f[3])
-		if err != nil {
-			return nil, fmt.Errorf("journal: %q is not a valid line", line)
-		}
-		id := f[2] + "/" + f[3]
-		switch f[0] {
-		case "overlap":
-			overlaps[id] = true
-		case "start":
-			open[id] = len(runs)
-			runs = append(runs, Run{Key: f[1], TaskID: f[2], PID: pid, Overlap: overlaps[id]})
-		case "killed":
-			if i, ok := open[id]; ok {
-				runs[i].Killed = true
-			}
-		}
-	}
-	return runs, nil
+	return runs
 }
 
 // RunsOf returns the processes of one driver.
-func (j *Journal) RunsOf(key string) ([]Run, error) {
-	all, err := j.Runs()
-	var runs []Run
-	for _, r := range all {
-		if r.Key == key {
-			runs = append(runs, r)
-		}
-	}
-	return runs, err
+func (j *Journal) RunsOf(key string) []Run {
+	return slices.DeleteFunc(j.Runs(), func(r Run) bool { return r.Key != key })
 }

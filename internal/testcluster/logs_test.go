@@ -8,61 +8,69 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // Every node says clearly that the output cannot be read, and shows it
 // when the agent is back.
 func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "echo hello; " + c.Journal.Until("d")})
-	agent := c.In(id, fsm.DriverRunning).Current().AgentID
-	everywhere := func(status int, text string) {
-		t.Helper()
-		for _, n := range c.Nodes() {
-			c.Try("the logs at "+n.ID, func(ctx context.Context) error {
-				got, body, err := n.Get(ctx, "/v1/drivers/"+id+"/logs", false)
-				if err != nil || got != status || !strings.Contains(body, text) {
-					return fmt.Errorf("unexpected response: status %d, body %s, error %w", got, body, err)
-				}
-				return nil
-			})
-		}
-	}
-	everywhere(200, "hello\n")
-	c.Do(c.Mesos.StopAgent(agent))
-	everywhere(504, "stdout of attempt 1 cannot be read now: agent "+agent)
-	c.Do(c.Mesos.StartAgent(agent))
-	everywhere(200, "hello\n")
-}
-
-// Each node that is left shows what an executor has
-// written, on both ports, while it runs and after its end.
-func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
-	h := newHosting(t, testcluster.Options{})
-	leader := h.Ready()
-	h.register(application("app"))
-	h.scale("app", 1)
-	pid := h.running("app", 1)["0"]
-	everywhere := func() {
-		t.Helper()
-		for _, n := range h.Running() {
-			for _, web := range []bool{false, true} {
-				h.Try("the output at "+n.ID, func(ctx context.Context) error {
-					status, body, err := n.Get(ctx, "/v1/apps/app/executors/0/logs", web)
-					if err != nil || status != 200 || body != fmt.Sprintln(pid) {
-						return fmt.Errorf("unexpected response: status %d, body %q, error %w", status, body, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
+			p.Println("stdout", "hello")
+			return c.Journal.Await(p)
+		})})
+		agent := c.In(id, fsm.DriverRunning).Current().AgentID
+		everywhere := func(status int, text string) {
+			t.Helper()
+			for _, n := range c.Nodes() {
+				c.Try("the logs at "+n.ID, func(ctx context.Context) error {
+					got, body, err := n.Get(ctx, "/v1/drivers/"+id+"/logs", false)
+					if err != nil || got != status || !strings.Contains(body, text) {
+						return fmt.Errorf("unexpected response: status %d, body %s, error %w", got, body, err)
 					}
 					return nil
 				})
 			}
 		}
-	}
-	everywhere()
-	leader.Crash()
-	everywhere()
-	h.scale("app", 0)
-	h.ok("POST", "/v1/apps/app/kill", api.AppKill{Executors: []string{"0"}}, nil)
-	h.running("app", 0)
-	everywhere()
+		everywhere(200, "hello\n")
+		c.Do(c.Mesos.StopAgent(agent))
+		everywhere(504, "stdout of attempt 1 cannot be read now: agent "+agent)
+		c.Do(c.Mesos.StartAgent(agent))
+		everywhere(200, "hello\n")
+	})
+}
+
+// Each node that is left shows what an executor has
+// written, on both ports, while it runs and after its end.
+func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		leader := h.Ready()
+		h.register(application("app"))
+		h.scale("app", 1)
+		pid := h.running("app", 1)["0"]
+		everywhere := func() {
+			t.Helper()
+			for _, n := range h.Running() {
+				for _, web := range []bool{false, true} {
+					h.Try("the output at "+n.ID, func(ctx context.Context) error {
+						status, body, err := n.Get(ctx, "/v1/apps/app/executors/0/logs", web)
+						if err != nil || status != 200 || body != fmt.Sprintln(pid) {
+							return fmt.Errorf("unexpected response: status %d, body %q, error %w", status, body, err)
+						}
+						return nil
+					})
+				}
+			}
+		}
+		everywhere()
+		leader.Crash()
+		everywhere()
+		h.scale("app", 0)
+		h.ok("POST", "/v1/apps/app/kill", api.AppKill{Executors: []string{"0"}}, nil)
+		h.running("app", 0)
+		everywhere()
+	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -24,16 +25,16 @@ func clientThatLosesAResponse(t *testing.T, c *testcluster.Cluster, connected bo
 	node, err := url.Parse(c.Ready().Inside().RESTURL())
 	c.Do(err)
 	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy.Transport = c.HTTP.Transport
 	var lost atomic.Bool
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := c.Serve(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && lost.CompareAndSwap(false, true) {
 			proxy.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)
 		}
 		proxy.ServeHTTP(w, r)
-	}))
-	t.Cleanup(server.Close)
-	cl, err := client.New(client.Config{Servers: []string{server.URL}})
+	})
+	cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: []string{server}})
 	c.Do(err)
 	t.Cleanup(cl.Close)
 	if connected {
@@ -45,59 +46,69 @@ func clientThatLosesAResponse(t *testing.T, c *testcluster.Cluster, connected bo
 
 // The first attempt starts the runs, so the retry finds no times. That must not look as if there had been none.
 func TestARetriedBackfillDoesNotDenyItsRuns(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
-	c.Ready()
-	cl, at := clientOf(t, c), time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-	for _, test := range []struct {
-		name      string
-		request   api.ScheduleBackfill
-		connected bool
-	}{
-		{"failed", api.ScheduleBackfill{Failed: true}, true},
-		{"missing", api.ScheduleBackfill{Missing: true, From: at, To: at}, false},
-	} {
-		name, request := test.name, test.request
-		await := func(want string) {
-			t.Helper()
-			c.Try("the outcome of "+name, func(ctx context.Context) error {
-				out, err := cl.ScheduleOutcomes(ctx, name, at, at, 0)
-				if err == nil && (len(out.Times) != 1 || out.Times[0].Outcome != want) {
-					err = fmt.Errorf("got %+v, want %s", out.Times, want)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.Ready()
+		cl, at := clientOf(t, c), time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		for _, test := range []struct {
+			name      string
+			request   api.ScheduleBackfill
+			connected bool
+		}{
+			{"failed", api.ScheduleBackfill{Failed: true}, true},
+			{"missing", api.ScheduleBackfill{Missing: true, From: at, To: at}, false},
+		} {
+			name, request := test.name, test.request
+			await := func(want string) {
+				t.Helper()
+				c.Try("the outcome of "+name, func(ctx context.Context) error {
+					out, err := cl.ScheduleOutcomes(ctx, name, at, at, 0)
+					if err == nil && (len(out.Times) != 1 || out.Times[0].Outcome != want) {
+						err = fmt.Errorf("got %+v, want %s", out.Times, want)
+					}
+					return err
+				})
+			}
+			yearly := scheduled("0 0 1 1 *")
+			var failed atomic.Bool
+			failsOnce := c.Journal.Script(func(p *localmesos.Process, _ []string) int {
+				if !failed.Swap(true) {
+					return 1
 				}
-				return err
+				return c.Journal.Await(p)
 			})
-		}
-		yearly := scheduled("0 0 1 1 *")
-		failsOnce := fmt.Sprintf("mkdir '%s/once' && exit 1; exec sleep 1000", t.TempDir())
-		yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = failsOnce
-		_, err := cl.SetSchedule(c.Ctx(), name, yearly, "")
-		c.Do(err)
-		_, err = cl.Backfill(c.Ctx(), name, api.ScheduleBackfill{From: at, To: at})
-		c.Do(err)
-		await(api.TimeFailed)
+			yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = failsOnce
+			_, err := cl.SetSchedule(c.Ctx(), name, yearly, "")
+			c.Do(err)
+			_, err = cl.Backfill(c.Ctx(), name, api.ScheduleBackfill{From: at, To: at})
+			c.Do(err)
+			await(api.TimeFailed)
 
-		out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request)
-		if err != nil || !out.Retried {
-			t.Errorf("Backfill of %s times = %+v, %v; want it to say that it was retried", name, out, err)
-		}
-		await(api.TimeRunning)
+			out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request)
+			if err != nil || !out.Retried {
+				t.Errorf("Backfill of %s times = %+v, %v; want it to say that it was retried", name, out, err)
+			}
+			await(api.TimeRunning)
 
-		if out, err := cl.Backfill(c.Ctx(), name, request); err != nil || len(out.Times) != 0 || out.Retried {
-			t.Errorf("another Backfill of %s times = %+v, %v; want no times and no retry", name, out, err)
+			if out, err := cl.Backfill(c.Ctx(), name, request); err != nil || len(out.Times) != 0 || out.Retried {
+				t.Errorf("another Backfill of %s times = %+v, %v; want no times and no retry", name, out, err)
+			}
+			request.DryRun = true
+			if out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request); err != nil || out.Retried {
+				t.Errorf("a retried dry run for %s times = %+v, %v; want an exact result", name, out, err)
+			}
 		}
-		request.DryRun = true
-		if out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request); err != nil || out.Retried {
-			t.Errorf("a retried dry run for %s times = %+v, %v; want an exact result", name, out, err)
-		}
-	}
+	})
 }
 
 func TestARetriedDeletionOfAScheduleDoesNotClaimToHaveFailed(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
-	cl := clientThatLosesAResponse(t, c, true)
-	_, err := clientOf(t, c).SetSchedule(c.Ctx(), "yearly", scheduled("0 0 1 1 *"), "")
-	c.Do(err)
-	if err := cl.DeleteSchedule(c.Ctx(), "yearly"); !errors.Is(err, client.ErrOutcomeUnknown) {
-		t.Errorf("DeleteSchedule returned %v, want ErrOutcomeUnknown", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		cl := clientThatLosesAResponse(t, c, true)
+		_, err := clientOf(t, c).SetSchedule(c.Ctx(), "yearly", scheduled("0 0 1 1 *"), "")
+		c.Do(err)
+		if err := cl.DeleteSchedule(c.Ctx(), "yearly"); !errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Errorf("DeleteSchedule returned %v, want ErrOutcomeUnknown", err)
+		}
+	})
 }

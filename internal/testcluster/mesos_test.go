@@ -39,8 +39,8 @@ func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
 		"answer lost":                    {localmesos.LoseAnswer, 1},
 		"refused with 503":               {localmesos.Refuse, 2},
 	} {
-		t.Run(name, func(t *testing.T) {
-			tc := testcluster.New(t, testcluster.Options{Memory: true})
+		subtest(t, name, func(t *testing.T) {
+			tc := testcluster.New(t, testcluster.Options{})
 			leader := tc.Ready()
 			tc.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, c.action))
 			id := tc.Submit(leader, testcluster.Submission{Key: "d"})
@@ -57,84 +57,92 @@ func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
 
 // An ACCEPT arrives long after its leader has given up on it.
 func TestADriverRunsOnceIfItsAcceptIsDelayed(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	leader := c.Ready()
-	c.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, localmesos.Hold))
-	id := c.Submit(leader, testcluster.Submission{Key: "d"})
-	c.In(id, fsm.DriverRunning) // after the fence, in another attempt
-	c.Mesos.Release()
-	c.End("d", 0)
-	c.In(id, fsm.DriverFinished)
-	c.Consistent()
-	if runs := c.Runs("d", 1); len(runs) != 1 {
-		t.Errorf("runs = %+v, want one", runs)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		c.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, localmesos.Hold))
+		id := c.Submit(leader, testcluster.Submission{Key: "d"})
+		c.In(id, fsm.DriverRunning) // after the fence, in another attempt
+		c.Mesos.Release()
+		c.End("d", 0)
+		c.In(id, fsm.DriverFinished)
+		c.Consistent()
+		if runs := c.Runs("d", 1); len(runs) != 1 {
+			t.Errorf("runs = %+v, want one", runs)
+		}
+	})
 }
 
 // The agent's offers are rescinded between the
 // decision and the ACCEPT.
 func TestADriverIsRelaunchedIfItsOfferIsGoneBeforeTheAccept(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Mesos: localmesos.Options{Agents: 1}})
-	leader := c.Ready()
-	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
-	id := c.Submit(leader, testcluster.Submission{Key: "d"})
-	c.Snap(trap)
-	agent := c.Mesos.Agents()[0].ID
-	c.Do(c.Mesos.DisconnectAgent(agent))
-	c.Do(c.Mesos.ReturnAgent(agent))
-	trap.Release()
-	c.In(id, fsm.DriverRunning)
-	c.End("d", 0)
-	d := c.In(id, fsm.DriverFinished)
-	if len(d.Attempts) < 2 || !d.Attempts[0].Dropped {
-		t.Errorf("attempts = %s, want a dropped one, then at least one more", attempts(d))
-	}
-	c.Consistent()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
+		leader := c.Ready()
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
+		id := c.Submit(leader, testcluster.Submission{Key: "d"})
+		c.Snap(trap)
+		agent := c.Mesos.Agents()[0].ID
+		c.Do(c.Mesos.DisconnectAgent(agent))
+		c.Do(c.Mesos.ReturnAgent(agent))
+		trap.Release()
+		c.In(id, fsm.DriverRunning)
+		c.End("d", 0)
+		d := c.In(id, fsm.DriverFinished)
+		if len(d.Attempts) < 2 || !d.Attempts[0].Dropped {
+			t.Errorf("attempts = %s, want a dropped one, then at least one more", attempts(d))
+		}
+		c.Consistent()
+	})
 }
 
 // Every update arrives twice, and some arrive after
 // the end.
 func TestDuplicateAndLateUpdatesAreHarmless(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	leader := c.Ready()
-	isUpdate := func(e *scheduler.Event, s mesos.TaskState) bool {
-		return e.Type == scheduler.Event_UPDATE && e.Update.Status.GetState() == s
-	}
-	c.Mesos.SetFaults(localmesos.Faults{Event: func(_ string, e *scheduler.Event) localmesos.Action {
-		switch {
-		case isUpdate(e, mesos.TASK_RUNNING):
-			return localmesos.Hold
-		case e.Type == scheduler.Event_UPDATE:
-			return localmesos.Duplicate
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		isUpdate := func(e *scheduler.Event, s mesos.TaskState) bool {
+			return e.Type == scheduler.Event_UPDATE && e.Update.Status.GetState() == s
 		}
-		return localmesos.Pass
-	}})
-	id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
-	c.In(id, fsm.DriverRunning) // TASK_STARTING is enough
-	c.Runs("d", 1)
-	c.Mesos.SetFaults(localmesos.Faults{})
-	c.Acknowledged() // RUNNING was repeated, while older copies are on hold
-	c.End("d", 0)
-	c.In(id, fsm.DriverFinished)
-	c.Mesos.Release()
-	next := c.Submit(leader, testcluster.Submission{Key: "next", Command: c.Journal.For("next", 0, 0)})
-	c.In(next, fsm.DriverFinished) // the held updates have arrived by now
-	if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
-		t.Errorf("attempts = %s, want one", attempts(d))
-	}
-	c.Consistent()
+		c.Mesos.SetFaults(localmesos.Faults{Event: func(_ string, e *scheduler.Event) localmesos.Action {
+			switch {
+			case isUpdate(e, mesos.TASK_RUNNING):
+				return localmesos.Hold
+			case e.Type == scheduler.Event_UPDATE:
+				return localmesos.Duplicate
+			}
+			return localmesos.Pass
+		}})
+		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
+		c.In(id, fsm.DriverRunning) // TASK_STARTING is enough
+		c.Runs("d", 1)
+		c.Mesos.SetFaults(localmesos.Faults{})
+		c.Acknowledged() // RUNNING was repeated, while older copies are on hold
+		c.End("d", 0)
+		c.In(id, fsm.DriverFinished)
+		c.Mesos.Release()
+		next := c.Submit(leader, testcluster.Submission{Key: "next", Command: c.Journal.For("next", 0, 0)})
+		c.In(next, fsm.DriverFinished) // the held updates have arrived by now
+		if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
+			t.Errorf("attempts = %s, want one", attempts(d))
+		}
+		c.Consistent()
+	})
 }
 
 // Two KILLs are lost.
 func TestLostKillIsSentAgain(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	leader := c.Ready()
-	id := c.Submit(leader, testcluster.Submission{Key: "d"})
-	c.Runs("d", 1)
-	c.Mesos.SetFaults(first(2, scheduler.Call_KILL, localmesos.Drop))
-	c.Kill(leader, id)
-	c.In(id, fsm.DriverKilled)
-	c.Consistent()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		id := c.Submit(leader, testcluster.Submission{Key: "d"})
+		c.Runs("d", 1)
+		c.Mesos.SetFaults(first(2, scheduler.Call_KILL, localmesos.Drop))
+		c.Kill(leader, id)
+		c.In(id, fsm.DriverKilled)
+		c.Consistent()
+	})
 }
 
 func attempts(d *fsm.Driver) (text string) {
@@ -159,8 +167,8 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 		{"wait, supervised", "wait", true, fsm.DriverRunning},
 		{"wait, unsupervised", "wait", false, fsm.DriverRunning},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true, Conf: map[string]string{wait: tc.policy}})
+		subtest(t, tc.name, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{Conf: map[string]string{wait: tc.policy}})
 			leader := c.Ready()
 			id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: tc.supervise})
 			c.Runs("d", 1)
@@ -180,8 +188,7 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 			c.Do(c.Mesos.ReturnAgent(agent))
 			if tc.policy == "relaunch" {
 				c.Until("the old attempt to be killed", func() bool {
-					runs, err := c.Journal.RunsOf("d")
-					c.Do(err)
+					runs := c.Journal.RunsOf("d")
 					return runs[0].Killed
 				})
 				d = c.Driver(id, func(d *fsm.Driver) bool {

@@ -4,16 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/mesosproxy"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -39,7 +36,7 @@ func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Proces
 	}}, nil
 }
 
-// config returns the node's configuration: short timeouts, hooks for faults, high limits on drivers, and a local
+// config returns the node's configuration: hooks for faults, high limits on drivers, and a local
 // master for them.
 func (n *Node) config(cfg raftstore.Config) node.Config {
 	conf := map[string]string{
@@ -53,30 +50,12 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
 		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test",
 		Failpoint: func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, name) },
-		Tune: func(d *dispatcher.Config, r *raftstore.Config) {
-			d.SuppressAfter, d.ReviveEvery = 200*time.Millisecond, 10*time.Millisecond
-			d.KillAgain, d.ReconcileAgain = 100*time.Millisecond, 50*time.Millisecond
-			d.Resubscribe, d.SubmitWait = 500*time.Millisecond, 5*time.Second
-			d.LaunchQuiet = time.Second
-			if n.c.opts.Steady {
-				r.Profile = raftstore.Profile{Name: "steady", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
-			}
-			if n.c.opts.Tune != nil {
-				n.c.opts.Tune(d, r)
-			}
-		},
-		Backends: n.c.opts.Backends, TuneHost: n.tuneHost, DeadlockAfter: n.c.opts.DeadlockAfter,
-		TuneMesos: func(d *scheduler.Config) {
-			d.BackoffMin, d.BackoffMax, d.CallTimeout = 5*time.Millisecond, 200*time.Millisecond, 2*time.Second
-		},
-		StopWait: 5 * time.Second,
+		Tune:      n.c.opts.Tune, Backends: n.c.opts.Backends, TuneHost: n.tuneHost, Network: n.c.Loopback,
 	}.WithRaft(cfg)
 }
 
 func (n *Node) tuneHost(h *host.Config) {
 	h.Tune = func(b *backend.Config) {
-		b.KillAgain, b.ReconcileAgain, b.LaunchQuiet = 100*time.Millisecond, 50*time.Millisecond, time.Second
-		b.Resubscribe, b.ReviveEvery = 500*time.Millisecond, 10*time.Millisecond
 		b.Failpoint = func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, "app-"+name) }
 	}
 	if n.c.opts.TuneHost != nil {

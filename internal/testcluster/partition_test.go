@@ -10,18 +10,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
-
-func shortSubmitWait(d *dispatcher.Config, _ *raftstore.Config) { d.SubmitWait = time.Second }
 
 // A leader that is cut off from the other nodes, but
 // not from Mesos and its clients, accepts nothing, stops acting, and does not
 // regain its subscription.
 func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
-	overBoth(t, func(t *testing.T, opts testcluster.Options) {
-		opts.Tune = shortSubmitWait
-		c := testcluster.New(t, opts)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
 		old := c.Ready()
 		id := c.Submit(old, testcluster.Submission{Key: "before"})
 		c.In(id, fsm.DriverRunning)
@@ -55,7 +51,7 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 		c.In(id, fsm.DriverFinished)
 		c.In(after, fsm.DriverFinished)
 		c.Consistent()
-		if runs, _ := c.Journal.RunsOf("lost"); len(runs) > 0 {
+		if runs := c.Journal.RunsOf("lost"); len(runs) > 0 {
 			t.Errorf("a submission ran that no majority had accepted: %+v", runs)
 		}
 	})
@@ -64,135 +60,145 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 // Calls of the deposed leader reach Mesos late,
 // and have no effect.
 func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "warm", Command: c.Journal.For("warm", 0, 0)}), fsm.DriverFinished)
-	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
-	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d"})
-	old := c.Snap(trap)
-	old.SilenceMesos() // its ACCEPT is sent, but does not arrive
-	c.Until("heartbeats to be held back", func() bool { return old.HeldBack() > 0 })
-	before := old.HeldBack()
-	trap.Release()
-	c.Until("the ACCEPT to be held back", func() bool { return old.HeldBack() > before })
-	old.Isolate()
-	c.Until("another leader", func() bool {
-		for _, n := range c.Others(old) {
-			if n.Leads() {
-				return true
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "warm", Command: c.Journal.For("warm", 0, 0)}), fsm.DriverFinished)
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
+		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d"})
+		old := c.Snap(trap)
+		old.SilenceMesos() // its ACCEPT is sent, but does not arrive
+		c.Until("heartbeats to be held back", func() bool { return old.HeldBack() > 0 })
+		before := old.HeldBack()
+		trap.Release()
+		c.Until("the ACCEPT to be held back", func() bool { return old.HeldBack() > before })
+		old.Isolate()
+		c.Until("another leader", func() bool {
+			for _, n := range c.Others(old) {
+				if n.Leads() {
+					return true
+				}
 			}
+			return false
+		})
+		c.In(id, fsm.DriverRunning)
+		c.Heal() // now it arrives
+		c.End("d", 0)
+		c.In(id, fsm.DriverFinished)
+		c.Consistent()
+		if runs := c.Runs("d", 1); len(runs) != 1 {
+			t.Errorf("%d processes: %+v", len(runs), runs)
 		}
-		return false
 	})
-	c.In(id, fsm.DriverRunning)
-	c.Heal() // now it arrives
-	c.End("d", 0)
-	c.In(id, fsm.DriverFinished)
-	c.Consistent()
-	if runs := c.Runs("d", 1); len(runs) != 1 {
-		t.Errorf("%d processes: %+v", len(runs), runs)
-	}
 }
 
 // The SUBSCRIBE of a deposed leader
 // reaches Mesos after that of its successor, who retakes the subscription.
 func TestTheLeaderResubscribesAfterALateSubscribeOfItsPredecessor(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	old := c.Ready()
-	old.CutMesos()
-	c.Until("the subscription to end", func() bool { return !old.Inside().LeaderStatus().Subscribed })
-	old.SilenceMesos()
-	c.Until("a SUBSCRIBE on its way", func() bool { return old.HeldBack() > 0 })
-	old.Isolate()
-	next := c.Ready()
-	if next == old {
-		t.Fatal("the isolated leader leads")
-	}
-	first := c.Submit(next, testcluster.Submission{Key: "first"})
-	c.In(first, fsm.DriverRunning)
-	old.HealMesos() // now it arrives
-	second := c.Submit(next, testcluster.Submission{Key: "second"})
-	c.In(second, fsm.DriverRunning)
-	c.Heal()
-	c.Until("a subscription that stays", func() bool {
-		fw := c.Mesos.Frameworks()
-		return len(fw) == 1 && fw[0].Connected && c.Ready().Leads()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		old := c.Ready()
+		old.CutMesos()
+		c.Until("the subscription to end", func() bool { return !old.Inside().LeaderStatus().Subscribed })
+		old.SilenceMesos()
+		c.Until("a SUBSCRIBE on its way", func() bool { return old.HeldBack() > 0 })
+		old.Isolate()
+		next := c.Ready()
+		if next == old {
+			t.Fatal("the isolated leader leads")
+		}
+		first := c.Submit(next, testcluster.Submission{Key: "first"})
+		c.In(first, fsm.DriverRunning)
+		old.HealMesos() // now it arrives
+		second := c.Submit(next, testcluster.Submission{Key: "second"})
+		c.In(second, fsm.DriverRunning)
+		c.Heal()
+		c.Until("a subscription that stays", func() bool {
+			fw := c.Mesos.Frameworks()
+			return len(fw) == 1 && fw[0].Connected && c.Ready().Leads()
+		})
+		c.End("first", 0)
+		c.End("second", 0)
+		c.In(first, fsm.DriverFinished)
+		c.In(second, fsm.DriverFinished)
+		c.Consistent()
 	})
-	c.End("first", 0)
-	c.End("second", 0)
-	c.In(first, fsm.DriverFinished)
-	c.In(second, fsm.DriverFinished)
-	c.Consistent()
 }
 
 // A leader that cannot reach Mesos hands over to a node that can.
 func TestALeaderThatCannotReachMesosHandsOver(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	leader := c.Ready()
-	id := c.Submit(leader, testcluster.Submission{Key: "d"})
-	c.In(id, fsm.DriverRunning)
-	leader.CutMesos()
-	c.In(c.Submit(leader, testcluster.Submission{Key: "queued"}), fsm.DriverRunning)
-	if now := c.Leader(); now == leader {
-		t.Error("it still leads")
-	}
-	c.End("d", 0)
-	c.In(id, fsm.DriverFinished)
-	c.Consistent()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		id := c.Submit(leader, testcluster.Submission{Key: "d"})
+		c.In(id, fsm.DriverRunning)
+		leader.CutMesos()
+		c.In(c.Submit(leader, testcluster.Submission{Key: "queued"}), fsm.DriverRunning)
+		if now := c.Leader(); now == leader {
+			t.Error("it still leads")
+		}
+		c.End("d", 0)
+		c.In(id, fsm.DriverFinished)
+		c.Consistent()
+	})
 }
 
 // If no node can reach Mesos, the leader remains the leader.
 func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Steady: true})
-	leader := c.Ready()
-	_, term, _ := leader.Store().Leader()
-	for _, n := range c.Nodes() {
-		n.CutMesos()
-	}
-	c.Until("readyz to tell", func() bool {
-		status, body, err := leader.Get(c.Ctx(), "/readyz", true)
-		c.Do(err)
-		return status == 503 && strings.Contains(body, "mesos")
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		_, term, _ := leader.Store().Leader()
+		for _, n := range c.Nodes() {
+			n.CutMesos()
+		}
+		c.Until("readyz to tell", func() bool {
+			status, body, err := leader.Get(c.Ctx(), "/readyz", true)
+			c.Do(err)
+			return status == 503 && strings.Contains(body, "mesos")
+		})
+		queued := c.Submit(leader, testcluster.Submission{Key: "queued"})
+		time.Sleep(5 * time.Second) // enough for it to ask the others twice
+		if now, then, _ := leader.Store().Leader(); now.ID != leader.ID || then != term {
+			t.Errorf("%s leads in term %d, and %s did in term %d", now.ID, then, leader.ID, term)
+		}
+		for _, n := range c.Nodes() {
+			n.HealMesos()
+		}
+		c.In(queued, fsm.DriverRunning)
+		c.Consistent()
 	})
-	queued := c.Submit(leader, testcluster.Submission{Key: "queued"})
-	time.Sleep(5 * time.Second) // enough for it to ask the others twice
-	if now, then, _ := leader.Store().Leader(); now.ID != leader.ID || then != term {
-		t.Errorf("%s leads in term %d, and %s did in term %d", now.ID, then, leader.ID, term)
-	}
-	for _, n := range c.Nodes() {
-		n.HealMesos()
-	}
-	c.In(queued, fsm.DriverRunning)
-	c.Consistent()
 }
 
 // Leadership is transferred repeatedly while clients
 // submit.
 func TestSubmissionsSucceedWhileTheLeaderKeepsChanging(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	c.Ready()
-	done := make(chan []string)
-	go func() {
-		var ids []string
-		for i := range 20 {
-			key := fmt.Sprintf("d%d", i)
-			a := c.Node(i%3).Submit(c.Ctx(), testcluster.Submission{Key: key, Command: c.Journal.For(key, 0, 0), Idempotency: key})
-			if a.Outcome != testcluster.Acked {
-				t.Errorf("submission %s = %+v, want it acknowledged", key, a)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.Ready()
+		done := make(chan []string)
+		go func() {
+			var ids []string
+			for i := range 20 {
+				key := fmt.Sprintf("d%d", i)
+				a := c.Node(i%3).Submit(c.Ctx(), testcluster.Submission{Key: key, Command: c.Journal.For(key, 0, 0), Idempotency: key})
+				if a.Outcome != testcluster.Acked {
+					t.Errorf("submission %s = %+v, want it acknowledged", key, a)
+				}
+				ids = append(ids, a.SubmissionID)
 			}
-			ids = append(ids, a.SubmissionID)
+			done <- ids
+		}()
+		for range 6 {
+			leader := c.Leader()
+			if err := leader.Store().Transfer(c.Ctx(), ""); err != nil {
+				t.Errorf("transfer from %s: %v", leader.ID, err)
+			}
 		}
-		done <- ids
-	}()
-	for range 6 {
-		leader := c.Leader()
-		if err := leader.Store().Transfer(c.Ctx(), ""); err != nil {
-			t.Logf("transfer from %s: %v", leader.ID, err)
+		for _, id := range <-done {
+			c.In(id, fsm.DriverFinished)
 		}
-	}
-	for _, id := range <-done {
-		c.In(id, fsm.DriverFinished)
-	}
-	c.Consistent()
+		c.Consistent()
+	})
 }
 
 // If the leader's disk hangs or fails, it loses leadership,
@@ -204,10 +210,8 @@ func TestNoSubmissionIsLostWhenTheLeadersDiskFails(t *testing.T) {
 		"fails": func(n *testcluster.Node) { n.Disk.Fail(errors.New("injected by the test")) },
 		"slow":  func(n *testcluster.Node) { n.Disk.Slow(30 * time.Millisecond) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
-				r.DiskDeadline = time.Second
-			}})
+		subtest(t, name, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
 			leader := c.Ready()
 			other := c.Others(leader)[0]
 			before := c.Submit(leader, testcluster.Submission{Key: "before"})

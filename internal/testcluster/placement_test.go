@@ -1,17 +1,17 @@
 package testcluster_test
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -21,32 +21,32 @@ import (
 // offers: reserved resources first, GPUs, ports, attributes of each type, and
 // all offers of one agent together.
 func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{
-		Memory: true,
-		Conf:   map[string]string{"spark.mesos.role": "spark", "spark.mesos.gpus.max": "1"},
-		Mesos: localmesos.Options{AgentOptions: []localmesos.AgentOptions{
-			{Resources: "cpus(spark):1;mem(spark):64;cpus:4;mem:4096;ports:[31000-31009]", Attributes: "rack:a;level:1"},
-			{Resources: "cpus:4;mem:4096;gpus:1;ports:[32000-32009,33000-33000]", Attributes: "rack:b;level:5;slots:[10-20]"},
-		}},
-	})
-	leader := c.Ready()
-	agents, tasks := c.Mesos.Agents(), record(c.Mesos)
-	for name, tc := range map[string]struct {
-		conf  map[string]string
-		agent int
-		want  map[string]float64 // by name(role)
-		port  uint64
-	}{
-		"reserved resources first": {map[string]string{"spark.driver.cores": "1.5", "spark.driver.memory": "100m", "spark.mesos.driver.constraints": "rack:a"},
-			0, map[string]float64{"cpus(spark)": 1, "cpus(*)": 0.5, "mem(spark)": 64, "mem(*)": 36}, 0},
-		"a text attribute":          {map[string]string{"spark.mesos.driver.constraints": "rack:b,c"}, 1, nil, 0},
-		"a scalar attribute":        {map[string]string{"spark.mesos.driver.constraints": "level:3"}, 1, nil, 0},
-		"a range attribute":         {map[string]string{"spark.mesos.driver.constraints": "slots:5,15"}, 1, nil, 0},
-		"an attribute of any value": {map[string]string{"spark.mesos.driver.constraints": "slots:"}, 1, nil, 0},
-		"a GPU":                     {map[string]string{"spark.mesos.dispatcher.driver.gpus": "1"}, 1, map[string]float64{"gpus(*)": 1}, 0},
-		"a port":                    {map[string]string{"spark.mesos.dispatcher.driver.ports": "33000"}, 1, nil, 33000},
-	} {
-		t.Run(name, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{
+			Conf: map[string]string{"spark.mesos.role": "spark", "spark.mesos.gpus.max": "1"},
+			Mesos: localmesos.Options{AgentOptions: []localmesos.AgentOptions{
+				{Resources: "cpus(spark):1;mem(spark):64;cpus:4;mem:4096;ports:[31000-31009]", Attributes: "rack:a;level:1"},
+				{Resources: "cpus:4;mem:4096;gpus:1;ports:[32000-32009,33000-33000]", Attributes: "rack:b;level:5;slots:[10-20]"},
+			}},
+		})
+		leader := c.Ready()
+		agents, tasks := c.Mesos.Agents(), record(c.Mesos)
+		for name, tc := range map[string]struct {
+			conf  map[string]string
+			agent int
+			want  map[string]float64 // by name(role)
+			port  uint64
+		}{
+			"reserved resources first": {map[string]string{"spark.driver.cores": "1.5", "spark.driver.memory": "100m", "spark.mesos.driver.constraints": "rack:a"},
+				0, map[string]float64{"cpus(spark)": 1, "cpus(*)": 0.5, "mem(spark)": 64, "mem(*)": 36}, 0},
+			"a text attribute":          {map[string]string{"spark.mesos.driver.constraints": "rack:b,c"}, 1, nil, 0},
+			"a scalar attribute":        {map[string]string{"spark.mesos.driver.constraints": "level:3"}, 1, nil, 0},
+			"a range attribute":         {map[string]string{"spark.mesos.driver.constraints": "slots:5,15"}, 1, nil, 0},
+			"an attribute of any value": {map[string]string{"spark.mesos.driver.constraints": "slots:"}, 1, nil, 0},
+			"a GPU":                     {map[string]string{"spark.mesos.dispatcher.driver.gpus": "1"}, 1, map[string]float64{"gpus(*)": 1}, 0},
+			"a port":                    {map[string]string{"spark.mesos.dispatcher.driver.ports": "33000"}, 1, nil, 33000},
+		} {
+			t.Log(name)
 			key := strings.ReplaceAll(name, " ", "-")
 			id := c.Submit(leader, testcluster.Submission{Key: key, Conf: tc.conf})
 			d := c.In(id, fsm.DriverRunning)
@@ -65,9 +65,9 @@ func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 			}
 			c.Kill(leader, id)
 			c.In(id, fsm.DriverKilled)
-		})
-	}
-	c.Consistent()
+		}
+		c.Consistent()
+	})
 }
 
 // tasksOf records the tasks that a Mesos launches.
@@ -134,8 +134,8 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 			return id
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true})
+		subtest(t, name, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
 			id := fail(c, c.Ready())
 			c.In(id, fsm.DriverRunning)
 			c.Runs("d", 1)
@@ -152,9 +152,9 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"relaunch", "wait"} {
-		t.Run(policy, func(t *testing.T) {
+		subtest(t, policy, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{
-				Memory: true, Conf: map[string]string{"spark.mesos.dispatcher.unreachable": policy}, Mesos: localmesos.Options{Agents: 3},
+				Conf: map[string]string{"spark.mesos.dispatcher.unreachable": policy}, Mesos: localmesos.Options{Agents: 3},
 			})
 			leader := c.Ready()
 			plain := c.Submit(leader, testcluster.Submission{Key: "plain"})
@@ -182,30 +182,31 @@ func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 }
 
 // A driver gets its requested time between SIGTERM and
-// SIGKILL. In this Mesos, the default is 1 s.
+// SIGKILL. In this Mesos, the default is 3 s.
 func TestAKillHonorsTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		grace  string
-		rounds int    // how many periods of 20 ms the driver needs to clean up
 		killed string // message of the status
 	}{
-		"long enough": {"60s", 100, "Command exited with status 7"},
-		"too short":   {"50ms", 3000, "Command terminated with signal Killed"},
+		"long enough": {"21s", "Command exited with status 7"},
+		"too short":   {"19s", "Command terminated with signal Killed"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true})
+		subtest(t, name, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
 			leader := c.Ready()
-			ready := t.TempDir() + "/ready"
 			id := c.Submit(leader, testcluster.Submission{
 				Key: "d", Conf: map[string]string{"spark.mesos.dispatcher.driver.killGracePeriod": tc.grace},
-				Command: fmt.Sprintf("trap 'n=0; while [ $n -lt %d ]; do sleep 0.02; n=$((n+1)); done; exit 7' TERM; "+
-					"echo > %s; while :; do sleep 0.02; done", tc.rounds, ready),
+				Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
+					select {
+					case <-p.CatchTerm():
+						retry.Sleep(p.Ctx, 20*time.Second) // it cleans up
+					case <-p.Ctx.Done():
+					}
+					return 7
+				}),
 			})
-			c.Until("the trap", func() bool {
-				_, err := os.Stat(ready)
-				return err == nil
-			})
+			c.In(id, fsm.DriverRunning)
 			c.Kill(leader, id)
 			if st := c.In(id, fsm.DriverKilled).LastStatus(); st.Message != tc.killed {
 				t.Errorf("message of the killed driver = %q, want %q", st.Message, tc.killed)

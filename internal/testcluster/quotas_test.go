@@ -15,140 +15,146 @@ import (
 
 // Changes to different fields of a quota don't undo each other, even if the leader dies among them.
 func TestAConcurrentPauseAndLimitBothHold(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	leader := c.Ready()
-	cl := clientOf(t, c)
-	set := func(q api.QuotaChange) {
-		q.Queue = "default"
-		if _, err := cl.SetQuota(c.Ctx(), q); err != nil {
-			t.Error(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		cl := clientOf(t, c)
+		set := func(q api.QuotaChange) {
+			q.Queue = "default"
+			if _, err := cl.SetQuota(c.Ctx(), q); err != nil {
+				t.Error(err)
+			}
 		}
-	}
-	for round := range uint32(20) {
-		set(api.QuotaChange{Paused: new(false)})
-		var changes sync.WaitGroup
-		changes.Go(func() { set(api.QuotaChange{Paused: new(true), Note: "new disks"}) })
-		changes.Go(func() { set(api.QuotaChange{Running: new(round + 1)}) })
-		changes.Go(func() { set(api.QuotaChange{TotalCores: new(float64(round + 1))}) })
-		if round == 10 {
-			leader.Crash()
+		for round := range uint32(20) {
+			set(api.QuotaChange{Paused: new(false)})
+			var changes sync.WaitGroup
+			changes.Go(func() { set(api.QuotaChange{Paused: new(true), Note: "new disks"}) })
+			changes.Go(func() { set(api.QuotaChange{Running: new(round + 1)}) })
+			changes.Go(func() { set(api.QuotaChange{TotalCores: new(float64(round + 1))}) })
+			if round == 10 {
+				leader.Crash()
+			}
+			changes.Wait()
+			list, err := cl.Quotas(c.Ctx())
+			c.Do(err)
+			if q := list.Quotas[0]; !q.Paused || q.Note != "new disks" || q.Running != round+1 || q.TotalCores != float64(round+1) {
+				t.Fatalf("round %d: %+v", round, q)
+			}
 		}
-		changes.Wait()
-		list, err := cl.Quotas(c.Ctx())
-		c.Do(err)
-		if q := list.Quotas[0]; !q.Paused || q.Note != "new disks" || q.Running != round+1 || q.TotalCores != float64(round+1) {
-			t.Fatalf("round %d: %+v", round, q)
-		}
-	}
+	})
 }
 
 func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Conf: map[string]string{
-		"spark.mesos.maxDrivers": "1", "spark.mesos.dispatcher.queue.etl": "1",
-	}})
-	c.Ready()
-	cl := clientOf(t, c)
-	for _, bad := range []api.QuotaChange{
-		{Running: new(uint32(1))}, {Queue: "etl", User: "ann"}, {Queue: "etl", TotalCores: new(-1.0)}, {User: "*", TotalMemoryMiB: new(int64(-1))},
-	} {
-		var refused *client.APIError
-		if _, err := cl.SetQuota(c.Ctx(), bad); !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
-			t.Errorf("SetQuota(%+v) returned %v, want status 400", bad, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
+			"spark.mesos.maxDrivers": "1", "spark.mesos.dispatcher.queue.etl": "1",
+		}})
+		c.Ready()
+		cl := clientOf(t, c)
+		for _, bad := range []api.QuotaChange{
+			{Running: new(uint32(1))}, {Queue: "etl", User: "ann"}, {Queue: "etl", TotalCores: new(-1.0)}, {User: "*", TotalMemoryMiB: new(int64(-1))},
+		} {
+			var refused *client.APIError
+			if _, err := cl.SetQuota(c.Ctx(), bad); !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
+				t.Errorf("SetQuota(%+v) returned %v, want status 400", bad, err)
+			}
 		}
-	}
-	for queue, want := range map[string][]string{
-		"default": nil, "etl": nil, "elt": {"queue 'elt' is not declared, so no driver can be submitted to it; the queues are: default, etl"},
-	} {
-		list, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: queue, Paused: new(true)})
-		c.Do(err)
-		if !slices.Equal(list.Warnings, want) {
-			t.Errorf("warnings for queue %s = %q, want %q", queue, list.Warnings, want)
+		for queue, want := range map[string][]string{
+			"default": nil, "etl": nil, "elt": {"queue 'elt' is not declared, so no driver can be submitted to it; the queues are: default, etl"},
+		} {
+			list, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: queue, Paused: new(true)})
+			c.Do(err)
+			if !slices.Equal(list.Warnings, want) {
+				t.Errorf("warnings for queue %s = %q, want %q", queue, list.Warnings, want)
+			}
+			if !slices.ContainsFunc(list.Quotas, func(q api.Quota) bool { return q.Queue == queue }) {
+				t.Errorf("quotas = %+v, want one for queue %s", list.Quotas, queue)
+			}
 		}
-		if !slices.ContainsFunc(list.Quotas, func(q api.Quota) bool { return q.Queue == queue }) {
-			t.Errorf("quotas = %+v, want one for queue %s", list.Quotas, queue)
-		}
-	}
 
-	const pause = "the pause of queue 'default'"
-	yearly := scheduled("0 0 1 1 *")
-	held, err := cl.Submit(c.Ctx(), yearly.Submission, "")
-	c.Do(err)
-	_, submitted := cl.Submit(c.Ctx(), yearly.Submission, "")
-	_, resubmitted := cl.Resubmit(c.Ctx(), held.SubmissionID, client.NewKey())
-	for _, err := range []error{submitted, resubmitted} {
-		if err == nil || !strings.Contains(err.Error(), pause) || errors.Is(err, client.ErrUnavailable) {
-			t.Errorf("refused with: %v", err)
+		const pause = "the pause of queue 'default'"
+		yearly := scheduled("0 0 1 1 *")
+		held, err := cl.Submit(c.Ctx(), yearly.Submission, "")
+		c.Do(err)
+		_, submitted := cl.Submit(c.Ctx(), yearly.Submission, "")
+		_, resubmitted := cl.Resubmit(c.Ctx(), held.SubmissionID, client.NewKey())
+		for _, err := range []error{submitted, resubmitted} {
+			if err == nil || !strings.Contains(err.Error(), pause) || errors.Is(err, client.ErrUnavailable) {
+				t.Errorf("refused with: %v", err)
+			}
 		}
-	}
-	_, err = cl.SetSchedule(c.Ctx(), "yearly", yearly, "")
-	c.Do(err)
-	_, err = cl.RunSchedule(c.Ctx(), "yearly")
-	c.Do(err)
-	s, err := cl.Schedule(c.Ctx(), "yearly")
-	c.Do(err)
-	if !strings.Contains(s.Problem, pause) {
-		t.Errorf("the schedule says %q", s.Problem)
-	}
-	list, err := cl.Quotas(c.Ctx())
-	c.Do(err)
-	if u := list.Usage[0]; u.Queue != "default" || u.Held != 1 || u.WaitingSince == nil {
-		t.Errorf("usage = %+v, want the default queue with 1 held driver and WaitingSince set", u)
-	}
+		_, err = cl.SetSchedule(c.Ctx(), "yearly", yearly, "")
+		c.Do(err)
+		_, err = cl.RunSchedule(c.Ctx(), "yearly")
+		c.Do(err)
+		s, err := cl.Schedule(c.Ctx(), "yearly")
+		c.Do(err)
+		if !strings.Contains(s.Problem, pause) {
+			t.Errorf("the schedule says %q", s.Problem)
+		}
+		list, err := cl.Quotas(c.Ctx())
+		c.Do(err)
+		if u := list.Usage[0]; u.Queue != "default" || u.Held != 1 || u.WaitingSince == nil {
+			t.Errorf("usage = %+v, want the default queue with 1 held driver and WaitingSince set", u)
+		}
+	})
 }
 
 func TestQueuesOfApplicationsAndRestrictionsOutliveTheLeader(t *testing.T) {
-	h := newHosting(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.queue.etl": "1"}})
-	leader, cl := h.Ready(), clientOf(t, h.Cluster)
-	in := func(queue, id string) api.Application {
-		a := application(id)
-		a.Properties["spark.mesos.dispatcher.app.queue"] = queue
-		return a
-	}
-	h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "etl", TotalCores: new(1.0)}, nil)
-	h.register(in("etl", "inside"))
-	h.register(application("outside"))
-	h.scale("inside", 2)
-	h.scale("outside", 2)
-	yearly := scheduled("@yearly")
-	yearly.Submission.SparkProperties["spark.mesos.dispatcher.queue"] = "etl"
-	_, err := cl.SetSchedule(h.Ctx(), "yearly", yearly, "")
-	h.Do(err)
-
-	var change sync.WaitGroup
-	change.Go(func() {
-		list, err := cl.SetQuota(h.Ctx(), api.QuotaChange{Queue: "etl", AllowedUsers: &[]string{"ann"}})
-		if err != nil || !strings.Contains(strings.Join(list.Warnings, "\n"), "yearly") {
-			t.Errorf("SetQuota returned %+v, %v; want a warning about the schedule", list, err)
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.queue.etl": "1"}})
+		leader, cl := h.Ready(), clientOf(t, h.Cluster)
+		in := func(queue, id string) api.Application {
+			a := application(id)
+			a.Properties["spark.mesos.dispatcher.app.queue"] = queue
+			return a
 		}
+		h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "etl", TotalCores: new(1.0)}, nil)
+		h.register(in("etl", "inside"))
+		h.register(application("outside"))
+		h.scale("inside", 2)
+		h.scale("outside", 2)
+		yearly := scheduled("@yearly")
+		yearly.Submission.SparkProperties["spark.mesos.dispatcher.queue"] = "etl"
+		_, err := cl.SetSchedule(h.Ctx(), "yearly", yearly, "")
+		h.Do(err)
+
+		var change sync.WaitGroup
+		change.Go(func() {
+			list, err := cl.SetQuota(h.Ctx(), api.QuotaChange{Queue: "etl", AllowedUsers: &[]string{"ann"}})
+			if err != nil || !strings.Contains(strings.Join(list.Warnings, "\n"), "yearly") {
+				t.Errorf("SetQuota returned %+v, %v; want a warning about the schedule", list, err)
+			}
+		})
+		leader.Crash()
+		change.Wait()
+		h.running("inside", 1)
+		h.running("outside", 2)
+		list, err := cl.Queues(h.Ctx())
+		h.Do(err)
+		if etl, outside := list.Queues[0].Usage, list.Queues[1].OutsideQueues; etl.TotalCores != 1 || outside == nil || outside.TotalCores != 2 {
+			t.Errorf("etl holds %+v, and %+v is outside the queues; want 1 and 2 cores", etl, outside)
+		}
+
+		for queue, want := range map[string]int{"etl": http.StatusForbidden, "elt": http.StatusBadRequest} {
+			if got := h.call("POST", "/v1/apps", in(queue, "late"), nil); got != want {
+				t.Errorf("registering in %s: status %d, want %d", queue, got, want)
+			}
+		}
+		key := client.NewKey()
+		_, submitted := cl.Submit(h.Ctx(), yearly.Submission, key)
+		_, tried := cl.DryRun(h.Ctx(), yearly.Submission)
+		_, run := cl.RunSchedule(h.Ctx(), "yearly")
+		for i, err := range []error{submitted, tried, run} {
+			if err == nil || !strings.Contains(err.Error(), "queue 'etl' is restricted") {
+				t.Errorf("request %d returned %v, want it to say that the queue is restricted", i, err)
+			}
+		}
+		if s, err := cl.Schedule(h.Ctx(), "yearly"); err != nil || !strings.Contains(s.Problem, "may not use") {
+			t.Errorf("the schedule is %+v, %v; want a problem with its queue", s, err)
+		}
+		h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "etl", AllowedUsers: &[]string{}}, nil)
+		_, err = cl.Submit(h.Ctx(), yearly.Submission, key)
+		h.Do(err)
 	})
-	leader.Crash()
-	change.Wait()
-	h.running("inside", 1)
-	h.running("outside", 2)
-	list, err := cl.Queues(h.Ctx())
-	h.Do(err)
-	if etl, outside := list.Queues[0].Usage, list.Queues[1].OutsideQueues; etl.TotalCores != 1 || outside == nil || outside.TotalCores != 2 {
-		t.Errorf("etl holds %+v, and %+v is outside the queues; want 1 and 2 cores", etl, outside)
-	}
-
-	for queue, want := range map[string]int{"etl": http.StatusForbidden, "elt": http.StatusBadRequest} {
-		if got := h.call("POST", "/v1/apps", in(queue, "late"), nil); got != want {
-			t.Errorf("registering in %s: status %d, want %d", queue, got, want)
-		}
-	}
-	key := client.NewKey()
-	_, submitted := cl.Submit(h.Ctx(), yearly.Submission, key)
-	_, tried := cl.DryRun(h.Ctx(), yearly.Submission)
-	_, run := cl.RunSchedule(h.Ctx(), "yearly")
-	for i, err := range []error{submitted, tried, run} {
-		if err == nil || !strings.Contains(err.Error(), "queue 'etl' is restricted") {
-			t.Errorf("request %d returned %v, want it to say that the queue is restricted", i, err)
-		}
-	}
-	if s, err := cl.Schedule(h.Ctx(), "yearly"); err != nil || !strings.Contains(s.Problem, "may not use") {
-		t.Errorf("the schedule is %+v, %v; want a problem with its queue", s, err)
-	}
-	h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "etl", AllowedUsers: &[]string{}}, nil)
-	_, err = cl.Submit(h.Ctx(), yearly.Submission, key)
-	h.Do(err)
 }

@@ -9,13 +9,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
 // slowToStop returns a supervised driver that outlives a kill until the test ends it.
 func slowToStop(c *testcluster.Cluster, name string) api.CreateRequest {
+	c.Journal.Install("slow-to-stop", func(p *localmesos.Process, _ []string) int {
+		p.CatchTerm()
+		return c.Journal.Drive(p, "stream")
+	})
 	return api.CreateRequest{SparkProperties: map[string]string{
-		"spark.app.name": name, "spark.mesos.dispatcher.command": "trap '' TERM; " + c.Journal.Until("stream"),
+		"spark.app.name": name, "spark.mesos.dispatcher.command": "slow-to-stop",
 		"spark.driver.supervise": "true", "spark.driver.cores": "0.1", "spark.driver.memory": "32m",
 		"spark.mesos.dispatcher.driver.killGracePeriod": "5m",
 	}}
@@ -27,14 +32,14 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 		dispatcher.FailSubmitted: true, dispatcher.FailKillCommitted: true,
 		dispatcher.FailStatusCommitted: false, dispatcher.FailIntentCommitted: false,
 	} {
-		t.Run(place, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true})
+		subtest(t, place, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
 			leader := c.Ready()
 			servers := []string{leader.Inside().RESTURL()} // first, so that it is the one to crash
 			for _, n := range c.Others(leader) {
 				servers = append(servers, n.Inside().RESTURL())
 			}
-			cl, err := client.New(client.Config{Servers: servers})
+			cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: servers})
 			c.Do(err)
 			defer cl.Close()
 			first, err := cl.Submit(c.Ctx(), slowToStop(c, "stream"), client.NewKey())

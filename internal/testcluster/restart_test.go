@@ -20,42 +20,40 @@ var huge = map[string]string{"spark.driver.cores": "1000"}
 func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 	t.Parallel()
 	for _, crash := range []bool{true, false} {
-		t.Run(fmt.Sprintf("crash=%v", crash), func(t *testing.T) {
-			overBoth(t, func(t *testing.T, opts testcluster.Options) {
-				c := testcluster.New(t, opts)
-				leader := c.Ready()
-				running := c.Submit(leader, testcluster.Submission{Key: "running"})
-				queued := c.Submit(leader, testcluster.Submission{Key: "queued", Conf: huge})
-				retrying := c.Submit(leader, testcluster.Submission{Key: "retrying", Supervise: true})
-				run := c.Runs("running", 1)[0]
-				c.In(running, fsm.DriverRunning)
-				c.End(retrying, 1) // the first attempt
-				c.In(retrying, fsm.DriverRetrying)
-				var wg sync.WaitGroup
-				for _, n := range c.Nodes() {
-					if crash {
-						n.Crash()
-					} else {
-						wg.Go(n.Stop)
-					}
+		subtest(t, fmt.Sprintf("crash=%v", crash), func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{})
+			leader := c.Ready()
+			running := c.Submit(leader, testcluster.Submission{Key: "running"})
+			queued := c.Submit(leader, testcluster.Submission{Key: "queued", Conf: huge})
+			retrying := c.Submit(leader, testcluster.Submission{Key: "retrying", Supervise: true})
+			run := c.Runs("running", 1)[0]
+			c.In(running, fsm.DriverRunning)
+			c.End(retrying, 1) // the first attempt
+			c.In(retrying, fsm.DriverRetrying)
+			var wg sync.WaitGroup
+			for _, n := range c.Nodes() {
+				if crash {
+					n.Crash()
+				} else {
+					wg.Go(n.Stop)
 				}
-				wg.Wait()
-				for _, n := range c.Nodes() {
-					n.Start()
-				}
-				c.Ready()
-				c.End("running", 0)
-				c.End("retrying", 0) // any later attempt: the crash may have cut off the launch of one
-				c.In(running, fsm.DriverFinished)
-				c.In(retrying, fsm.DriverFinished)
-				c.In(queued, fsm.DriverQueued)
-				c.Kill(c.Node(0), queued)
-				c.In(queued, fsm.DriverKilled)
-				if runs := c.Runs("running", 1); len(runs) != 1 || runs[0].PID != run.PID {
-					t.Errorf("runs after the restart = %+v, want only process %d", runs, run.PID)
-				}
-				c.Consistent()
-			})
+			}
+			wg.Wait()
+			for _, n := range c.Nodes() {
+				n.Start()
+			}
+			c.Ready()
+			c.End("running", 0)
+			c.End("retrying", 0) // any later attempt: the crash may have cut off the launch of one
+			c.In(running, fsm.DriverFinished)
+			c.In(retrying, fsm.DriverFinished)
+			c.In(queued, fsm.DriverQueued)
+			c.Kill(c.Node(0), queued)
+			c.In(queued, fsm.DriverKilled)
+			if runs := c.Runs("running", 1); len(runs) != 1 || runs[0].PID != run.PID {
+				t.Errorf("runs after the restart = %+v, want only process %d", runs, run.PID)
+			}
+			c.Consistent()
 		})
 	}
 }
@@ -63,7 +61,8 @@ func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 // A node that is behind the start of the log gets a
 // snapshot, then has the same bytes and can lead.
 func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
-	overBoth(t, func(t *testing.T, opts testcluster.Options) {
+	inVirtualTime(t, func(t *testing.T) {
+		var opts testcluster.Options
 		opts.Tune = func(_ *dispatcher.Config, r *raftstore.Config) {
 			r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5
 		}

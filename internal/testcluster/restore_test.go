@@ -20,108 +20,114 @@ import (
 // The driver is launched between two restores, so both its secret and its framework id are random. The leader
 // dies while it recovers them.
 func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true, Backends: true})
-	leader, cl := c.Ready(), clientOf(t, c)
-	pause := func(paused bool) {
-		_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: &paused})
-		c.Do(err)
-	}
-	pause(true)
-	id := c.Submit(leader, testcluster.Submission{
-		Key: "job", Command: c.Journal.Until("job"), Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
-	})
-	var backup bytes.Buffer
-	c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
-	restore := func() {
-		c.Until("the restore", func() bool { return cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) == nil })
-	}
-	restore()
-	pause(false)
-	want := c.In(id, fsm.DriverRunning).Current()
-	trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.CrashThere)
-	restore()
-	c.Snap(trap)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Backends: true})
+		leader, cl := c.Ready(), clientOf(t, c)
+		pause := func(paused bool) {
+			_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: &paused})
+			c.Do(err)
+		}
+		pause(true)
+		id := c.Submit(leader, testcluster.Submission{
+			Key: "job", Command: c.Journal.Until("job"), Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
+		})
+		var backup bytes.Buffer
+		c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
+		restore := func() {
+			c.Until("the restore", func() bool { return cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) == nil })
+		}
+		restore()
+		pause(false)
+		want := c.In(id, fsm.DriverRunning).Current()
+		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.CrashThere)
+		restore()
+		c.Snap(trap)
 
-	// The client retries until the next leader knows the driver.
-	app, _, err := clientOf(t, c).RegisterApp(c.Ctx(), api.Application{
-		Name: "app", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:1", SparkHome: "/spark",
-		Properties: map[string]string{sparkconf.FrameworkID.Name: want.FrameworkID},
-	}, "key", 0)
-	c.Do(err)
-	c.Ready().WaitState("the application to count for the driver's queue", func(s *fsm.State) bool {
-		a, found := s.App(app.ID)
-		return found && a.Owner.GetQueue() == "default" && a.Owner.GetTaskId() == id
+		// The client retries until the next leader knows the driver.
+		app, _, err := clientOf(t, c).RegisterApp(c.Ctx(), api.Application{
+			Name: "app", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:1", SparkHome: "/spark",
+			Properties: map[string]string{sparkconf.FrameworkID.Name: want.FrameworkID},
+		}, "key", 0)
+		c.Do(err)
+		c.Ready().WaitState("the application to count for the driver's queue", func(s *fsm.State) bool {
+			a, found := s.App(app.ID)
+			return found && a.Owner.GetQueue() == "default" && a.Owner.GetTaskId() == id
+		})
+		got := c.In(id, fsm.DriverRunning).Current()
+		if got.FrameworkID != want.FrameworkID || got.AgentHost != want.AgentHost || len(got.SecretHash) == 0 || !bytes.Equal(got.SecretHash, want.SecretHash) {
+			t.Errorf("the attempt is %+v, and was %+v", got, want)
+		}
+		c.Runs("job", 1)
+		c.Consistent()
 	})
-	got := c.In(id, fsm.DriverRunning).Current()
-	if got.FrameworkID != want.FrameworkID || got.AgentHost != want.AgentHost || len(got.SecretHash) == 0 || !bytes.Equal(got.SecretHash, want.SecretHash) {
-		t.Errorf("the attempt is %+v, and was %+v", got, want)
-	}
-	c.Runs("job", 1)
-	c.Consistent()
 }
 
 // Two drivers wait in a backup that is older than their maximum queue time, and one of them has been launched since.
 // The leader dies before Mesos has told it so.
 func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
-	var passed atomic.Int64
-	c := testcluster.New(t, testcluster.Options{Memory: true, Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
-		d.Clock = func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
-	}})
-	leader, cl := c.Ready(), clientOf(t, c)
-	_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)})
-	c.Do(err)
-	submit := func(key string) string {
-		return c.Submit(leader, testcluster.Submission{Key: key, Conf: map[string]string{sparkconf.MaxQueueTime.Name: "1h"}})
-	}
-	launched, waiting := submit("launched"), submit("waiting")
-	var backup bytes.Buffer
-	c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
-	_, err = cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(false), Running: new(uint32(1))})
-	c.Do(err)
-	c.In(launched, fsm.DriverRunning)
-	passed.Store(int64(2 * time.Hour))
-	trap := c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
-	c.Until("the restore", func() bool {
-		_ = cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) // the crash may cut off the response
-		return c.Ready().State().Framework().Restored
-	})
-	c.Snap(trap)
+	inVirtualTime(t, func(t *testing.T) {
+		var passed atomic.Int64
+		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
+			d.Clock = func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
+		}})
+		leader, cl := c.Ready(), clientOf(t, c)
+		_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)})
+		c.Do(err)
+		submit := func(key string) string {
+			return c.Submit(leader, testcluster.Submission{Key: key, Conf: map[string]string{sparkconf.MaxQueueTime.Name: "1h"}})
+		}
+		launched, waiting := submit("launched"), submit("waiting")
+		var backup bytes.Buffer
+		c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
+		_, err = cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(false), Running: new(uint32(1))})
+		c.Do(err)
+		c.In(launched, fsm.DriverRunning)
+		passed.Store(int64(2 * time.Hour))
+		trap := c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
+		c.Until("the restore", func() bool {
+			_ = cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) // the crash may cut off the response
+			return c.Ready().State().Framework().Restored
+		})
+		c.Snap(trap)
 
-	c.In(waiting, fsm.DriverKilled)
-	if d := c.Driver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {
-		t.Fatalf("the launched driver is %s (%s), want it to keep running", d.State, d.Reason)
-	}
-	c.Runs("launched", 1)
-	c.Consistent()
+		c.In(waiting, fsm.DriverKilled)
+		if d := c.Driver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {
+			t.Fatalf("the launched driver is %s (%s), want it to keep running", d.State, d.Reason)
+		}
+		c.Runs("launched", 1)
+		c.Consistent()
+	})
 }
 
 func TestARetiredClusterStaysAwayFromMesosThroughRestarts(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Backends: true})
-	cl := clientOf(t, c)
-	leader := c.Ready()
-	if _, err := cl.Retire(c.Ctx(), false); err == nil {
-		t.Fatal("a connected cluster was retired without force")
-	}
-	_, err := cl.Retire(c.Ctx(), true)
-	c.Do(err)
-	leader.Crash()
-	for _, n := range c.Others(leader) {
-		n.Crash()
-	}
-	for _, n := range c.Nodes() {
-		n.Start()
-	}
-	c.Try("a submission to be refused", func(ctx context.Context) error {
-		a := c.Leader().Submit(ctx, testcluster.Submission{Key: "late", Command: "true"})
-		if a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "retired") {
-			return fmt.Errorf("got %+v", a)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Backends: true})
+		cl := clientOf(t, c)
+		leader := c.Ready()
+		if _, err := cl.Retire(c.Ctx(), false); err == nil {
+			t.Fatal("a connected cluster was retired without force")
 		}
-		return nil
+		_, err := cl.Retire(c.Ctx(), true)
+		c.Do(err)
+		leader.Crash()
+		for _, n := range c.Others(leader) {
+			n.Crash()
+		}
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		c.Try("a submission to be refused", func(ctx context.Context) error {
+			a := c.Leader().Submit(ctx, testcluster.Submission{Key: "late", Command: "true"})
+			if a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "retired") {
+				return fmt.Errorf("got %+v", a)
+			}
+			return nil
+		})
+		if ready, checks := c.Leader().Inside().Ready(c.Ctx()); ready || c.Leader().Inside().LeaderStatus().Subscribed {
+			t.Errorf("it is ready or subscribed: %+v", checks)
+		}
+		_, err = clientOf(t, c).Reinstate(c.Ctx())
+		c.Do(err)
+		c.Ready()
 	})
-	if ready, checks := c.Leader().Inside().Ready(c.Ctx()); ready || c.Leader().Inside().LeaderStatus().Subscribed {
-		t.Errorf("it is ready or subscribed: %+v", checks)
-	}
-	_, err = clientOf(t, c).Reinstate(c.Ctx())
-	c.Do(err)
-	c.Ready()
 }

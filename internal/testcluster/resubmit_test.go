@@ -12,41 +12,43 @@ import (
 
 // Several operators resubmit the same selection, and a node dies between the commit and its response.
 func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	c.Ready()
-	cl := clientOf(t, c)
-	job := scheduled("@daily").Submission
-	job.SparkProperties["spark.mesos.dispatcher.command"] = "false"
-	first, err := cl.Submit(c.Ctx(), job, client.NewKey())
-	c.Do(err)
-	c.In(first.SubmissionID, fsm.DriverFailed)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.Ready()
+		cl := clientOf(t, c)
+		job := scheduled("@daily").Submission
+		job.SparkProperties["spark.mesos.dispatcher.command"] = "false"
+		first, err := cl.Submit(c.Ctx(), job, client.NewKey())
+		c.Do(err)
+		c.In(first.SubmissionID, fsm.DriverFailed)
 
-	trap := c.Arm(dispatcher.FailSubmitted, testcluster.CrashThere)
-	ids, submitted := make([]string, 4), make(chan string, 4)
-	var wg sync.WaitGroup
-	for i := range ids {
-		wg.Go(func() {
-			out, err := cl.ResubmitOnce(c.Ctx(), first.SubmissionID, client.NewKey())
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			if ids[i] = out.ID; !out.Skipped {
-				submitted <- out.ID
-			}
-		})
-	}
-	c.Snap(trap)
-	wg.Wait()
-	c.Ready()
-	list, err := cl.List(c.Ctx(), client.ListOptions{})
-	c.Do(err)
-	if len(list.Drivers) != 2 || len(submitted) != 1 {
-		t.Fatalf("%d requests submitted a driver: %+v", len(submitted), list.Drivers)
-	}
-	for _, id := range ids {
-		if list.Drivers[1].ResubmittedAs != id || list.Drivers[0].ResubmissionOf != first.SubmissionID {
-			t.Errorf("a response names %s: %+v", id, list.Drivers)
+		trap := c.Arm(dispatcher.FailSubmitted, testcluster.CrashThere)
+		ids, submitted := make([]string, 4), make(chan string, 4)
+		var wg sync.WaitGroup
+		for i := range ids {
+			wg.Go(func() {
+				out, err := cl.ResubmitOnce(c.Ctx(), first.SubmissionID, client.NewKey())
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if ids[i] = out.ID; !out.Skipped {
+					submitted <- out.ID
+				}
+			})
 		}
-	}
+		c.Snap(trap)
+		wg.Wait()
+		c.Ready()
+		list, err := cl.List(c.Ctx(), client.ListOptions{})
+		c.Do(err)
+		if len(list.Drivers) != 2 || len(submitted) != 1 {
+			t.Fatalf("%d requests submitted a driver: %+v", len(submitted), list.Drivers)
+		}
+		for _, id := range ids {
+			if list.Drivers[1].ResubmittedAs != id || list.Drivers[0].ResubmissionOf != first.SubmissionID {
+				t.Errorf("a response names %s: %+v", id, list.Drivers)
+			}
+		}
+	})
 }

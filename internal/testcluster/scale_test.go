@@ -7,29 +7,27 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // crowd starts a cluster with a prepared state, and a Mesos whose agents are lost and whose
 // tasks are simulated.
 func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testcluster.Cluster, *localmesos.Mesos) {
 	t.Helper()
-	m := localmesos.ForTest(t, localmesos.Options{Agents: agents, Simulated: true,
-		Resources: fmt.Sprintf("cpus:%d;mem:%d;disk:8192", driversPerAgent*scale.Cores, driversPerAgent*scale.MemMiB)})
-	for _, a := range m.Agents() {
-		if err := m.LoseAgent(a.ID); err != nil {
-			t.Fatal(err)
-		}
-	}
 	state, err := scale.State(d)
 	if err != nil {
 		t.Fatal(err)
@@ -39,18 +37,27 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 		t.Fatal(err)
 	}
 	c := testcluster.New(t, testcluster.Options{
-		Alone:  true,
-		Memory: true, Master: m.Addr(),
+		Mesos: localmesos.Options{Agents: agents, Simulated: true,
+			Resources: fmt.Sprintf("cpus:%d;mem:%d;disk:8192", driversPerAgent*scale.Cores, driversPerAgent*scale.MemMiB)},
+		Before: func(c *testcluster.Cluster) {
+			for _, a := range c.Mesos.Agents() {
+				c.Do(c.Mesos.LoseAgent(a.ID))
+			}
+		},
 		// Disable holding: an agent held for a long-waiting driver would have an
 		// unused offer.
 		Conf: map[string]string{"spark.mesos.dispatcher.holdAfter": "0"},
-		// Three nodes restore a large state on one machine.
-		Steady: true,
+		Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
+			r.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+				if op.Kind == "snapshot" {
+					time.Sleep(snapshotTakes)
+				}
+				return write()
+			}
+		},
 	})
-	c.Until("the state to be restored", func() bool {
-		return c.Ready().Inside().Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())) == nil
-	})
-	return c, m
+	c.Do(c.Ready().Store().RestoreSnapshot(c.Ctx(), &archive))
+	return c, c.Mesos
 }
 
 // TestALargeStateSurvivesCrashesAndSnapshots runs complete nodes with a fifth of the size they are designed
@@ -58,107 +65,99 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 // is complete after a crash, after a snapshot was sent to a node, and in the
 // lists.
 func TestALargeStateSurvivesCrashesAndSnapshots(t *testing.T) {
-	d, agents := scale.Drivers{Finished: 20_000, Queued: 4_000}, 400
-	if raceDetector {
-		d, agents = scale.Drivers{Finished: 2_000, Queued: 600}, 60
-	}
-	c, mesos := crowd(t, d, agents, d.Queued/agents+2)
-	for _, n := range c.Nodes() {
-		n.WaitState("the prepared drivers", func(s *fsm.State) bool {
-			return s.Counts() == fsm.Counts{Waiting: d.Queued, Finished: d.Finished}
-		})
-	}
-	leader := c.Ready()
-	if got := leader.Inside().Store().Status().Members; len(got) != 3 {
-		t.Fatalf("members = %+v, want 3", got)
-	}
-	c.Until("the nodes to be known again", func() bool {
-		known := 0
-		leader.State().View().Nodes(func(*fsm.Node) bool { known++; return true })
-		return known == 3
+	t.Parallel()
+	t.Run("small", func(t *testing.T) { largeStateSurvives(t, scale.Drivers{Finished: 2_000, Queued: 600}, 60) })
+	t.Run("large", func(t *testing.T) {
+		slow.Require(t)
+		largeStateSurvives(t, scale.Drivers{Finished: 20_000, Queued: 4_000}, 400)
 	})
-
-	listsAreRight(t, leader, d)
-	submitted := submissionsBesideSnapshots(t, c, leader)
-
-	// Every queued driver is placed, once, with one ACCEPT for each agent.
-	queued := d.Queued + submitted
-	var accepts, asked atomic.Int64
-	mesos.SetFaults(localmesos.Faults{Call: func(c *scheduler.Call) localmesos.Action {
-		if c.Accept != nil {
-			accepts.Add(1)
-		}
-		asked.Add(int64(len(c.GetReconcile().GetTasks())))
-		return localmesos.Pass
-	}})
-	for _, a := range mesos.Agents() {
-		c.Do(mesos.ReturnAgent(a.ID))
-	}
-	want := fsm.Counts{Active: queued, Finished: d.Finished}
-	leader.WaitState("all to run", func(s *fsm.State) bool {
-		running := 0
-		s.View().Active(func(dr *fsm.Driver) bool {
-			if dr.State == fsm.DriverRunning {
-				running++
-			}
-			return true
-		})
-		return running == queued
-	})
-	if n := len(mesos.Tasks()); n != queued || accepts.Load() > int64(agents+2) {
-		t.Errorf("%d tasks for %d drivers, %d ACCEPTs for %d agents", n, queued, accepts.Load(), agents)
-	}
-
-	leader.Crash()
-	leader.Start()
-	leader.WaitState("what was there before the crash", func(s *fsm.State) bool { return s.Counts() == want })
-	next := c.Ready()
-	c.Until("the next leader to ask about every task", func() bool { return asked.Load() >= int64(queued) })
-	c.Same()
-	if got := next.State().Counts(); got != want {
-		t.Errorf("%+v, want %+v", got, want)
-	}
 }
 
-// submissionsBesideSnapshots submits drivers while every node writes a snapshot
-// of the complete state, and checks that submissions continue meanwhile. It
-// counts work, not time: if a snapshot blocked Apply or the log, no submission
-// would succeed.
+func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, mesos := crowd(t, d, agents, d.Queued/agents+2)
+		for _, n := range c.Nodes() {
+			n.WaitState("the prepared drivers", func(s *fsm.State) bool {
+				return s.Counts() == fsm.Counts{Waiting: d.Queued, Finished: d.Finished}
+			})
+		}
+		leader := c.Ready()
+		if got := leader.Inside().Store().Status().Members; len(got) != 3 {
+			t.Fatalf("members = %+v, want 3", got)
+		}
+		c.Until("the nodes to be known again", func() bool {
+			known := 0
+			leader.State().View().Nodes(func(*fsm.Node) bool { known++; return true })
+			return known == 3
+		})
+
+		listsAreRight(t, leader, d)
+		submitted := submissionsBesideSnapshots(t, c, leader)
+
+		// Every queued driver is placed, once, with one ACCEPT for each agent.
+		queued := d.Queued + submitted
+		var accepts, asked atomic.Int64
+		mesos.SetFaults(localmesos.Faults{Call: func(c *scheduler.Call) localmesos.Action {
+			if c.Accept != nil {
+				accepts.Add(1)
+			}
+			asked.Add(int64(len(c.GetReconcile().GetTasks())))
+			return localmesos.Pass
+		}})
+		for _, a := range mesos.Agents() {
+			c.Do(mesos.ReturnAgent(a.ID))
+		}
+		want := fsm.Counts{Active: queued, Finished: d.Finished}
+		leader.WaitState("all to run", func(s *fsm.State) bool {
+			running := 0
+			s.View().Active(func(dr *fsm.Driver) bool {
+				if dr.State == fsm.DriverRunning {
+					running++
+				}
+				return true
+			})
+			return running == queued
+		})
+		if n := len(mesos.Tasks()); n != queued || accepts.Load() > int64(agents+2) {
+			t.Errorf("%d tasks for %d drivers, %d ACCEPTs for %d agents", n, queued, accepts.Load(), agents)
+		}
+
+		c.Acknowledged() // a repeated update would answer the next leader before it asks
+		leader.Crash()
+		leader.Start()
+		leader.WaitState("what was there before the crash", func(s *fsm.State) bool { return s.Counts() == want })
+		next := c.Ready()
+		c.Until("the next leader to ask about every task", func() bool { return asked.Load() >= int64(queued) })
+		c.Same()
+		if got := next.State().Counts(); got != want {
+			t.Errorf("%+v, want %+v", got, want)
+		}
+	})
+}
+
+const snapshotTakes = time.Second
+
+// submissionsBesideSnapshots checks that submissions do not wait while every node writes a snapshot of the complete state.
 func submissionsBesideSnapshots(t *testing.T, c *testcluster.Cluster, leader *testcluster.Node) (submitted int) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(c.Ctx())
-	defer cancel()
-	var writing atomic.Int32
-	done := make(chan error, len(c.Nodes()))
+	var writing sync.WaitGroup
+	defer writing.Wait()
 	for _, n := range c.Nodes() {
-		writing.Add(1)
-		go func() {
-			err := n.Inside().Store().SaveSnapshot(ctx, io.Discard)
-			writing.Add(-1)
-			done <- err
-		}()
-	}
-	beside := 0
-	for writing.Load() > 0 || submitted < 20 {
-		before := writing.Load()
-		key := fmt.Sprintf("beside-%d", submitted)
-		c.Until("an acknowledgement of "+key, func() bool {
-			return leader.Submit(ctx, testcluster.Submission{Key: key, Command: "true", Idempotency: key}).Outcome == testcluster.Acked
+		writing.Go(func() {
+			if err := n.Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {
+				t.Error(err)
+			}
 		})
-		submitted++
-		if before > 0 && writing.Load() > 0 {
-			beside++
+	}
+	time.Sleep(snapshotTakes / 10)
+	ctx, cancel := context.WithTimeout(t.Context(), snapshotTakes/2)
+	defer cancel()
+	for ; submitted < 20; submitted++ {
+		a := leader.Submit(ctx, testcluster.Submission{Key: fmt.Sprint("beside-", submitted), Command: "true"})
+		if a.Outcome != testcluster.Acked {
+			t.Fatalf("a submission during the snapshots: %+v", a)
 		}
 	}
-	for range c.Nodes() {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}
-	if beside < 3 {
-		t.Errorf("%d submissions were acknowledged while snapshots were written", beside)
-	}
-	t.Logf("%d submissions during the snapshots", beside)
 	return submitted
 }
 
@@ -168,7 +167,7 @@ func listsAreRight(t *testing.T, n *testcluster.Node, d scale.Drivers) {
 	seen := make(map[string]bool)
 	get := func(query string) (l api.DriverList) {
 		t.Helper()
-		raw := page(t, n.Inside().RESTURL()+"/v1/drivers?"+query)
+		raw := page(t, n, "/v1/drivers?"+query, false)
 		if err := json.Unmarshal(raw, &l); err != nil {
 			t.Fatal(err)
 		}
@@ -198,27 +197,17 @@ func listsAreRight(t *testing.T, n *testcluster.Node, d scale.Drivers) {
 		"/drivers?q=nightly":      "nightly-report",
 		"/drivers?state=FINISHED": "FINISHED",
 	} {
-		if body := page(t, n.Inside().WebURL()+address); !bytes.Contains(body, []byte(text)) {
+		if body := page(t, n, address, true); !bytes.Contains(body, []byte(text)) {
 			t.Errorf("%s: no %q in %d bytes", address, text, len(body))
 		}
 	}
 }
 
-func page(t *testing.T, address string) []byte {
+func page(t *testing.T, n *testcluster.Node, path string, web bool) []byte {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
-	if err != nil {
-		t.Fatal(err)
+	status, body, err := n.Get(t.Context(), path, web)
+	if err != nil || status != http.StatusOK {
+		t.Fatalf("%s: HTTP %d: %v", path, status, err)
 	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: HTTP %d: %v", address, resp.StatusCode, err)
-	}
-	return body
+	return []byte(body)
 }

@@ -12,62 +12,64 @@ import (
 
 // Several clients update one schedule and give it away, until the leader has died under them.
 func TestNoUpdateOfAScheduleIsLostWhenTheLeaderDies(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Memory: true})
-	c.Ready()
-	cl := clientOf(t, c)
-	s := scheduled("@every 1s")
-	s.Submission.SparkProperties["spark.db.password"] = "hunter2"
-	if _, err := cl.SetSchedule(c.Ctx(), "n", s, ""); err != nil {
-		t.Fatal(err)
-	}
-	var clients sync.WaitGroup
-	var rounds [3]int
-	died := make(chan struct{})
-	for i := range rounds {
-		clients.Go(func() {
-			for last := false; !last; rounds[i]++ {
-				select {
-				case <-died:
-					last = true
-				default:
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		c.Ready()
+		cl := clientOf(t, c)
+		s := scheduled("@every 1s")
+		s.Submission.SparkProperties["spark.db.password"] = "hunter2"
+		if _, err := cl.SetSchedule(c.Ctx(), "n", s, ""); err != nil {
+			t.Fatal(err)
+		}
+		var clients sync.WaitGroup
+		var rounds [3]int
+		died := make(chan struct{})
+		for i := range rounds {
+			clients.Go(func() {
+				for last := false; !last; rounds[i]++ {
+					select {
+					case <-died:
+						last = true
+					default:
+					}
+					_, err := cl.UpdateSchedule(c.Ctx(), "n", api.ScheduleUpdate{SparkProperties: map[string]*string{fmt.Sprintf("spark.p%d.%d", i, rounds[i]): new("x")}})
+					if err == nil && i == 0 {
+						_, err = cl.GiveSchedule(c.Ctx(), "n", fmt.Sprint("user", rounds[i]))
+					}
+					if err != nil {
+						t.Error(err)
+						return
+					}
 				}
-				_, err := cl.UpdateSchedule(c.Ctx(), "n", api.ScheduleUpdate{SparkProperties: map[string]*string{fmt.Sprintf("spark.p%d.%d", i, rounds[i]): new("x")}})
-				if err == nil && i == 0 {
-					_, err = cl.GiveSchedule(c.Ctx(), "n", fmt.Sprint("user", rounds[i]))
-				}
-				if err != nil {
-					t.Error(err)
-					return
-				}
-			}
+			})
+		}
+		c.Until("some updates", func() bool {
+			now, err := cl.ScheduleDefinition(c.Ctx(), "n")
+			return err == nil && len(now.Submission.SparkProperties) > len(s.Submission.SparkProperties)+3
 		})
-	}
-	c.Until("some updates", func() bool {
-		now, err := cl.ScheduleDefinition(c.Ctx(), "n")
-		return err == nil && len(now.Submission.SparkProperties) > len(s.Submission.SparkProperties)+3
-	})
-	trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
-	if _, err := cl.RunSchedule(c.Ctx(), "n"); err != nil {
-		t.Error(err)
-	}
-	c.Snap(trap)
-	close(died)
-	clients.Wait()
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+		if _, err := cl.RunSchedule(c.Ctx(), "n"); err != nil {
+			t.Error(err)
+		}
+		c.Snap(trap)
+		close(died)
+		clients.Wait()
 
-	shown, err := cl.ScheduleDefinition(c.Ctx(), "n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := len(shown.Submission.SparkProperties), len(s.Submission.SparkProperties)+rounds[0]+rounds[1]+rounds[2]; got != want {
-		t.Errorf("%d properties, want %d", got, want)
-	}
-	// Without a revision, only a schedule that is the same as the stored one is accepted.
-	out, err := cl.SetSchedule(c.Ctx(), "n", *shown, "")
-	if err != nil || out.User != fmt.Sprint("user", rounds[0]-1) {
-		t.Errorf("setting the same schedule again = %+v, %v; want success and the owner user%d", out, err, rounds[0]-1)
-	}
-	shown.Submission.SparkProperties["spark.db.password"] = "hunter2"
-	if diff, err := cl.DiffSchedule(c.Ctx(), "n", *shown); err != nil || len(diff.Changes) > 0 {
-		t.Errorf("DiffSchedule with the stored password = %+v, %v; want no changes", diff, err)
-	}
+		shown, err := cl.ScheduleDefinition(c.Ctx(), "n")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := len(shown.Submission.SparkProperties), len(s.Submission.SparkProperties)+rounds[0]+rounds[1]+rounds[2]; got != want {
+			t.Errorf("%d properties, want %d", got, want)
+		}
+		// Without a revision, only a schedule that is the same as the stored one is accepted.
+		out, err := cl.SetSchedule(c.Ctx(), "n", *shown, "")
+		if err != nil || out.User != fmt.Sprint("user", rounds[0]-1) {
+			t.Errorf("setting the same schedule again = %+v, %v; want success and the owner user%d", out, err, rounds[0]-1)
+		}
+		shown.Submission.SparkProperties["spark.db.password"] = "hunter2"
+		if diff, err := cl.DiffSchedule(c.Ctx(), "n", *shown); err != nil || len(diff.Changes) > 0 {
+			t.Errorf("DiffSchedule with the stored password = %+v, %v; want no changes", diff, err)
+		}
+	})
 }

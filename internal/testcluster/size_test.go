@@ -18,8 +18,8 @@ func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
 	t.Parallel()
 	const size, perAccept = 110_000, mesossize.Batch / 110_000
 	for rule, crash := range map[string]bool{"one leader": false, "leader dies": true} {
-		t.Run(rule, func(t *testing.T) {
-			c := testcluster.New(t, testcluster.Options{Memory: true, Mesos: localmesos.Options{Agents: 1, Resources: "cpus:64;mem:65536", Simulated: true}})
+		subtest(t, rule, func(t *testing.T) {
+			c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1, Resources: "cpus:64;mem:65536", Simulated: true}})
 			leader, agent := c.Ready(), c.Mesos.Agents()[0].ID
 			c.Do(c.Mesos.StopAgent(agent))
 			var ids []string

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -26,9 +25,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 )
 
-// executorVariable makes a process of this test an executor whose tasks return their data.
-const executorVariable = "TESTCLUSTER_EXECUTOR"
-
+// echo runs tasks that return their data.
 type echo struct{}
 
 func (echo) Run(ctx context.Context, t *executor.Task) executor.Result {
@@ -38,10 +35,11 @@ func (echo) Run(ctx context.Context, t *executor.Task) executor.Result {
 	return executor.Result{State: mesos.TASK_FINISHED, Data: t.Info.Data}
 }
 
-func runExecutor() int {
-	cfg, err := agent.ConfigFromEnv(os.Getenv)
+func (h *hosting) runEchoExecutor(p *localmesos.Process, _ []string) int {
+	cfg, err := agent.ConfigFromEnv(p.Getenv)
 	if err == nil {
-		err = executor.Run(context.Background(), executor.Config{Mesos: cfg}, echo{})
+		cfg.Dialer, cfg.Logger = h.Loopback, h.Logger()
+		err = executor.Run(p.Ctx, executor.Config{Mesos: cfg}, echo{})
 	}
 	if err != nil {
 		return 1
@@ -49,22 +47,13 @@ func runExecutor() int {
 	return 0
 }
 
-// echoExecutors makes fine-grained applications use runExecutor.
-func echoExecutors(t *testing.T) func(*host.Config) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return func(c *host.Config) {
-		tune := c.Tune
-		c.Tune = func(b *backend.Config) {
-			tune(b)
-			b.Executor = func(backend.AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
-				return &mesos.ExecutorInfo{Command: &mesos.CommandInfo{
-					Shell: new(false), Value: &self, Arguments: []string{self},
-					Environment: &mesos.Environment{Variables: []mesos.Environment_Variable{{Name: executorVariable, Value: new("1")}}},
-				}}, nil
-			}
+// echoExecutors makes fine-grained applications use runEchoExecutor.
+func echoExecutors(c *host.Config) {
+	tune := c.Tune
+	c.Tune = func(b *backend.Config) {
+		tune(b)
+		b.Executor = func(backend.AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
+			return &mesos.ExecutorInfo{Command: &mesos.CommandInfo{Value: new("echo-executor")}}, nil
 		}
 	}
 }
@@ -95,7 +84,7 @@ func (d *taskDriver) run(ctx context.Context) {
 	}
 }
 
-func post(ctx context.Context, url string, body any) (*http.Response, error) {
+func (d *taskDriver) post(ctx context.Context, url string, body any) (*http.Response, error) {
 	data, err := json.Marshal(body)
 	if err != nil {
 		return nil, err
@@ -104,7 +93,7 @@ func post(ctx context.Context, url string, body any) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return http.DefaultClient.Do(req)
+	return d.HTTP.Do(req)
 }
 
 func (d *taskDriver) connect(ctx context.Context, url string) {
@@ -116,7 +105,7 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 		c.Running = append(c.Running, id)
 	}
 	d.mu.Unlock()
-	res, err := post(ctx, url, c)
+	res, err := d.post(ctx, url, c)
 	if err != nil {
 		return
 	}
@@ -137,7 +126,7 @@ func (d *taskDriver) connect(ctx context.Context, url string) {
 // answer sends an answer, and reports whether the leader has received it.
 func (d *taskDriver) answer(ctx context.Context, url string, answer api.TaskAnswer) bool {
 	var receipt api.TaskReceipt
-	res, err := post(ctx, url+"/answer", answer)
+	res, err := d.post(ctx, url+"/answer", answer)
 	if err == nil {
 		err = json.NewDecoder(res.Body).Decode(&receipt)
 		res.Body.Close()
@@ -245,63 +234,65 @@ func (d *taskDriver) logUnfinished() {
 // TestTheDriversTasksOutliveTheLeaderWhereverItDies checks that each job is done, and that the executors run on until one
 // is killed.
 func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
-	h := newHosting(t, testcluster.Options{Alone: true, TuneHost: echoExecutors(t)})
-	h.Ready()
-	h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
-	d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { d.run(ctx) })
-	defer running.Wait()
-	defer cancel()
-	defer func() {
-		if t.Failed() {
-			d.logUnfinished()
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{TuneHost: echoExecutors})
+		h.Ready()
+		h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
+		d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { d.run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		defer func() {
+			if t.Failed() {
+				d.logUnfinished()
+			}
+		}()
+		finished := func() int {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			return len(d.done)
 		}
-	}()
-	finished := func() int {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return len(d.done)
-	}
-	executors := func() []localmesos.ExecutorView {
-		return slices.DeleteFunc(h.Mesos.Executors(), func(x localmesos.ExecutorView) bool { return x.State != "RUNNING" })
-	}
-	h.Until("an executor on each agent", func() bool { return len(executors()) == len(h.Mesos.Agents()) })
-	first := executors()
-	for _, place := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
-		t.Log(place)
-		before := finished()
-		h.Until("more jobs", func() bool { return finished() > before+20 })
-		h.crashes(place, func() {}).Start()
-	}
-	if last := executors(); !slices.EqualFunc(first, last, func(a, b localmesos.ExecutorView) bool { return a.PID == b.PID }) {
-		t.Errorf("the executors are %+v, were %+v", last, first)
-	}
-	h.crashes(backend.FailKillCommitted, func() {
-		h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{first[0].AgentID}}, nil)
-	}).Start()
-	h.Until("another executor in place of the killed one", func() bool {
-		now := executors()
-		return len(now) == len(first) && !slices.ContainsFunc(now, func(x localmesos.ExecutorView) bool { return x.PID == first[0].PID })
-	})
-	d.mu.Lock()
-	d.stopped = true
-	d.mu.Unlock()
-	h.Until("all jobs", func() bool {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return len(d.done) == d.jobs
-	})
-	for job, times := range d.done {
-		if times != 1 {
-			t.Errorf("%s was done %d times", job, times)
+		executors := func() []localmesos.ExecutorView {
+			return slices.DeleteFunc(h.Mesos.Executors(), func(x localmesos.ExecutorView) bool { return x.State != "RUNNING" })
 		}
-	}
-	h.ok("DELETE", "/v1/apps/a", nil, nil)
-	h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
-	if f := h.Mesos.Frameworks(); slices.ContainsFunc(f, func(f localmesos.FrameworkView) bool { return f.Name == "a" && !f.Completed }) {
-		t.Errorf("frameworks = %+v, want that of the stopped application completed", f)
-	}
-	h.Same()
+		h.Until("an executor on each agent", func() bool { return len(executors()) == len(h.Mesos.Agents()) })
+		first := executors()
+		for _, place := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
+			t.Log(place)
+			before := finished()
+			h.Until("more jobs", func() bool { return finished() > before+20 })
+			h.crashes(place, func() {}).Start()
+		}
+		if last := executors(); !slices.EqualFunc(first, last, func(a, b localmesos.ExecutorView) bool { return a.PID == b.PID }) {
+			t.Errorf("the executors are %+v, were %+v", last, first)
+		}
+		h.crashes(backend.FailKillCommitted, func() {
+			h.ok("POST", "/v1/apps/a/kill", api.AppKill{Executors: []string{first[0].AgentID}}, nil)
+		}).Start()
+		h.Until("another executor in place of the killed one", func() bool {
+			now := executors()
+			return len(now) == len(first) && !slices.ContainsFunc(now, func(x localmesos.ExecutorView) bool { return x.PID == first[0].PID })
+		})
+		d.mu.Lock()
+		d.stopped = true
+		d.mu.Unlock()
+		h.Until("all jobs", func() bool {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			return len(d.done) == d.jobs
+		})
+		for job, times := range d.done {
+			if times != 1 {
+				t.Errorf("%s was done %d times", job, times)
+			}
+		}
+		h.ok("DELETE", "/v1/apps/a", nil, nil)
+		h.await("a", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
+		if f := h.Mesos.Frameworks(); slices.ContainsFunc(f, func(f localmesos.FrameworkView) bool { return f.Name == "a" && !f.Completed }) {
+			t.Errorf("frameworks = %+v, want that of the stopped application completed", f)
+		}
+		h.Same()
+	})
 }

@@ -89,142 +89,154 @@ func awaitStored(c *testcluster.Cluster, pattern string, want int) {
 }
 
 func leaderClient(t *testing.T, c *testcluster.Cluster) *client.Client {
-	cl, err := client.New(client.Config{Servers: []string{c.Ready().Inside().RESTURL()}})
+	cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: []string{c.Ready().Inside().RESTURL()}})
 	c.Do(err)
 	t.Cleanup(func() { cl.Close() })
 	return cl
 }
 
 func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	leader := c.Ready()
-	finish := jobFile.begin(c, c.Others(leader)[0])
-	leader.Crash()
-	c.Do(finish(nil))
-	leader.Start()
-	awaitStored(c, jobFile.hash(), 1)
-	awaitStored(c, "*", 1)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		finish := jobFile.begin(c, c.Others(leader)[0])
+		leader.Crash()
+		c.Do(finish(nil))
+		leader.Start()
+		awaitStored(c, jobFile.hash(), 1)
+		awaitStored(c, "*", 1)
 
-	c.Do(os.WriteFile(jobFile.path(leader), make([]byte, 2*len(jobFile)), 0o600))
-	if err := jobFile.read(c.Ctx(), leader); !errors.Is(err, upload.ErrMismatch) {
-		t.Errorf("reading a damaged copy: %v, want a mismatch", err)
-	}
-	c.Try("reading another copy", func(ctx context.Context) error { return jobFile.read(ctx, leader) })
-	awaitStored(c, jobFile.hash(), 1)
+		c.Do(os.WriteFile(jobFile.path(leader), make([]byte, 2*len(jobFile)), 0o600))
+		if err := jobFile.read(c.Ctx(), leader); !errors.Is(err, upload.ErrMismatch) {
+			t.Errorf("reading a damaged copy: %v, want a mismatch", err)
+		}
+		c.Try("reading another copy", func(ctx context.Context) error { return jobFile.read(ctx, leader) })
+		awaitStored(c, jobFile.hash(), 1)
+	})
 }
 
 func TestInterruptedUploadLeavesNothingBehind(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	for _, crash := range [][]int{nil, {0}, {1, 2}} {
-		c.Ready()
-		finish, gone := jobFile.begin(c, c.Node(0)), io.ErrUnexpectedEOF
-		for _, i := range crash {
-			c.Node(i).Crash()
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		for _, crash := range [][]int{nil, {0}, {1, 2}} {
+			c.Ready()
+			finish, gone := jobFile.begin(c, c.Node(0)), io.ErrUnexpectedEOF
+			for _, i := range crash {
+				c.Node(i).Crash()
+			}
+			if err := finish(gone); !errors.Is(err, upload.ErrUnavailable) {
+				t.Errorf("after a crash of %v: %v, want it unavailable", crash, err)
+			}
+			awaitStored(c, "*", 0)
+			for _, i := range crash {
+				c.Do(os.WriteFile(filepath.Join(c.Node(i).Dir, "files", "killed.partial"), nil, 0o600))
+				c.Node(i).Start()
+			}
+			awaitStored(c, "*", 0)
 		}
-		if err := finish(gone); !errors.Is(err, upload.ErrUnavailable) {
-			t.Errorf("after a crash of %v: %v, want it unavailable", crash, err)
-		}
-		awaitStored(c, "*", 0)
-		for _, i := range crash {
-			c.Do(os.WriteFile(filepath.Join(c.Node(i).Dir, "files", "killed.partial"), nil, 0o600))
-			c.Node(i).Start()
-		}
-		awaitStored(c, "*", 0)
-	}
+	})
 }
 
 func TestUploadNeedsAMajorityAndHealthNamesTheNodeWithoutACopy(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	cl := leaderClient(t, c)
-	dir := func(i int) string { return filepath.Join(c.Node(i).Dir, "files") }
-	c.Do(errors.Join(os.Symlink("unmounted", dir(1)), os.Symlink("unmounted", dir(2))))
-	if err := jobFile.send(c.Ctx(), c.Node(0), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrUnavailable) {
-		t.Fatalf("with one disk: %v, want it unavailable", err)
-	}
-	c.Do(os.Remove(dir(1)))
-	jobFile.upload(c)
-	warning := func() string {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		cl := leaderClient(t, c)
+		dir := func(i int) string { return filepath.Join(c.Node(i).Dir, "files") }
+		c.Do(errors.Join(os.Symlink("unmounted", dir(1)), os.Symlink("unmounted", dir(2))))
+		if err := jobFile.send(c.Ctx(), c.Node(0), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrUnavailable) {
+			t.Fatalf("with one disk: %v, want it unavailable", err)
+		}
+		c.Do(os.Remove(dir(1)))
+		jobFile.upload(c)
+		warning := func() string {
+			cluster, err := cl.Cluster(c.Ctx())
+			c.Do(err)
+			return cluster.Nodes[2].Warning
+		}
+		c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
 		cluster, err := cl.Cluster(c.Ctx())
 		c.Do(err)
-		return cluster.Nodes[2].Warning
-	}
-	c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
-	cluster, err := cl.Cluster(c.Ctx())
-	c.Do(err)
-	if _, _, canLose := query.Voters(cluster.Nodes); canLose != 0 || cluster.Nodes[2].LacksFiles != 1 || cluster.Nodes[2].Problem == "" {
-		t.Errorf("it can lose %d nodes, with %+v", canLose, cluster.Nodes[2])
-	}
-	c.Do(os.Remove(dir(2)))
-	c.Until("no warning", func() bool { return warning() == "" })
+		if _, _, canLose := query.Voters(cluster.Nodes); canLose != 0 || cluster.Nodes[2].LacksFiles != 1 || cluster.Nodes[2].Problem == "" {
+			t.Errorf("it can lose %d nodes, with %+v", canLose, cluster.Nodes[2])
+		}
+		c.Do(os.Remove(dir(2)))
+		c.Until("no warning", func() bool { return warning() == "" })
+	})
 }
 
 func TestTheOnlyHolderOfAFileIsRemovedOnlyByForce(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	cl := leaderClient(t, c)
-	jobFile.upload(c)
-	holder := c.Others(c.Ready())[0]
-	for _, n := range c.Others(holder) {
-		dir := filepath.Dir(jobFile.path(n))
-		c.Try("a lost disk", func(context.Context) error { return errors.Join(os.RemoveAll(dir), os.Symlink("unmounted", dir)) })
-	}
-	if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "has the only copy") {
-		t.Fatalf("the removal returned %v, want a refusal", err)
-	}
-	holder.Crash()
-	if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "may have the only copy") {
-		t.Fatalf("while it is down, the removal returned %v, want a refusal", err)
-	}
-	_, err := cl.ForceRemove(c.Ctx(), holder.ID)
-	c.Do(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		cl := leaderClient(t, c)
+		jobFile.upload(c)
+		holder := c.Others(c.Ready())[0]
+		for _, n := range c.Others(holder) {
+			dir := filepath.Dir(jobFile.path(n))
+			c.Try("a lost disk", func(context.Context) error { return errors.Join(os.RemoveAll(dir), os.Symlink("unmounted", dir)) })
+		}
+		if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "has the only copy") {
+			t.Fatalf("the removal returned %v, want a refusal", err)
+		}
+		holder.Crash()
+		if _, err := cl.Remove(c.Ctx(), holder.ID); err == nil || !strings.Contains(err.Error(), "may have the only copy") {
+			t.Fatalf("while it is down, the removal returned %v, want a refusal", err)
+		}
+		_, err := cl.ForceRemove(c.Ctx(), holder.ID)
+		c.Do(err)
+	})
 }
 
 func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {
-	var ahead atomic.Int64
-	c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
-		d.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	}})
-	leader := c.Ready()
-	jobFile.upload(c)
-	userFile("").upload(c)
-	scheduleWith(c, jobFile)
-	awaitStored(c, "*", 2)
-	leader.Crash()
-	ahead.Store(int64(61 * time.Minute))
-	awaitStored(c, "*", 1)
-	awaitStored(c, jobFile.hash(), 1)
+	inVirtualTime(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
+			d.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		}})
+		leader := c.Ready()
+		jobFile.upload(c)
+		userFile("").upload(c)
+		scheduleWith(c, jobFile)
+		awaitStored(c, "*", 2)
+		leader.Crash()
+		ahead.Store(int64(61 * time.Minute))
+		awaitStored(c, "*", 1)
+		awaitStored(c, jobFile.hash(), 1)
+	})
 }
 
 func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	keeper := c.Others(c.Ready())[0]
-	jobFile.upload(c)
-	scheduleWith(c, jobFile)
-	awaitStored(c, jobFile.hash(), 1)
-	keeper.Crash()
-	var file fsm.File
-	c.Until("the file is missed", func() bool {
-		for _, n := range c.Running() { // repeatedly, because they repair each other
-			c.Do(os.RemoveAll(jobFile.path(n)))
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		keeper := c.Others(c.Ready())[0]
+		jobFile.upload(c)
+		scheduleWith(c, jobFile)
+		awaitStored(c, jobFile.hash(), 1)
+		keeper.Crash()
+		var file fsm.File
+		c.Until("the file is missed", func() bool {
+			for _, n := range c.Running() { // repeatedly, because they repair each other
+				c.Do(os.RemoveAll(jobFile.path(n)))
+			}
+			file, _ = c.Leader().State().View().AnyFile(jobFile.hash())
+			return file.Lost || file.Offline
+		})
+		if file.Lost {
+			t.Fatalf("got %+v, want it offline", file)
 		}
-		file, _ = c.Leader().State().View().AnyFile(jobFile.hash())
-		return file.Lost || file.Offline
+		id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
+		c.Do(err)
+		if err := c.Ready().Inside().WriteBackup(c.Ctx(), io.Discard, true); !errors.Is(err, upload.ErrUnavailable) {
+			t.Errorf("a backup with files: %v, want the file unavailable", err)
+		}
+		c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "later", Command: "true"}), fsm.DriverFinished)
+		if d := c.In(id, fsm.DriverQueued); d.NextAttempt != 0 {
+			t.Errorf("got %+v, want no attempt while a later driver has run", d)
+		}
+		keeper.Start() // on another port, so an attempt may be dropped before the node has announced that
+		if d := c.Driver(id, func(d *fsm.Driver) bool { return d.State.Terminal() }); d.Failed() {
+			t.Errorf("got %+v, want it to succeed", d)
+		}
 	})
-	if file.Lost {
-		t.Fatalf("got %+v, want it offline", file)
-	}
-	id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
-	c.Do(err)
-	if err := c.Ready().Inside().WriteBackup(c.Ctx(), io.Discard, true); !errors.Is(err, upload.ErrUnavailable) {
-		t.Errorf("a backup with files: %v, want the file unavailable", err)
-	}
-	c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "later", Command: "true"}), fsm.DriverFinished)
-	if d := c.In(id, fsm.DriverQueued); d.NextAttempt != 0 {
-		t.Errorf("got %+v, want no attempt while a later driver has run", d)
-	}
-	keeper.Start() // on another port, so an attempt may be dropped before the node has announced that
-	if d := c.Driver(id, func(d *fsm.Driver) bool { return d.State.Terminal() }); d.Failed() {
-		t.Errorf("got %+v, want it to succeed", d)
-	}
 }
 
 func scheduleWith(c *testcluster.Cluster, f userFile) {
@@ -235,64 +247,68 @@ func scheduleWith(c *testcluster.Cluster, f userFile) {
 }
 
 func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
-	keys, oldKey, newKey := filepath.Join(t.TempDir(), "keys"), strings.Repeat("A", 43)+"=\n", strings.Repeat("Q", 43)+"=\n"
-	c := testcluster.New(t, testcluster.Options{
-		Before: func(c *testcluster.Cluster) { c.Do(os.WriteFile(keys, []byte(oldKey), 0o600)) },
-		Tune:   func(_ *dispatcher.Config, r *raftstore.Config) { r.EncryptionKeyFile = keys },
-	})
-	c.Ready()
-	jobFile.upload(c)
-	scheduleWith(c, jobFile)
-	var with, without bytes.Buffer
-	c.Do(leaderClient(t, c).SaveSnapshotWithFiles(c.Ctx(), &with))
-	c.Do(c.Node(1).Inside().WriteBackup(c.Ctx(), &without, false))
-	awaitStored(c, jobFile.hash(), 1)
-	stored := func() []byte { b, err := os.ReadFile(jobFile.path(c.Node(0))); c.Do(err); return b }
-	before := stored()
-	if bytes.Contains(slices.Concat(before, with.Bytes()), []byte("confidential")) {
-		t.Error("the file or its backup is not encrypted")
-	}
-	_, err := raftstore.ReadArchive(bytes.NewReader(with.Bytes()), io.Discard, "", keys) // as earlier releases do
-	c.Do(err)
-	c.Do(os.WriteFile(keys, []byte(newKey+oldKey), 0o600))
-	c.Node(0).Crash()
-	c.Node(0).Start()
-	c.Until("the file has the new key", func() bool { return !bytes.Equal(before, stored()) })
+	inVirtualTime(t, func(t *testing.T) {
+		keys, oldKey, newKey := filepath.Join(t.TempDir(), "keys"), strings.Repeat("A", 43)+"=\n", strings.Repeat("Q", 43)+"=\n"
+		c := testcluster.New(t, testcluster.Options{
+			Before: func(c *testcluster.Cluster) { c.Do(os.WriteFile(keys, []byte(oldKey), 0o600)) },
+			Tune:   func(_ *dispatcher.Config, r *raftstore.Config) { r.EncryptionKeyFile = keys },
+		})
+		c.Ready()
+		jobFile.upload(c)
+		scheduleWith(c, jobFile)
+		var with, without bytes.Buffer
+		c.Do(leaderClient(t, c).SaveSnapshotWithFiles(c.Ctx(), &with))
+		c.Do(c.Node(1).Inside().WriteBackup(c.Ctx(), &without, false))
+		awaitStored(c, jobFile.hash(), 1)
+		stored := func() []byte { b, err := os.ReadFile(jobFile.path(c.Node(0))); c.Do(err); return b }
+		before := stored()
+		if bytes.Contains(slices.Concat(before, with.Bytes()), []byte("confidential")) {
+			t.Error("the file or its backup is not encrypted")
+		}
+		_, err := raftstore.ReadArchive(bytes.NewReader(with.Bytes()), io.Discard, "", keys) // as earlier releases do
+		c.Do(err)
+		c.Do(os.WriteFile(keys, []byte(newKey+oldKey), 0o600))
+		c.Node(0).Crash()
+		c.Node(0).Start()
+		c.Until("the file has the new key", func() bool { return !bytes.Equal(before, stored()) })
 
-	for _, n := range c.Nodes() {
-		n.Crash()
-		c.Do(os.Remove(jobFile.path(n)))
-	}
-	for _, n := range c.Nodes() {
-		n.Start()
-	}
-	cl := leaderClient(t, c)
-	restore := func(b []byte) {
-		c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(b)) })
-	}
-	lost := func() bool { return query.LostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != "" }
-	restore(without.Bytes())
-	c.Until("the file is reported as lost", lost)
-	id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
-	c.Do(err)
-	c.Driver(id, func(d *fsm.Driver) bool { return d.Failed() && strings.Contains(d.Reason, "backup without files") })
-	if err := cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(with.Bytes()[:with.Len()/2])); err == nil || !lost() {
-		t.Errorf("restoring half a backup: %v, want an error and no change", err)
-	}
-	restore(with.Bytes())
-	c.Leader().Crash()
-	c.Until("the file is back", func() bool { return !lost() && jobFile.read(c.Ctx(), c.Leader()) == nil })
+		for _, n := range c.Nodes() {
+			n.Crash()
+			c.Do(os.Remove(jobFile.path(n)))
+		}
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		cl := leaderClient(t, c)
+		restore := func(b []byte) {
+			c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(b)) })
+		}
+		lost := func() bool { return query.LostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != "" }
+		restore(without.Bytes())
+		c.Until("the file is reported as lost", lost)
+		id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
+		c.Do(err)
+		c.Driver(id, func(d *fsm.Driver) bool { return d.Failed() && strings.Contains(d.Reason, "backup without files") })
+		if err := cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(with.Bytes()[:with.Len()/2])); err == nil || !lost() {
+			t.Errorf("restoring half a backup: %v, want an error and no change", err)
+		}
+		restore(with.Bytes())
+		c.Leader().Crash()
+		c.Until("the file is back", func() bool { return !lost() && jobFile.read(c.Ctx(), c.Leader()) == nil })
+	})
 }
 
 func TestUploadsLeaveTheLogItsDiskSpace(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.upload.minFreeDisk": "200t"}})
-	n := c.Ready()
-	_, err := n.Inside().Uploads().Check(c.Ctx(), "", map[string]int64{jobFile.hash(): 1})
-	for _, err := range []error{err, jobFile.send(c.Ctx(), n, iotest.ErrReader(errors.New("it was read")))} {
-		if !errors.Is(err, upload.ErrNoRoom) {
-			t.Errorf("got %v, want no room", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.upload.minFreeDisk": "200t"}})
+		n := c.Ready()
+		_, err := n.Inside().Uploads().Check(c.Ctx(), "", map[string]int64{jobFile.hash(): 1})
+		for _, err := range []error{err, jobFile.send(c.Ctx(), n, iotest.ErrReader(errors.New("it was read")))} {
+			if !errors.Is(err, upload.ErrNoRoom) {
+				t.Errorf("got %v, want no room", err)
+			}
 		}
-	}
+	})
 }
 
 type serviceWithUploads struct {
@@ -311,111 +327,112 @@ func (serviceWithUploads) RestoreWithFiles(context.Context, io.Reader, func(int6
 }
 
 func TestFileRoutesKeepUsersApartAndWithinLimits(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
-		"spark.mesos.dispatcher.upload.maxFileSize": "8b", "spark.mesos.dispatcher.upload.maxPerUser": "10b",
-	}})
-	n, file := c.Ready().Inside(), filepath.Join(t.TempDir(), "tokens")
-	tokens := map[string]string{"root": "0123456789abcdefghijklmnopqrstuv"}
-	c.Do(os.WriteFile(file, []byte("root:"+tokens["root"]), 0o600))
-	server, err := rest.New(rest.Config{Addr: "127.0.0.1:0", Auth: rest.AuthConfig{TokenFile: file}}, serviceWithUploads{n.Service(), n.Uploads()}, c.Logger(), prometheus.NewRegistry())
-	c.Do(err)
-	defer server.Close()
-	for _, user := range []string{"ann", "bob"} {
-		tokens[user], err = n.Service().CreateToken(c.Ctx(), &fsm.Token{Name: user, Role: "submit"}, 0)
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
+			"spark.mesos.dispatcher.upload.maxFileSize": "8b", "spark.mesos.dispatcher.upload.maxPerUser": "10b",
+		}})
+		n, file := c.Ready().Inside(), filepath.Join(t.TempDir(), "tokens")
+		tokens := map[string]string{"root": "0123456789abcdefghijklmnopqrstuv"}
+		c.Do(os.WriteFile(file, []byte("root:"+tokens["root"]), 0o600))
+		server, err := rest.New(rest.Config{Addr: "127.0.0.1:0", Auth: rest.AuthConfig{TokenFile: file}}, serviceWithUploads{n.Service(), n.Uploads()}, c.Logger(), prometheus.NewRegistry())
 		c.Do(err)
-	}
-	hash, other := userFile("hello").hash(), userFile("goodbye").hash()
-	check := func(hash string, size int) string {
-		return fmt.Sprintf(`{"files":[{"sha256":%q,"size":%d}]}`, hash, size)
-	}
-	for _, q := range []struct {
-		user, method, path, body string
-		status                   int
-		want                     string
-	}{
-		{"ann", "PUT", hash, "hello", 200, hash},
-		{"ann", "POST", "check", check(hash, 5), 200, "[]"},
-		{"ann", "GET", "", "", 200, hash},
-		{"bob", "GET", "", "", 200, "[]"},
-		{"bob", "POST", "check", check(hash, 5), 200, hash},
-		{"bob", "PUT", hash, "guess", 400, "do not match"},
-		{"bob", "PUT", hash, "", 400, "do not match"},
-		{"bob", "GET", hash, "", 404, "no such"},
-		{"nobody", "GET", hash, "", 401, ""},
-		{"ann", "GET", hash, "", 200, "hello"},
-		{"root", "GET", hash, "", 200, "hello"},
-		{"root", "GET", other, "", 404, "no such"},
-		{"ann", "PUT", "name", "", 400, "SHA-256"},
-		{"ann", "POST", "check", check(other, -1), 400, "negative"},
-		{"ann", "POST", "check", check(other, 9), 413, "maxFileSize"},
-		{"ann", "PUT", other, "goodbye", 413, "this user has 5 B"},
-		{"bob", "PUT", other, "goodbye", 200, other},
-		{"ann", "POST", "prune", "", 200, hash},
-		{"ann", "GET", hash, "", 404, "no such"},
-		{"bob", "GET", other, "", 200, "goodbye"},
-		{"ann", "PUT", other, "goodbye", 200, other},
-	} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest(q.method, "http://localhost/v1/files/"+q.path, strings.NewReader(q.body))
-		r.Header = http.Header{"Authorization": {"Bearer " + tokens[q.user]}}
-		if server.ServeHTTP(w, r); w.Code != q.status || !strings.Contains(w.Body.String(), q.want) {
-			t.Errorf("got %d %s, want %+v", w.Code, w.Body, q)
+		defer server.Close()
+		for _, user := range []string{"ann", "bob"} {
+			tokens[user], err = n.Service().CreateToken(c.Ctx(), &fsm.Token{Name: user, Role: "submit"}, 0)
+			c.Do(err)
 		}
-	}
+		hash, other := userFile("hello").hash(), userFile("goodbye").hash()
+		check := func(hash string, size int) string {
+			return fmt.Sprintf(`{"files":[{"sha256":%q,"size":%d}]}`, hash, size)
+		}
+		for _, q := range []struct {
+			user, method, path, body string
+			status                   int
+			want                     string
+		}{
+			{"ann", "PUT", hash, "hello", 200, hash},
+			{"ann", "POST", "check", check(hash, 5), 200, "[]"},
+			{"ann", "GET", "", "", 200, hash},
+			{"bob", "GET", "", "", 200, "[]"},
+			{"bob", "POST", "check", check(hash, 5), 200, hash},
+			{"bob", "PUT", hash, "guess", 400, "do not match"},
+			{"bob", "PUT", hash, "", 400, "do not match"},
+			{"bob", "GET", hash, "", 404, "no such"},
+			{"nobody", "GET", hash, "", 401, ""},
+			{"ann", "GET", hash, "", 200, "hello"},
+			{"root", "GET", hash, "", 200, "hello"},
+			{"root", "GET", other, "", 404, "no such"},
+			{"ann", "PUT", "name", "", 400, "SHA-256"},
+			{"ann", "POST", "check", check(other, -1), 400, "negative"},
+			{"ann", "POST", "check", check(other, 9), 413, "maxFileSize"},
+			{"ann", "PUT", other, "goodbye", 413, "this user has 5 B"},
+			{"bob", "PUT", other, "goodbye", 200, other},
+			{"ann", "POST", "prune", "", 200, hash},
+			{"ann", "GET", hash, "", 404, "no such"},
+			{"bob", "GET", other, "", 200, "goodbye"},
+			{"ann", "PUT", other, "goodbye", 200, other},
+		} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(q.method, "http://localhost/v1/files/"+q.path, strings.NewReader(q.body))
+			r.Header = http.Header{"Authorization": {"Bearer " + tokens[q.user]}}
+			if server.ServeHTTP(w, r); w.Code != q.status || !strings.Contains(w.Body.String(), q.want) {
+				t.Errorf("got %d %s, want %+v", w.Code, w.Body, q)
+			}
+		}
+	})
 }
 
 func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	n := c.Others(c.Ready())[0]
-	jobFile.upload(c)
-	awaitStored(c, jobFile.hash(), 1)
-	n.Crash()
-	c.Do(os.Truncate(jobFile.path(n), 100))
-	n.Start()
-	c.Until("the copy is whole", func() bool {
-		b, err := os.ReadFile(jobFile.path(n))
-		return err == nil && bytes.HasSuffix(b, []byte(jobFile))
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		n := c.Others(c.Ready())[0]
+		jobFile.upload(c)
+		awaitStored(c, jobFile.hash(), 1)
+		n.Crash()
+		c.Do(os.Truncate(jobFile.path(n), 100))
+		n.Start()
+		c.Until("the copy is whole", func() bool {
+			b, err := os.ReadFile(jobFile.path(n))
+			return err == nil && bytes.HasSuffix(b, []byte(jobFile))
+		})
 	})
 }
 
 func TestUnreadableCopyIsReplaced(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{})
-	n := c.Others(c.Ready())[0]
-	jobFile.upload(c)
-	awaitStored(c, jobFile.hash(), 1)
-	broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
-	c.Do(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
-	c.Until("a backup", func() bool {
-		err := n.Inside().WriteBackup(c.Ctx(), io.Discard, true)
-		if errors.Is(err, raftstore.ErrNoLeader) || errors.Is(err, raftstore.ErrNotLeader) {
-			return false // a busy machine has caused an election
-		}
-		c.Do(err)
-		return true
-	})
-	c.Until("the copy is whole", func() bool {
-		b, err := os.ReadFile(jobFile.path(n))
-		return err == nil && bytes.HasSuffix(b, []byte(jobFile))
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		n := c.Others(c.Ready())[0]
+		jobFile.upload(c)
+		awaitStored(c, jobFile.hash(), 1)
+		broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
+		c.Do(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
+		c.Do(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
+		c.Until("the copy is whole", func() bool {
+			b, err := os.ReadFile(jobFile.path(n))
+			return err == nil && bytes.HasSuffix(b, []byte(jobFile))
+		})
 	})
 }
 
 func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
-	conf := map[string]string{}
-	c := testcluster.New(t, testcluster.Options{Conf: conf})
-	n := c.Ready()
-	jobFile.upload(c)
-	var backup bytes.Buffer
-	c.Do(n.Inside().WriteBackup(c.Ctx(), &backup, true))
-	awaitStored(c, jobFile.hash(), 1)
-	for _, n := range c.Nodes() {
-		n.Crash()
-	}
-	conf["spark.mesos.dispatcher.upload.minFreeDisk"] = "200t"
-	for _, n := range c.Nodes() {
-		n.Start()
-	}
-	if err := jobFile.send(c.Ctx(), c.Ready(), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrNoRoom) {
-		t.Fatalf("an upload: %v, want no room", err)
-	}
-	cl := leaderClient(t, c)
-	c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+	inVirtualTime(t, func(t *testing.T) {
+		conf := map[string]string{}
+		c := testcluster.New(t, testcluster.Options{Conf: conf})
+		n := c.Ready()
+		jobFile.upload(c)
+		var backup bytes.Buffer
+		c.Do(n.Inside().WriteBackup(c.Ctx(), &backup, true))
+		awaitStored(c, jobFile.hash(), 1)
+		for _, n := range c.Nodes() {
+			n.Crash()
+		}
+		conf["spark.mesos.dispatcher.upload.minFreeDisk"] = "200t"
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		if err := jobFile.send(c.Ctx(), c.Ready(), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrNoRoom) {
+			t.Fatalf("an upload: %v, want no room", err)
+		}
+		cl := leaderClient(t, c)
+		c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+	})
 }

@@ -93,17 +93,14 @@ func (c *Cluster) In(id string, state fsm.DriverState) *fsm.Driver {
 
 // End makes a driver exit with code.
 func (c *Cluster) End(keyOrTask string, code int) {
-	c.t.Helper()
-	c.Do(c.Journal.End(keyOrTask, code))
+	c.Journal.End(keyOrTask, code)
 }
 
 // Runs waits until a driver has been started n times.
 func (c *Cluster) Runs(key string, n int) (runs []Run) {
 	c.t.Helper()
 	c.Until("a process of "+key, func() bool {
-		var err error
-		runs, err = c.Journal.RunsOf(key)
-		c.Do(err)
+		runs = c.Journal.RunsOf(key)
 		return len(runs) >= n
 	})
 	return runs

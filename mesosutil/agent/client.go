@@ -65,7 +65,7 @@ func New(cfg Config) (*Client, error) {
 	if cfg.unverified && cfg.Token != "" {
 		cfg.Logger.Warn("the token is sent without verifying the agent's certificate; set " + sslPrefix + "VERIFY_SERVER_CERT")
 	}
-	http, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Codec: cfg.Codec})
+	http, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}

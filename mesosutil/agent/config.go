@@ -65,6 +65,8 @@ type Config struct {
 
 	// TLS, if set, makes the client use https.
 	TLS *tls.Config
+	// Dialer connects to the agent. Default: TCP.
+	Dialer mesosutil.Dialer
 	// downgrade lets the client use http if the agent does not speak TLS.
 	downgrade bool
 	// unverified means that the environment asks for TLS, but not for verification.

@@ -31,27 +31,36 @@ type Options struct {
 	Resources string
 	// Simulated tasks do not run their command, so a test needs no Spark. They are running
 	// until their framework kills them, or until [Mesos.EndTask]. Fine-grained executors
-	// are always real processes.
+	// are still real processes.
 	Simulated bool
+	// VirtualTime is for a test within testing/synctest's Test. Mesos then starts no process, and listens on a network in
+	// memory; see [Mesos.Network]. Tasks are Simulated, and fine-grained executors need [Mesos.SimulateExecutors].
+	VirtualTime bool
 }
 
 // Mesos is a master with its agents. Addr and Tasks are safe for concurrent use. The other
 // methods can fail the test, so call them from its goroutine.
 type Mesos struct {
-	t     storetest.TB
-	inner *localmesos.Mesos
+	t       storetest.TB
+	inner   *localmesos.Mesos
+	virtual *virtual // nil in real time
 }
 
 // Start starts a Mesos, and returns when its agents are registered. It shuts down, along with all
 // its tasks, when the test ends.
 func Start(t storetest.TB, opts Options) *Mesos {
 	t.Helper()
-	inner, err := localmesos.Start(t.Context(), localmesos.Options{
-		Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated,
-	}.Brisk())
-	m := &Mesos{t: t, inner: inner}
+	m := &Mesos{t: t}
+	settings := localmesos.Options{Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated}.Brisk()
+	if opts.VirtualTime {
+		m.virtual = newVirtual(t)
+		settings.Network, settings.Program = m.virtual.network, m.virtual.runExecutor
+		settings.Simulated = true
+	}
+	var err error
+	m.inner, err = localmesos.Start(t.Context(), settings)
 	m.check(err)
-	t.Cleanup(func() { m.check(inner.Close()) })
+	t.Cleanup(func() { m.check(m.inner.Close()) })
 	return m
 }
 

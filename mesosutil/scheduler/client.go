@@ -12,6 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
@@ -30,7 +31,7 @@ type Client struct {
 	events   chan Event
 	started  atomic.Bool
 	inFlight sync.WaitGroup // counts calls; Add only with mu held and current set
-	teardown sync.Mutex     // held during Teardown
+	teardown longlock.Mutex // held during Teardown
 
 	mu          sync.Mutex
 	frameworkID string
@@ -80,7 +81,9 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	http, err := wire.New(wire.Options{Timeout: cfg.CallTimeout, TLS: cfg.TLS, Codec: cfg.Codec, Credentials: cfg.Credentials})
+	http, err := wire.New(wire.Options{
+		Timeout: cfg.CallTimeout, TLS: cfg.TLS, Dialer: cfg.Dialer, Codec: cfg.Codec, Credentials: cfg.Credentials,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}

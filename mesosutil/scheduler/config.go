@@ -60,6 +60,8 @@ type Config struct {
 	Codec mesosutil.Codec
 	// TLS, if set, makes https the default scheme of the masters.
 	TLS *tls.Config
+	// Dialer connects to the masters. Default: TCP.
+	Dialer mesosutil.Dialer
 	// Buffer is how many events may wait for the reader of Events before the
 	// client stops reading from the master. Default 64.
 	Buffer int

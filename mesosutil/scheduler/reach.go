@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 )
 
 // Reach calls the function Reach with the client's configuration. The client need not be running.
 func (d *Client) Reach(ctx context.Context) error { return Reach(ctx, d.cfg) }
 
 // Reach returns nil if any configured Mesos master responds, whatever the response. It
-// uses only Master, Detector and TLS.
+// uses only Master, Detector, TLS and Dialer.
 func Reach(ctx context.Context, c Config) error {
 	detector, scheme, err := c.detector()
 	if err != nil {
@@ -21,7 +24,9 @@ func Reach(ctx context.Context, c Config) error {
 	if err != nil {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: c.TLS, DisableKeepAlives: true}}
+	client := http.Client{Transport: &http.Transport{
+		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: c.TLS, DisableKeepAlives: true,
+	}}
 	at := masters{scheme: scheme}
 	var failures []error
 	for _, m := range all {

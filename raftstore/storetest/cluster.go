@@ -18,7 +18,9 @@ import (
 type Options struct {
 	Nodes int  // default 3
 	TCP   bool // use loopback TCP; each node keeps its port
-
+	// Loopback simulates loopback TCP for a test in virtual time, as mesostest.Mesos.Network does. It takes precedence over
+	// TCP. No machine is ever busy in virtual time, so the nodes then have the timers of raftstore.LAN.
+	Loopback raftstore.Transport
 	// Tune changes a node's configuration before each start; cfg.NodeID identifies
 	// the node. The default timers are those of raftstore.WAN, which tolerate a busy
 	// machine. Neither the first election nor a crash has to wait for them.
@@ -83,6 +85,9 @@ func Start[T any](t TB, open Opener[T], opts Options) *Cluster[T] {
 	if opts.TCP {
 		base = raftstore.TCP{}
 	}
+	if opts.Loopback != nil {
+		base = opts.Loopback
+	}
 	c := &Cluster[T]{t: t, open: open, opts: opts, dir: t.TempDir(), Network: NewNetwork(base)}
 	for range opts.Nodes {
 		n := c.plan()
@@ -108,8 +113,8 @@ func (c *Cluster[T]) plan() *Node[T] {
 	id := fmt.Sprintf("n%d", len(c.Nodes)+1)
 	n := &Node[T]{ID: id, Addr: id, Dir: filepath.Join(c.dir, id), Disk: &Disk{}, c: c}
 	n.inspector = c.newInspector(id, len(c.Nodes)+1)
-	if c.opts.TCP {
-		n.Addr = port.Addr(c.t)
+	if c.opts.TCP || c.opts.Loopback != nil {
+		n.Addr = port.AddrOn(c.t, c.opts.Loopback)
 	}
 	c.Nodes = append(c.Nodes, n)
 	return n
@@ -123,6 +128,9 @@ func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	}
 	if slices.Contains(c.peers, raftstore.Peer{ID: n.ID, Addr: n.Addr}) {
 		cfg.Peers = c.peers
+	}
+	if c.opts.Loopback != nil {
+		cfg.Profile = raftstore.LAN
 	}
 	if c.opts.Tune != nil {
 		c.opts.Tune(&cfg)

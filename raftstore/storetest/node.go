@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -17,7 +18,7 @@ type Node[T any] struct {
 	c         *Cluster[T]
 	inspector *inspector
 
-	life sync.Mutex // serializes starts, stops and crashes
+	life longlock.Mutex // serializes starts, stops and crashes
 	mu   sync.Mutex
 	up   bool
 	proc Process[T] // the most recent process if the node is down

@@ -46,11 +46,16 @@ func (c *Cluster[T]) Try(what string, try func(ctx context.Context) error) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), Patience)
 	defer cancel()
+	began := time.Now()
 	for err := try(ctx); err != nil; err = try(ctx) {
+		pause := poll
+		if c.opts.Loopback != nil { // in virtual time, waiting costs nothing but the checks
+			pause = max(poll, time.Since(began)/50)
+		}
 		select {
 		case <-ctx.Done():
 			c.t.Fatal(fmt.Sprintf("waited %v for %s: %v", Patience, what, err))
-		case <-time.After(poll):
+		case <-time.After(pause):
 		}
 	}
 }

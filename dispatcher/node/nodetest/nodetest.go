@@ -12,6 +12,14 @@
 //	c.Network.Isolate(n.Addr)       // n reaches neither
 //
 // Clients are not on it, so they reach every node that is up.
+//
+// In virtual time, a failover with the default timers takes a fraction of a second:
+//
+//	synctest.Test(t, func(t *testing.T) {
+//		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+//		c := nodetest.Start(t, m, node.Config{}, storetest.Options{})
+//		cl, err := client.New(client.Config{Servers: nodetest.URLs(c), Dialer: m.Network()})
+//	})
 package nodetest
 
 import (
@@ -31,25 +39,25 @@ import (
 // returns when all of them accept drivers.
 //
 // All nodes get the Properties, TLS, Auth and Raft.Logger of cfg, which may be empty. The cluster
-// chooses the rest; opts.Tune changes the configuration of a node's log. The nodes always use
-// loopback TCP, and each keeps its URL when it starts again.
+// chooses the rest; opts.Tune changes the configuration of a node's log. The nodes use
+// loopback TCP or the network of m, and each keeps its URL when it starts again.
 func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.Options) *storetest.Cluster[*node.Node] {
 	t.Helper()
 	if m == nil {
 		t.Fatal("nodetest: the nodes need a Mesos from mesostest.Start")
 	}
-	opts.TCP = true
+	opts.TCP, opts.Loopback = true, m.Network()
 	var addrs sync.Map // of the REST API, by node id
 	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), func(ctx context.Context, raft raftstore.Config, master string) (storetest.Process[*node.Node], error) {
 		raft.Logger = cmp.Or(cfg.Raft.Logger, raft.Logger)
 		addr, known := addrs.Load(raft.NodeID)
 		if !known {
-			addr = port.Addr(t)
+			addr = port.AddrOn(t, m.Network())
 			addrs.Store(raft.NodeID, addr)
 		}
 		n, err := node.Start(ctx, node.Config{
 			Raft: raft, Join: len(raft.Peers) == 0, Master: master, Properties: cfg.Properties, TLS: cfg.TLS, Auth: cfg.Auth,
-			RESTAddr: addr.(string), WebAddr: "127.0.0.1:0", PublicHost: "127.0.0.1",
+			RESTAddr: addr.(string), WebAddr: "127.0.0.1:0", PublicHost: "127.0.0.1", Network: m.Network(),
 		})
 		if err != nil {
 			return storetest.Process[*node.Node]{}, err

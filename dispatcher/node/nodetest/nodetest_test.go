@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"go.uber.org/goleak"
@@ -16,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -28,7 +30,12 @@ type (
 
 func connect(t *testing.T, urls ...string) *client.Client {
 	t.Helper()
-	cl, err := client.New(client.Config{Servers: urls})
+	return connectOver(t, nil, urls...)
+}
+
+func connectOver(t *testing.T, network raftstore.Transport, urls ...string) *client.Client {
+	t.Helper()
+	cl, err := client.New(client.Config{Servers: urls, Dialer: network})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,36 +57,38 @@ func TestADriverRunsOnceWhateverHappensToTheLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := mesostest.Start(t, mesostest.Options{Simulated: true})
-			c := nodetest.Start(t, m, node.Config{}, storetest.Options{})
-			urls := nodetest.URLs(c)
-			cl := connect(t, urls...)
-			reply, err := cl.Submit(c.Ctx(), api.CreateRequest{SparkProperties: map[string]string{
-				"spark.app.name": "d", "spark.mesos.dispatcher.command": "true",
-			}}, client.NewKey())
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.Until("the driver to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+			synctest.Test(t, func(t *testing.T) {
+				m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+				c := nodetest.Start(t, m, node.Config{}, storetest.Options{})
+				urls := nodetest.URLs(c)
+				cl := connectOver(t, m.Network(), urls...)
+				reply, err := cl.Submit(c.Ctx(), api.CreateRequest{SparkProperties: map[string]string{
+					"spark.app.name": "d", "spark.mesos.dispatcher.command": "true",
+				}}, client.NewKey())
+				if err != nil {
+					t.Fatal(err)
+				}
+				c.Until("the driver to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
 
-			old := c.Leader()
-			fault(c, old, m)
-			next := connect(t, c.NextLeader(old).Inside().URL())
-			m.EndTask(m.Tasks()[0], 0)
-			c.Until("the driver to finish", func() bool {
-				status, err := next.Status(c.Ctx(), reply.SubmissionID)
-				return err == nil && status.DriverState == "FINISHED"
+				old := c.Leader()
+				fault(c, old, m)
+				next := connectOver(t, m.Network(), c.NextLeader(old).Inside().URL())
+				m.EndTask(m.Tasks()[0], 0)
+				c.Until("the driver to finish", func() bool {
+					status, err := next.Status(c.Ctx(), reply.SubmissionID)
+					return err == nil && status.DriverState == "FINISHED"
+				})
+
+				c.Network.Heal()
+				old.Start()
+				c.Same()
+				if tasks := m.Tasks(); len(tasks) != 1 {
+					t.Errorf("tasks = %v, want 1", tasks)
+				}
+				if now := nodetest.URLs(c); !slices.Equal(now, urls) {
+					t.Errorf("the URLs have changed from %v to %v", urls, now)
+				}
 			})
-
-			c.Network.Heal()
-			old.Start()
-			c.Same()
-			if tasks := m.Tasks(); len(tasks) != 1 {
-				t.Errorf("tasks = %v, want 1", tasks)
-			}
-			if now := nodetest.URLs(c); !slices.Equal(now, urls) {
-				t.Errorf("the URLs have changed from %v to %v", urls, now)
-			}
 		})
 	}
 }

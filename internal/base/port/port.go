@@ -103,3 +103,22 @@ func Addr(t TB) string {
 	t.Cleanup(p.Release)
 	return p.Addr()
 }
+
+// Network is a simulated network that gives each listener a new port.
+type Network interface {
+	Listen(addr string) (net.Listener, error)
+}
+
+// AddrOn is Addr on a simulated network, or on the real one if that is nil.
+func AddrOn(t TB, network Network) string {
+	t.Helper()
+	if network == nil {
+		return Addr(t)
+	}
+	listener, err := network.Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	return listener.Addr().String()
+}

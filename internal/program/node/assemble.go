@@ -86,6 +86,7 @@ func (c *Config) newDriver(dc scheduler.Config) (*scheduler.Client, error) {
 // client.
 func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err error) {
 	dc.Logger, dc.Registerer = c.Logger, c.Registry
+	dc.Dialer = c.Network
 	if dc.TLS, err = c.MesosTLS(); err != nil {
 		return dc, err
 	}

@@ -87,18 +87,15 @@ type Config struct {
 	Logger  *slog.Logger
 
 	// For tests.
-	Transport raftstore.Transport
-	Hooks     raftstore.Hooks
-	Failpoint func(ctx context.Context, name string) error
-	NewMesos  dispatcher.MesosFactory
-	Tune      func(*dispatcher.Config, *raftstore.Config)
-	TuneMesos func(*scheduler.Config)
-	TuneHost  func(*host.Config)
-	Registry  *prometheus.Registry
-	StopWait  time.Duration
-	// DeadlockAfter is how long applications must have waited before they can count as deadlocked. Default 30 s.
-	DeadlockAfter time.Duration
-
+	Transport  raftstore.Transport
+	Network    raftstore.Transport // for the HTTP ports, and to Mesos; default TCP
+	Hooks      raftstore.Hooks
+	Failpoint  func(ctx context.Context, name string) error
+	NewMesos   dispatcher.MesosFactory
+	Tune       func(*dispatcher.Config, *raftstore.Config)
+	TuneMesos  func(*scheduler.Config)
+	TuneHost   func(*host.Config)
+	Registry   *prometheus.Registry
 	raft       raftstore.Config // the argument of WithRaft, for settings that have no field here
 	raftLogger *slog.Logger
 	metrics    *registry // wraps Registry
@@ -137,7 +134,6 @@ func (c *Config) complete() error {
 		c.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
 	c.metrics = &registry{Registry: c.Registry, private: private}
-	c.StopWait = cmp.Or(c.StopWait, 10*time.Second)
 	if c.PublicHost == "" {
 		host, _, err := net.SplitHostPort(c.RESTAddr)
 		if err != nil {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// deadlockAfter is the default of Config.DeadlockAfter, and deadlockChecks is the number of checks in that time.
+	// deadlockAfter is how long applications must have waited before they can count as deadlocked.
+	// deadlockChecks is the number of checks in that time.
 	deadlockAfter  = 30 * time.Second
 	deadlockChecks = 10
 	// deadlocksQuery asks the leader for a deadlockReport. An earlier release answers with an error, or without any.
@@ -62,9 +63,8 @@ func (d *deadlocks) Collect(out chan<- prometheus.Metric) {
 
 // watchDeadlocks keeps n.deadlocks up to date until ctx ends. The leader looks for them, and the others ask it.
 func (n *Node) watchDeadlocks(ctx context.Context) {
-	after := cmp.Or(n.cfg.DeadlockAfter, deadlockAfter)
 	var search deadlockSearch
-	for ; ctx.Err() == nil; retry.Sleep(ctx, after/deadlockChecks) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, deadlockAfter/deadlockChecks) {
 		var report deadlockReport
 		switch st := n.leader.Status(); {
 		case !st.Leading:
@@ -73,7 +73,7 @@ func (n *Node) watchDeadlocks(ctx context.Context) {
 			if !st.Since.Equal(search.subscribed) { // applications need time to get offers again
 				search = deadlockSearch{subscribed: st.Since}
 			}
-			report.Deadlocks = search.run(ctx, n, after)
+			report.Deadlocks = search.run(ctx, n, deadlockAfter)
 			n.logDeadlocks(report.Deadlocks)
 		}
 		n.deadlocks.latest.Store(&report)

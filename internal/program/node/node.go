@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -65,7 +65,7 @@ type Node struct {
 	cancel   context.CancelFunc
 	workers  *errgroup.Group
 	handover framework.Handover
-	closing  sync.Once
+	closing  atomic.Bool
 	closed   chan struct{}
 }
 
@@ -102,7 +102,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		if port.optional && port.addr == "" {
 			continue
 		}
-		if *port.ln, err = listen(port.addr, port.flag); err != nil {
+		if *port.ln, err = cfg.listen(port.addr, port.flag); err != nil {
 			return nil, err
 		}
 		undo = append(undo, func() { (*port.ln).Close() })
@@ -228,8 +228,12 @@ func (n *Node) transferLeadership(ctx context.Context, why error) {
 	})
 }
 
-func listen(addr, flag string) (net.Listener, error) {
-	ln, err := net.Listen("tcp", addr)
+func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
+	if c.Network != nil {
+		ln, err = c.Network.Listen(addr)
+	} else {
+		ln, err = net.Listen("tcp", addr)
+	}
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%w: %s: stop the other program or choose another port with %s", ErrPortInUse, addr, flag)
 	}
@@ -346,51 +350,3 @@ func (n *Node) Service() *dispatcher.Service { return n.service }
 
 // LeaderStatus returns the state of the connection to Mesos while this node is the leader.
 func (n *Node) LeaderStatus() dispatcher.LeaderStatus { return n.leader.Status() }
-
-// Done returns a channel that is closed when the node has stopped for any
-// reason; see Err.
-func (n *Node) Done() <-chan struct{} { return n.closed }
-
-// Err returns the error that caused the node to stop on its own, or nil.
-func (n *Node) Err() error { return n.cfg.explainLateHold(n.store.Err()) }
-
-// Close stops the node gracefully. ctx limits the wait for clients.
-func (n *Node) Close(ctx context.Context) error {
-	var errs []error
-	n.closing.Do(func() {
-		defer close(n.closed)
-		ctx, cancel := context.WithTimeout(ctx, n.cfg.StopWait)
-		defer cancel()
-		if n.store.IsLeader() {
-			if err := n.store.Transfer(ctx, ""); err != nil {
-				n.cfg.Logger.Info("leadership was not handed over", "error", err)
-			}
-		}
-		errs = append(errs, n.rest.Shutdown(ctx), n.web.Shutdown(ctx))
-		n.rest.Close() // abort requests that did not finish in time
-		n.web.Close()
-		n.pprof.Close()
-		n.cancel()
-		errs = append(errs, n.store.Close(ctx))
-		errs = append(errs, n.workers.Wait())
-		n.agents.Stop()
-		n.files.Client.CloseIdleConnections()
-	})
-	return errors.Join(errs...)
-}
-
-// Crash stops the node like SIGKILL: nothing is handed over, finished or
-// flushed. For tests.
-func (n *Node) Crash() {
-	n.closing.Do(func() {
-		defer close(n.closed)
-		n.store.Crash()
-		n.rest.Close()
-		n.web.Close()
-		n.pprof.Close()
-		n.cancel()
-		_ = n.workers.Wait() // errors are expected in a crash
-		n.agents.Stop()
-		n.files.Client.CloseIdleConnections()
-	})
-}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -22,7 +22,7 @@ const (
 type appExplainer struct {
 	node *Node
 
-	mu      sync.Mutex
+	mu      longlock.Mutex
 	roles   []operator.Role
 	askedAt time.Time
 }

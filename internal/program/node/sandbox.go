@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
@@ -25,6 +27,7 @@ func (n *Node) sandboxes() (*sandbox.Reader, error) {
 		Credentials: credentials,
 		// Limit idle connections: requests may go to any of thousands of agents, and to some of them constantly.
 		Client: &http.Client{Transport: &http.Transport{
+			DialContext:     dial.Over(n.cfg.Network, net.Dialer{}),
 			TLSClientConfig: mesostls.Compatible(secure), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
 		}},
 	}, nil

@@ -43,12 +43,11 @@ var layers = map[string]layer{
 	"dispatcher": features,
 	"shuffle":    features,
 
-	"cmd/ha-dispatcher":   programs,
-	"dispatcher/node":     programs,
-	"examples":            programs,
-	"internal/program":    programs,
-	"mesosutil/mesostest": programs,
-	"raftstore/operator":  programs,
+	"cmd/ha-dispatcher":  programs,
+	"dispatcher/node":    programs,
+	"examples":           programs,
+	"internal/program":   programs,
+	"raftstore/operator": programs,
 
 	"cmd/ha-dispatcher/internal/cli/clitest": tests,
 
@@ -56,6 +55,7 @@ var layers = map[string]layer{
 	"dispatcher/node/nodetest": tests,
 	"internal/test":            tests,
 	"internal/testcluster":     tests,
+	"mesosutil/mesostest":      tests,
 }
 
 // narrower lists trees that may depend on less than their layer allows: on themselves, the base, the standalone
@@ -82,7 +82,7 @@ var narrower = map[string][]string{
 	"dispatcher/node": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle", "internal"},
 	"examples":        {"fsm", "raftstore", "mesosutil", "backend", "internal/shared", "internal/framework", "internal/state/claim"},
 
-	"mesosutil/mesostest":             {"raftstore", "internal/program/dev/localmesos"},
+	"mesosutil/mesostest":             {"raftstore", "mesosutil", "internal/program/dev/localmesos", "internal/test/sim/simnet"},
 	"backend/backendtest":             {"fsm", "raftstore", "mesosutil", "backend", "internal"},
 	"internal/program/dev/localmesos": {},
 	"internal/program/nodeadmin":      {"raftstore"},

@@ -7,8 +7,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// Opener puts Mesos on the network of a storetest cluster that uses TCP. It gives each process the address of its
-// own proxy to the master, which is closed with the process. open must set the process's Close and Crash.
+// Opener puts Mesos on the network of a storetest cluster that uses real or simulated TCP. It gives each process the address
+// of its own proxy to the master, which is closed with the process. open must set the process's Close and Crash.
 func Opener[T any](master string, open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[T], error)) storetest.Opener[T] {
 	return func(ctx context.Context, cfg raftstore.Config) (storetest.Process[T], error) {
 		proxy, err := New(master, cfg.Transport)

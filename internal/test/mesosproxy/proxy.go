@@ -35,9 +35,9 @@ type Proxy struct {
 	conns   map[net.Conn]struct{}
 }
 
-// New listens on loopback, and connects to target over network.
+// New listens on the network's loopback address, and connects to target.
 func New(target string, network raftstore.Transport) (*Proxy, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}

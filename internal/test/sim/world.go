@@ -154,6 +154,9 @@ func (w *World) must(err error) {
 // Logf adds a line to the trace.
 func (w *World) Logf(format string, args ...any) { w.trace.add("", fmt.Sprintf(format, args...)) }
 
+// Notef adds a detail to the trace. As with the nodes' messages, a failure prints only the latest.
+func (w *World) Notef(format string, args ...any) { w.trace.add("--", fmt.Sprintf(format, args...)) }
+
 // Sleep waits, and returns false if the simulation ends first.
 func (w *World) Sleep(d time.Duration) bool { return retry.Sleep(w.ctx, d) }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -32,6 +33,7 @@ var ErrTooLarge = errors.New("the call is too large")
 type Options struct {
 	Timeout     time.Duration // to connect, and for the TLS handshake
 	TLS         *tls.Config
+	Dialer      mesosutil.Dialer
 	Codec       mesosutil.Codec
 	Credentials *mesosutil.Credentials
 }
@@ -55,7 +57,7 @@ func New(o Options) (*HTTP, error) {
 		return nil, fmt.Errorf("codec %q is neither %q nor %q", o.Codec, mesosutil.CodecProtobuf, mesosutil.CodecJSON)
 	}
 	transport := &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}).DialContext,
+		DialContext:         dial.Over(o.Dialer, net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}),
 		TLSHandshakeTimeout: o.Timeout,
 		MaxIdleConnsPerHost: 16, // lets concurrent calls reuse connections
 		IdleConnTimeout:     90 * time.Second,

@@ -72,6 +72,7 @@
 //     [Mesos.Silence] and [Faults]
 //   - The end of a task: [Mesos.EndTask]
 //   - Very many tasks: Options.Simulated
+//   - Virtual time: Options.Program and Options.Network
 //   - Inspection: [Mesos.Tasks], [Mesos.Executors], [Mesos.Frameworks] and
 //     [Mesos.Agents]
 //

@@ -139,7 +139,7 @@ func (m *Mesos) beginExecutor(e *executor) {
 
 // startExecutor prepares the sandbox and starts the process. If that fails, it ends
 // the executor.
-func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p *process, ok bool) {
+func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p process, ok bool) {
 	err := unsupported(e.info.Container)
 	var addr string
 	if err == nil {
@@ -164,7 +164,7 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p *process, ok 
 	m.mu.Unlock()
 	spec, err := e.process(e.info.Command, env)
 	if err == nil {
-		p, err = m.spawner.start(withinLimit(spec, &mesos.TaskInfo{Executor: e.info}))
+		p, err = m.start(withinLimit(spec, &mesos.TaskInfo{Executor: e.info}))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,7 +173,7 @@ func (m *Mesos) startExecutor(ctx context.Context, e *executor) (p *process, ok 
 		e.ended(1 << 8)
 		return nil, false
 	}
-	e.proc, e.pid = p, p.pid
+	e.proc, e.pid = p, p.id()
 	close(e.started)
 	if ctx.Err() != nil { // destroyed meanwhile
 		e.signal(syscall.SIGKILL)

@@ -38,7 +38,7 @@ func (m *Mesos) serveAgent(a *agent) (addr string, err error) {
 	if ip := net.ParseIP(host); !ip.IsLoopback() {
 		host = "127.0.0.1" // executors are always local, whatever address the master listens on
 	}
-	ls, err := listenAll(m.ctx, []string{net.JoinHostPort(host, "0")})
+	ls, err := m.listenAll(m.ctx, []string{net.JoinHostPort(host, "0")})
 	if err != nil {
 		return "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -16,10 +17,12 @@ import (
 	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 )
 
 // fetchAll downloads the URIs of a command into its sandbox. Mesos keeps no order, so this reverses it.
-func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox, caFile string) error {
+func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox string, opts *Options) error {
 	if len(uris) == 0 {
 		return nil
 	}
@@ -29,7 +32,7 @@ func fetchAll(ctx context.Context, uris []mesos.CommandInfo_URI, sandbox, caFile
 	}
 	defer root.Close()
 	for i := range slices.Backward(uris) {
-		if err := fetch(ctx, &uris[i], root, caFile); err != nil {
+		if err := fetch(ctx, &uris[i], root, opts); err != nil {
 			return fmt.Errorf("Failed to fetch all URIs: '%s': %w", redacted(uris[i].Value), err)
 		}
 	}
@@ -47,7 +50,7 @@ func redacted(uri string) string {
 	return u.Redacted()
 }
 
-func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, caFile string) error {
+func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, opts *Options) error {
 	name, err := outputName(uri)
 	if err != nil {
 		return err
@@ -57,7 +60,7 @@ func fetch(ctx context.Context, uri *mesos.CommandInfo_URI, root *os.Root, caFil
 			return err
 		}
 	}
-	source, err := openURI(ctx, uri.Value, caFile)
+	source, err := openURI(ctx, uri.Value, opts)
 	if err != nil {
 		return err
 	}
@@ -98,7 +101,7 @@ func outputName(uri *mesos.CommandInfo_URI) (string, error) {
 	return name, nil
 }
 
-func openURI(ctx context.Context, value, caFile string) (io.ReadCloser, error) {
+func openURI(ctx context.Context, value string, opts *Options) (io.ReadCloser, error) {
 	scheme, rest, ok := strings.Cut(value, "://")
 	if !ok {
 		scheme, rest = "file", value
@@ -107,7 +110,7 @@ func openURI(ctx context.Context, value, caFile string) (io.ReadCloser, error) {
 	case "file":
 		return openLocal(strings.TrimPrefix(rest, "localhost"))
 	case "http", "https":
-		return openHTTP(ctx, value, caFile)
+		return openHTTP(ctx, value, opts)
 	}
 	return nil, fmt.Errorf("the embedded Mesos fetches file, http and https URIs, not %q", scheme)
 }
@@ -126,15 +129,15 @@ func openLocal(p string) (io.ReadCloser, error) {
 	return os.Open(p)
 }
 
-func openHTTP(ctx context.Context, value, caFile string) (io.ReadCloser, error) {
+func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, value, nil)
 	if err != nil {
 		return nil, errors.New("not a valid URL") // err contains the URL with its secrets
 	}
 	// A separate transport leaves no idle connection open.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	if caFile != "" {
-		pem, err := os.ReadFile(caFile)
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, DialContext: dial.Over(opts.Network, net.Dialer{})}
+	if opts.FetchCAFile != "" {
+		pem, err := os.ReadFile(opts.FetchCAFile)
 		if err != nil {
 			return nil, err
 		}

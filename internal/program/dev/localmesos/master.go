@@ -54,10 +54,12 @@ func (m *Mesos) elect(i int) {
 	}
 	for _, a := range m.agents {
 		a.registered, a.connected, a.used, a.offered, a.inverse = false, false, nil, nil, nil
-		if !m.master.gone[a.id].IsZero() || !m.master.lost[a.id].IsZero() {
+		if !m.master.gone[a.id].IsZero() {
 			continue
 		}
-		m.master.recovered[a.id] = true
+		if m.master.lost[a.id].IsZero() {
+			m.master.recovered[a.id] = true
+		}
 		if i >= 0 && !a.partitioned {
 			m.after(0, func() { m.reregister(a) })
 		}

@@ -29,7 +29,8 @@ type Mesos struct {
 	ctx     context.Context // canceled by Close
 	stop    context.CancelFunc
 	work    sync.WaitGroup // all goroutines and timers
-	spawner *spawner
+	spawner *spawner       // nil with Options.Program
+	pids    atomic.Int64   // how often Options.Program was started
 	servers []*server
 	wakeup  chan struct{} // capacity 1: there may be resources to offer
 
@@ -81,10 +82,12 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 	if err := m.openWorkDir(); err != nil {
 		return nil, err
 	}
-	if m.spawner, err = startSpawner(); err != nil {
-		return nil, fmt.Errorf("localmesos: starting the guard of task processes: %w", err)
+	if opts.Program == nil {
+		if m.spawner, err = startSpawner(); err != nil {
+			return nil, fmt.Errorf("localmesos: starting the guard of task processes: %w", err)
+		}
 	}
-	listeners, err := listenAll(ctx, append([]string{opts.Addr}, opts.Standbys...))
+	listeners, err := m.listenAll(ctx, append([]string{opts.Addr}, opts.Standbys...))
 	if err != nil {
 		return nil, err
 	}
@@ -111,10 +114,16 @@ func Start(ctx context.Context, opts Options) (_ *Mesos, err error) {
 	return m, nil
 }
 
-func listenAll(ctx context.Context, addrs []string) (ls []net.Listener, err error) {
-	var config net.ListenConfig
+func (m *Mesos) listen(ctx context.Context, addr string) (net.Listener, error) {
+	if m.opts.Network != nil {
+		return m.opts.Network.Listen(addr)
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+}
+
+func (m *Mesos) listenAll(ctx context.Context, addrs []string) (ls []net.Listener, err error) {
 	for _, addr := range addrs {
-		l, err := config.Listen(ctx, "tcp", addr)
+		l, err := m.listen(ctx, addr)
 		if err != nil {
 			closeAll(ls)
 			return nil, fmt.Errorf("localmesos: master address %q (choose another port, or 0): %w", addr, err)

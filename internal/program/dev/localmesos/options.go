@@ -10,6 +10,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 )
 
@@ -38,7 +39,11 @@ type Options struct {
 	// Simulated makes tasks run without a process: they stay RUNNING until they are killed, so one machine can
 	// hold a hundred thousand of them.
 	Simulated bool
-
+	// Program runs in place of every process, and returns its exit code. With a Network in memory, that lets a Mesos run
+	// in virtual time. Optional.
+	Program func(*Process) int
+	// Network is where masters and agents listen, and agents download files. Default: TCP.
+	Network Network
 	// WorkDir contains the sandboxes. Default: a temporary directory that Close
 	// removes.
 	WorkDir string
@@ -76,6 +81,12 @@ type Options struct {
 	Credentials map[string]string
 	// Logger receives the logs of masters and agents. If it is nil, they are discarded.
 	Logger *slog.Logger
+}
+
+// Network is a raftstore.Transport whose addresses are host:port.
+type Network interface {
+	dial.Dialer
+	Listen(addr string) (net.Listener, error)
 }
 
 // AgentOptions override [Options] for one agent. Empty fields have no effect.

@@ -22,8 +22,15 @@ type processSpec struct {
 	dir  string // the sandbox, for stdout and stderr
 }
 
-// process is a running task: the leader of its own session and process group.
-type process struct {
+// process is a running task or executor.
+type process interface {
+	id() int
+	signal(syscall.Signal)
+	wait() syscall.WaitStatus
+}
+
+// osProcess is the leader of its own session and process group.
+type osProcess struct {
 	cmd     *exec.Cmd
 	pid     int
 	spawner *spawner
@@ -56,7 +63,7 @@ type startRequest struct {
 }
 
 type startReply struct {
-	p   *process
+	p   *osProcess
 	err error
 }
 
@@ -115,14 +122,14 @@ func (s *spawner) close() error {
 	return nil
 }
 
-func (s *spawner) start(spec processSpec) (*process, error) {
+func (s *spawner) start(spec processSpec) (*osProcess, error) {
 	reply := make(chan startReply, 1)
 	s.requests <- startRequest{spec, reply}
 	r := <-reply
 	return r.p, r.err
 }
 
-func (s *spawner) startHere(spec processSpec) (*process, error) {
+func (s *spawner) startHere(spec processSpec) (*osProcess, error) {
 	var files [2]*os.File
 	for i, name := range []string{"stdout", "stderr"} {
 		f, err := os.OpenFile(filepath.Join(spec.dir, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -137,7 +144,7 @@ func (s *spawner) startHere(spec processSpec) (*process, error) {
 	if err := startRetryingBusy(cmd); err != nil {
 		return nil, err
 	}
-	p := &process{cmd: cmd, pid: cmd.Process.Pid, spawner: s}
+	p := &osProcess{cmd: cmd, pid: cmd.Process.Pid, spawner: s}
 	s.tellGuard('+', p.pid)
 	return p, nil
 }
@@ -161,8 +168,10 @@ func (s *spawner) tellGuard(op byte, pid int) {
 	fmt.Fprintf(s.guardIn, "%c %d\n", op, pid) // if the guard is gone, the parent-death signal must suffice
 }
 
+func (p *osProcess) id() int { return p.pid }
+
 // signal signals the whole process group, and the rest of the session.
-func (p *process) signal(sig syscall.Signal) {
+func (p *osProcess) signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.reaped {
@@ -176,7 +185,7 @@ func (p *process) signal(sig syscall.Signal) {
 
 // wait returns once the process has ended and everything that it left behind has
 // been killed.
-func (p *process) wait() syscall.WaitStatus {
+func (p *osProcess) wait() syscall.WaitStatus {
 	awaitExit(p.cmd)
 	// On Linux, it has not been reaped yet, so the ids of the group and session
 	// cannot have been reused.

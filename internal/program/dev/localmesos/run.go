@@ -148,9 +148,9 @@ func (m *Mesos) execute(r *run) {
 	m.mu.Lock()
 	r.report(mesos.TASK_STARTING, mesos.SOURCE_EXECUTOR, nil, "")
 	m.mu.Unlock()
-	var p *process
+	var p process
 	if err == nil {
-		p, err = m.spawner.start(withinLimit(spec, r.info))
+		p, err = m.start(withinLimit(spec, r.info))
 	}
 	m.mu.Lock()
 	if err != nil {
@@ -159,7 +159,7 @@ func (m *Mesos) execute(r *run) {
 		m.mu.Unlock()
 		return
 	}
-	r.proc, r.pid = p, p.pid
+	r.proc, r.pid = p, p.id()
 	if r.killed { // requested during the start
 		r.terminate()
 	} else {

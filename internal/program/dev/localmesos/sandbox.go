@@ -29,7 +29,7 @@ type container struct {
 	sandbox     string // absolute; empty if it was never created
 
 	cancel context.CancelFunc // cancels the preparation
-	proc   *process           // nil until started
+	proc   process            // nil until started
 	pid    int
 	exited bool // no process is running, and none will be started
 }
@@ -69,7 +69,7 @@ func (c *container) prepare(ctx context.Context, command *mesos.CommandInfo, inf
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 		defer cancel()
-		err = fetchAll(ctx, command.GetURIs(), c.sandbox, c.agent.m.opts.FetchCAFile)
+		err = fetchAll(ctx, command.GetURIs(), c.sandbox, &c.agent.m.opts)
 	}
 	return err
 }

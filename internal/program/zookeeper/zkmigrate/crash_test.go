@@ -32,7 +32,7 @@ func (k *killing) client() *client.Client {
 	for _, n := range k.t.Running() {
 		servers = append(servers, n.Inside().RESTURL())
 	}
-	c, err := client.New(client.Config{Servers: servers})
+	c, err := client.New(client.Config{Dialer: k.t.Loopback, Servers: servers})
 	if err != nil {
 		k.tb.Fatal(err)
 	}
@@ -80,73 +80,74 @@ func (k *killing) Import(ctx context.Context, r api.ImportRequest) (*api.ImportR
 }
 
 func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T) {
-	c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.awaitMigration": "true"}})
-	p := &Plan{FrameworkID: "00000000-0000-0000-0000-000000000001-0000"}
-	const small, large = 20, 2*batchDrivers + 100
-	for i := range small + large {
-		name, command, cores := fmt.Sprintf("small-%03d", i), c.Journal.For(fmt.Sprintf("small-%03d", i), 0, 0), "0.1"
-		if i >= small {
-			name, command, cores = "large", "exit 1", "1000"
+	testcluster.InVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.awaitMigration": "true"}})
+		p := &Plan{FrameworkID: "00000000-0000-0000-0000-000000000001-0000"}
+		const small, large = 20, 2*batchDrivers + 100
+		for i := range small + large {
+			name, command, cores := fmt.Sprintf("small-%03d", i), c.Journal.For(fmt.Sprintf("small-%03d", i), 0, 0), "0.1"
+			if i >= small {
+				name, command, cores = "large", "exit 1", "1000"
+			}
+			p.Drivers = append(p.Drivers, api.ImportDriver{
+				ID: fmt.Sprintf("driver-20261122141233-%05d", i), State: "QUEUED", SubmittedMs: int64(1_795_356_704_000 + i),
+				Submission: api.ImportSubmission{AppArgs: []string{}, SparkProperties: map[string]string{
+					"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.cores": cores,
+					"spark.driver.memory": "32m", "spark.mesos.driver.memoryOverhead": "0",
+				}},
+			})
 		}
-		p.Drivers = append(p.Drivers, api.ImportDriver{
-			ID: fmt.Sprintf("driver-20261122141233-%05d", i), State: "QUEUED", SubmittedMs: int64(1_795_356_704_000 + i),
-			Submission: api.ImportSubmission{AppArgs: []string{}, SparkProperties: map[string]string{
-				"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.cores": cores,
-				"spark.driver.memory": "32m", "spark.mesos.driver.memoryOverhead": "0",
-			}},
-		})
-	}
-	k := &killing{t: c, tb: t, kills: 6}
-	var r *Report
-	tries, ctx := 0, c.Ctx()
-	for err := errLost; err != nil; tries++ {
-		if !errors.Is(err, errLost) {
-			t.Logf("try %d: %v", tries, err)
+		k := &killing{t: c, tb: t, kills: 6}
+		var r *Report
+		tries, ctx := 0, c.Ctx()
+		for err := errLost; err != nil; tries++ {
+			if !errors.Is(err, errLost) {
+				t.Logf("try %d: %v", tries, err)
+			}
+			c.Do(ctx.Err())
+			r = &Report{}
+			r.begin(p)
+			k.imports, k.at = 0, tries%3
+			err = send(c.Ctx(), k, p, false, r, func(string, int, int) {})
 		}
-		c.Do(ctx.Err())
-		r = &Report{}
-		r.begin(p)
-		k.imports, k.at = 0, tries%3
-		err = send(c.Ctx(), k, p, false, r, func(string, int, int) {})
-	}
-	if k.kills != 0 || len(r.Imported)+len(r.Known) != len(p.Drivers) || len(r.Known) == 0 {
-		t.Fatalf("%d kills left, %d imported, %d known", k.kills, len(r.Imported), len(r.Known))
-	}
-	t.Logf("leaders that crashed: %v; %d tries; the last imported %d and found %d", k.died, tries, len(r.Imported), len(r.Known))
+		if k.kills != 0 || len(r.Imported)+len(r.Known) != len(p.Drivers) || len(r.Known) == 0 {
+			t.Fatalf("%d kills left, %d imported, %d known", k.kills, len(r.Imported), len(r.Known))
+		}
+		t.Logf("leaders that crashed: %v; %d tries; the last imported %d and found %d", k.died, tries, len(r.Imported), len(r.Known))
 
-	k.kills, k.at = 1, 0
-	for recordLeftOut(ctx, k, p.FrameworkID, []Quarantined{{ID: "bad"}}) != nil {
-		c.Do(ctx.Err())
-	}
+		k.kills, k.at = 1, 0
+		for recordLeftOut(ctx, k, p.FrameworkID, []Quarantined{{ID: "bad"}}) != nil {
+			c.Do(ctx.Err())
+		}
 
-	// Everything has arrived, once and in order, on every node.
-	c.Applied()
-	c.Same()
-	if entries, whole := c.Running()[0].Inside().State().View().ImportRecord(); len(entries) != len(p.Drivers)+1 || !whole {
-		t.Errorf("the record has %d entries, whole = %t; want all %d", len(entries), whole, len(p.Drivers)+1)
-	}
-	var want, got []string
-	for _, d := range p.Drivers {
-		want = append(want, d.ID)
-	}
-	c.Running()[0].Inside().State().View().Waiting(func(d *fsm.Driver) bool { got = append(got, d.ID); return true })
-	if !slices.Equal(got, want) {
-		t.Errorf("%d drivers are queued in another order than the %d imported", len(got), len(want))
-	}
+		// Everything has arrived, once and in order, on every node.
+		c.Applied()
+		c.Same()
+		if entries, whole := c.Running()[0].Inside().State().View().ImportRecord(); len(entries) != len(p.Drivers)+1 || !whole {
+			t.Errorf("the record has %d entries, whole = %t; want all %d", len(entries), whole, len(p.Drivers)+1)
+		}
+		var want, got []string
+		for _, d := range p.Drivers {
+			want = append(want, d.ID)
+		}
+		c.Running()[0].Inside().State().View().Waiting(func(d *fsm.Driver) bool { got = append(got, d.ID); return true })
+		if !slices.Equal(got, want) {
+			t.Errorf("%d drivers are queued in another order than the %d imported", len(got), len(want))
+		}
 
-	// Once the import is complete, the drivers for which there is room run,
-	// once.
-	c.Do(complete(c.Ctx(), k, p.FrameworkID, r))
-	leader := c.Ready()
-	for i := range small {
-		c.Driver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })
-	}
-	runs, err := c.Journal.Runs()
-	c.Do(err)
-	if len(runs) != small {
-		t.Errorf("%d runs of %d drivers", len(runs), small)
-	}
-	if n := leader.Inside().State().Counts(); n.Waiting != large || n.Finished != small {
-		t.Errorf("counts = %+v, want %d waiting and %d finished", n, large, small)
-	}
+		// Once the import is complete, the drivers for which there is room run,
+		// once.
+		c.Do(complete(c.Ctx(), k, p.FrameworkID, r))
+		leader := c.Ready()
+		for i := range small {
+			c.Driver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })
+		}
+		runs := c.Journal.Runs()
+		if len(runs) != small {
+			t.Errorf("%d runs of %d drivers", len(runs), small)
+		}
+		if n := leader.Inside().State().Counts(); n.Waiting != large || n.Finished != small {
+			t.Errorf("counts = %+v, want %d waiting and %d finished", n, large, small)
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
@@ -53,8 +54,8 @@ type Board struct {
 	Config
 	wake chan struct{}
 
-	leadMu sync.Mutex // guards the next three
-	parts  int        // of the program that lead
+	leadMu longlock.Mutex // guards the next three
+	parts  int            // of the program that lead
 	stop   context.CancelFunc
 	work   sync.WaitGroup
 

@@ -28,7 +28,8 @@ type Network struct {
 	off       map[string]bool // hosts without power
 	listeners map[string]*listener
 	conns     map[*conn]bool // the ends that a kernel knows
-	ports     int            // how many have been assigned
+	dialed    int            // how many ports have been assigned to connections
+	opened    int            // and to listeners
 }
 
 // New returns a network in which a packet takes between latency and twice that.
@@ -82,9 +83,10 @@ func (n *Network) delay(from, to string) time.Duration {
 	return n.latency + time.Duration(n.dice.Int64N(int64(spread)+1))
 }
 
-func (n *Network) freeAddress(host string) address {
-	n.ports++
-	return address(net.JoinHostPort(host, strconv.Itoa(32768+n.ports%32768)))
+// nextAddress returns the next of 16,384 ports. Listeners have a range of their own, so that no connection takes their ports.
+func nextAddress(host string, first int, assigned *int) address {
+	*assigned++
+	return address(net.JoinHostPort(host, strconv.Itoa(first+*assigned%16384)))
 }
 
 type address string

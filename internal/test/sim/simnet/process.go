@@ -84,7 +84,7 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 	defer p.net.mu.Unlock()
 	l := &listener{owner: p, addr: address(net.JoinHostPort(p.host, port))}
 	if port == "0" {
-		l.addr = p.net.freeAddress(p.host)
+		l.addr = nextAddress(p.host, 32768, &p.net.opened)
 	}
 	switch {
 	case p.dead:
@@ -131,7 +131,7 @@ func (p *Process) connect(host, addr string) (*conn, error) {
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	here, there := newConn(p, n.freeAddress(p.host)), newConn(l.owner, l.addr)
+	here, there := newConn(p, nextAddress(p.host, 49152, &n.dialed)), newConn(l.owner, l.addr)
 	here.peer, there.peer = there, here
 	l.backlog = append(l.backlog, there)
 	l.wake()

@@ -1,0 +1,197 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+)
+
+const (
+	scheduleName = "ticks"
+	// The notebook borrows the cores that are guaranteed to the drivers' queue.
+	notebook        = "notebook"
+	guaranteedCores = 4
+	executorCores   = 2
+	allExecutors    = agents * coresPerAgent / executorCores
+)
+
+// request is a call of the REST API.
+type request func(context.Context, *client.Client) error
+
+// ask sends a request to one node, once.
+func (p *program) ask(ctx context.Context, h *sim.Host, r request) error {
+	c, err := client.New(client.Config{Servers: []string{h.ID}, Dialer: p.clients, RetryFor: -1})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return r(ctx, c)
+}
+
+// insist repeats a request until a node accepts it.
+func (p *program) insist(d sim.Dice, what string, r request) {
+	p.Until(10*time.Minute, what, func() error {
+		ctx, cancel := p.Within(5 * time.Second)
+		defer cancel()
+		err := p.ask(ctx, sim.Pick(d, p.Hosts()...), r)
+		if err != nil {
+			p.Sleep(time.Second)
+		}
+		return err
+	})
+}
+
+func submission(name, command string) api.CreateRequest {
+	return api.CreateRequest{SparkProperties: map[string]string{
+		"spark.app.name": name, "spark.mesos.dispatcher.command": command, "spark.driver.cores": "0.25", "spark.driver.memory": "32m",
+	}}
+}
+
+// submit returns the request that submits a job. key may be empty.
+func (p *program) submit(j *job, key string) request {
+	return func(ctx context.Context, c *client.Client) error {
+		r := submission(j.name, "job "+j.name)
+		r.SparkProperties["spark.driver.supervise"] = strconv.FormatBool(j.supervised)
+		answer, err := c.Submit(ctx, r, key)
+		p.ledger.locked(func() {
+			j.refused = err != nil && key == "" && !errors.Is(err, client.ErrOutcomeUnknown)
+			if err == nil {
+				j.id = answer.SubmissionID
+			}
+		})
+		return err
+	}
+}
+
+// read returns the request that makes sure that a node knows an acknowledged job.
+func (p *program) read(j *job) request {
+	return func(ctx context.Context, c *client.Client) error {
+		_, err := c.Get(ctx, j.id)
+		if errors.Is(err, client.ErrNotFound) && j.era == p.ledger.era.Load() {
+			p.Failf("%s was acknowledged as %s, but a node denies it", j.name, j.id)
+		}
+		return err
+	}
+}
+
+func (p *program) Serve(ctx context.Context, process *sim.Process) error {
+	j := p.ledger.add(&job{takes: 100 * time.Millisecond})
+	if err := p.ask(ctx, process.Host, p.submit(j, "")); err != nil {
+		return err
+	}
+	return p.ask(ctx, process.Host, p.read(j))
+}
+
+func (p *program) Work(ctx context.Context) {
+	var users sync.WaitGroup
+	defer users.Wait()
+	d := p.Dice("clients")
+	p.setUp(d)
+	for range 2 {
+		stream := p.ledger.add(&job{supervised: true})
+		p.insist(d, "a stream's submission", p.submit(stream, stream.name))
+	}
+	for retry.Sleep(ctx, d.Between(100*time.Millisecond, 4*time.Second)) {
+		own := d.Fork()
+		use := sim.Pick(d, p.submitOnce, p.submitOnce, p.submitWithKey, p.submitWithKey, p.submitAndKill, p.submitAndKill, p.resize)
+		if d.OneIn(15) {
+			use = p.runApplication
+		}
+		users.Go(func() { use(own) })
+	}
+}
+
+// setUp creates the guarantee, the schedule and the notebook. It can be repeated.
+func (p *program) setUp(d sim.Dice) {
+	p.insist(d, "the guarantee and the schedule", func(ctx context.Context, c *client.Client) error {
+		if _, err := c.SetQuota(ctx, api.QuotaChange{Queue: "default", GuaranteedCores: new(float64(guaranteedCores))}); err != nil {
+			return err
+		}
+		times := api.ScheduleTimes{Cron: "@every 4s", Keep: 1000, Overlap: fsm.OverlapAllow}
+		_, err := c.SetSchedule(ctx, scheduleName, api.NewSchedule{ScheduleTimes: times, Submission: submission(scheduleName, "scheduled")}, "")
+		return err
+	})
+	p.scale(d, notebook, 2)
+}
+
+func (p *program) newJob(d sim.Dice) *job {
+	return p.ledger.add(&job{takes: d.Between(time.Millisecond, 8*time.Second), code: sim.Pick(d, 0, 0, 1)})
+}
+
+func (p *program) submitOnce(d sim.Dice) {
+	j := p.newJob(d)
+	ctx, cancel := p.Within(sim.Pick(d, 20*time.Second, d.Between(time.Millisecond, time.Second)))
+	defer cancel()
+	if p.ask(ctx, sim.Pick(d, p.Hosts()...), p.submit(j, "")) == nil {
+		_ = p.ask(ctx, sim.Pick(d, p.Hosts()...), p.read(j)) // read checks the error
+	}
+}
+
+func (p *program) submitWithKey(d sim.Dice) {
+	j := p.newJob(d)
+	for range 2 {
+		p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
+	}
+}
+
+func (p *program) submitAndKill(d sim.Dice) {
+	j := p.ledger.add(&job{supervised: d.OneIn(2), killed: true})
+	p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
+	p.Sleep(d.Between(time.Millisecond, 8*time.Second))
+	p.kill(d, j.id)
+}
+
+func (p *program) kill(d sim.Dice, id string) {
+	p.insist(d, "the kill of "+id, func(ctx context.Context, c *client.Client) error {
+		_, err := c.Kill(ctx, id, "")
+		if refusal, ok := errors.AsType[*client.APIError](err); ok && refusal.Status == http.StatusOK {
+			return nil // it has ended; Finish checks that
+		}
+		return err
+	})
+}
+
+// scale registers an application unless it is known, and asks for executors.
+func (p *program) scale(d sim.Dice, id string, executors int) {
+	app := api.Application{
+		ID: id, Name: id, DriverURL: "spark://CoarseGrainedScheduler@" + clientHost + ":7000", SparkHome: "/opt/spark",
+		FailoverTimeoutMs: (2 * time.Hour).Milliseconds(),
+		Properties:        map[string]string{"spark.dynamicAllocation.enabled": "true", "spark.executor.cores": strconv.Itoa(executorCores)},
+	}
+	p.insist(d, "the scaling of "+id, func(ctx context.Context, c *client.Client) error {
+		if _, _, err := c.RegisterApp(ctx, app, "", 0); err != nil {
+			return err
+		}
+		return c.SetAppTotals(ctx, id, api.AppTotals{Totals: []api.ProfileTotal{{Total: int64(executors)}}})
+	})
+}
+
+// resize leaves the drivers some room. Finish tests what happens without.
+func (p *program) resize(d sim.Dice) { p.scale(d, notebook, d.IntN(allExecutors-1)) }
+
+func (p *program) runApplication(d sim.Dice) {
+	id := fmt.Sprint("app", d.Uint32())
+	p.scale(d, id, 1+d.IntN(2))
+	p.Sleep(d.Between(time.Millisecond, 10*time.Second))
+	p.stop(d, id)
+}
+
+func (p *program) stop(d sim.Dice, id string) {
+	p.insist(d, "the stop of "+id, func(ctx context.Context, c *client.Client) error {
+		err := c.StopApp(ctx, id, "done")
+		if errors.Is(err, client.ErrNotFound) && p.ledger.era.Load() > 0 {
+			return nil
+		}
+		return err
+	})
+}

@@ -1,0 +1,167 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+
+	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+)
+
+func (p *program) Faults() []sim.Fault {
+	faults := []sim.Fault{
+		{Name: "failpoint", Inject: p.strikeAtFailpoint},
+		{Name: "new-master", Inject: p.newMaster},
+		{Name: "lost-agent", Inject: p.onAgent(p.mesos.LoseAgent, p.mesos.ReturnAgent)},
+		{Name: "silent-agent", Inject: p.onAgent(p.mesos.DisconnectAgent, p.mesos.ReturnAgent)},
+		{Name: "stopped-agent", Inject: p.onAgent(p.mesos.StopAgent, p.mesos.StartAgent)},
+		{Name: "cut-streams", Inject: func(sim.Strike) { p.mesos.CutStreams() }},
+		{Name: "no-mesos", Inject: func(s sim.Strike) { s.For(p.cutFromMesos(s.Victim)) }},
+		{Name: "flaky-mesos", Inject: p.flakyMesos},
+		{Name: "handover", Procedure: true, Inject: p.handover},
+		{Name: "failpoints", Procedure: true, Inject: p.strikeAtFailpoints},
+	}
+	return slices.Repeat(faults, 3) // about as many as those of the log
+}
+
+var failpoints = []string{
+	dispatcher.FailSubscribed, dispatcher.FailSubmitted, dispatcher.FailIntentCommitted, dispatcher.FailAccepted,
+	dispatcher.FailStatusReceived, dispatcher.FailStatusCommitted, dispatcher.FailKillCommitted, dispatcher.FailRunDue,
+	dispatcher.FailRunCommitted, backend.FailTotalsCommitted,
+}
+
+// strikeAtFailpoint injects a fault between two steps of a leader.
+func (p *program) strikeAtFailpoint(s sim.Strike) {
+	place := sim.Pick(s.Dice, failpoints...)
+	fault := sim.Pick(s.Dice, "kill", "kill", "power", "freeze", "isolate", "no-mesos", "new-master", "lost-agent")
+	ctx, cancel := p.Within(5 * time.Second)
+	defer cancel()
+	if h := p.Await(ctx, "^failpoint "+place, nil); h != nil {
+		p.Logf("%s is at %s", h, place)
+		p.Inject(fault, h, s.Lasts)
+	}
+}
+
+func (p *program) strikeAtFailpoints(s sim.Strike) {
+	s.Lasts = min(s.Lasts, 3*time.Second)
+	for range 3 {
+		p.Sleep(2 * time.Second)
+		p.strikeAtFailpoint(s)
+	}
+}
+
+// outage has a part of Mesos fail for the strike's time, unless it has failed already.
+func (p *program) outage(s sim.Strike, part string, begin, end func() error) {
+	if _, busy := p.busy.LoadOrStore(part, true); busy {
+		return
+	}
+	defer p.busy.Delete(part)
+	err := begin()
+	p.Logf("%s fails: %v", part, cmp.Or[any](err, "done"))
+	if err != nil { // for example, no master is there to lose an agent
+		return
+	}
+	p.Sleep(s.Lasts)
+	if err := end(); err != nil {
+		p.Failf("%s does not return: %v", part, err)
+	}
+}
+
+func (p *program) newMaster(s sim.Strike) {
+	stop := func() error {
+		p.mesos.StopMaster()
+		return nil
+	}
+	p.outage(s, "the master", stop, func() error { return p.mesos.FailoverMaster(context.Background()) })
+}
+
+func (p *program) onAgent(begin, end func(id string) error) func(sim.Strike) {
+	return func(s sim.Strike) {
+		id := sim.Pick(s.Dice, p.mesos.Agents()...).ID
+		p.outage(s, id, func() error { return begin(id) }, func() error { return end(id) })
+	}
+}
+
+func (p *program) cutFromMesos(h *sim.Host) (heal func()) {
+	add := func(cuts int) {
+		p.Net.Change(h.ID, mesosHost, func(l *simnet.Link) { l.Cuts += cuts })
+		p.Net.Change(mesosHost, h.ID, func(l *simnet.Link) { l.Cuts += cuts })
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+// handover checks that a leader that cannot reach Mesos makes way for another.
+func (p *program) handover(sim.Strike) {
+	h := p.LeadingHost()
+	p.mesos.CutStreams() // or it would wait for several heartbeats first
+	defer p.cutFromMesos(h)()
+	p.Until(5*time.Minute, h.ID+" to hand over", func() error {
+		if leader := p.Leader(); leader == nil || leader.Host == h {
+			return errors.New("no other node leads")
+		}
+		return nil
+	})
+	p.Net.Reset(h.ID) // or its connections would stay stalled for as long again
+}
+
+// flakiness decides what happens to the messages between Mesos and its frameworks.
+type flakiness struct {
+	faults atomic.Int32 // that are under way
+	mu     sync.Mutex
+	dice   sim.Dice
+}
+
+func (f *flakiness) pick(harms ...localmesos.Action) localmesos.Action {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.faults.Load() == 0 || f.dice.OneIn(2) {
+		return localmesos.Pass
+	}
+	return sim.Pick(f.dice, harms...)
+}
+
+func (p *program) flakyMesos(s sim.Strike) {
+	p.flaky.faults.Add(1)
+	defer p.flaky.faults.Add(-1)
+	p.Sleep(max(s.Lasts, 4*time.Second))
+}
+
+func (p *program) onCall(call *scheduler.Call) localmesos.Action {
+	p.ledger.checkCall(call)
+	harms := []localmesos.Action{localmesos.Refuse, localmesos.LoseAnswer}
+	if call.Kill != nil || call.Acknowledge != nil { // the master only passes these on
+		harms = append(harms, localmesos.Drop)
+	}
+	action := p.flaky.pick(harms...)
+	if action != localmesos.Pass {
+		p.Logf("a %s of framework %s meets action %d", call.Type, call.GetFrameworkID().GetValue(), action)
+	}
+	return action
+}
+
+// onEvent loses and repeats the updates that come from agents. The master's own are lost when a stream breaks.
+func (p *program) onEvent(_ string, event *scheduler.Event) localmesos.Action {
+	if u := event.Update; u != nil && u.Status.GetState() == mesos.TASK_UNREACHABLE {
+		p.ledger.unreachable.Store(fsm.DriverOfTask(u.Status.TaskID.Value), true)
+	}
+	if event.Update == nil || len(event.Update.Status.UUID) == 0 {
+		return localmesos.Pass
+	}
+	p.ledger.updates.Store(string(event.Update.Status.UUID), event.Update.Status.GetState())
+	return p.flaky.pick(localmesos.Drop, localmesos.Duplicate)
+}

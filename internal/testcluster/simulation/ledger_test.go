@@ -1,0 +1,193 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+)
+
+// job is a driver as its user and its processes see it.
+type job struct {
+	name       string
+	takes      time.Duration // 0: it runs until it is killed
+	code       int
+	supervised bool
+	era        int64 // in which it was submitted
+
+	// ledger.mu guards the rest.
+	id      string // once it is acknowledged
+	refused bool
+	killed  bool // its user has asked for that
+	starts  int
+	exited  bool // by itself
+}
+
+// ledger knows what the clients were told and what has really run. It checks each event as it happens.
+type ledger struct {
+	*sim.World
+	// era grows with each recovery, which may lose or repeat the work of earlier eras.
+	era         atomic.Int64
+	updates     sync.Map // the mesos.TaskState of each update, by its UUID
+	unreachable sync.Map // the drivers that Mesos has reported as such
+	mu          sync.Mutex
+	jobs        map[string]*job
+	states      []*fsm.State                   // of all processes so far; whatever one of them has applied is committed
+	started     map[string]int64               // the era in which each task or scheduled time last started
+	alive       map[*localmesos.Process]string // the job or application of each
+}
+
+func newLedger(w *sim.World) *ledger {
+	return &ledger{World: w, jobs: make(map[string]*job), started: make(map[string]int64), alive: make(map[*localmesos.Process]string)}
+}
+
+func (l *ledger) locked(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+}
+
+func (l *ledger) goBack() { l.era.Add(1) }
+
+func (l *ledger) watch(s *fsm.State) { l.locked(func() { l.states = append(l.states, s) }) }
+
+func (l *ledger) add(j *job) *job {
+	l.locked(func() {
+		j.name, j.era = fmt.Sprint("j", len(l.jobs)), l.era.Load()
+		l.jobs[j.name] = j
+	})
+	return j
+}
+
+// once fails the simulation if something has started before, in this era.
+func (l *ledger) once(what string) {
+	l.locked(func() {
+		if era, started := l.started[what]; started && era == l.era.Load() {
+			l.Failf("%s has started twice", what)
+		}
+		l.started[what] = l.era.Load()
+	})
+}
+
+// live keeps a process alive for some time, or with 0 for ever. It returns false if the process is killed.
+func (l *ledger) live(p *localmesos.Process, owner string, d time.Duration) bool {
+	task := p.Getenv("MESOS_TASK_ID")
+	l.Notef("task %s of %s starts on %s", task, owner, p.Getenv("MESOS_AGENT_ID"))
+	defer l.Notef("task %s of %s ends", task, owner)
+	l.once("task " + task + " of " + owner)
+	l.locked(func() { l.alive[p] = owner })
+	defer l.locked(func() { delete(l.alive, p) })
+	return retry.Sleep(p.Ctx, cmp.Or(d, 1000*time.Hour))
+}
+
+func (l *ledger) runJob(p *localmesos.Process, args []string) int {
+	var j *job
+	l.locked(func() {
+		j = l.jobs[args[0]]
+		j.starts++
+	})
+	if !j.supervised {
+		l.once("the unsupervised job " + j.name)
+	}
+	if l.live(p, j.name, j.takes) {
+		l.locked(func() { j.exited = true })
+	}
+	return j.code
+}
+
+func (l *ledger) runScheduled(p *localmesos.Process, _ []string) int {
+	l.once("the run for " + p.Getenv("HA_DISPATCHER_SCHEDULED_TIME"))
+	l.live(p, scheduleName, time.Second)
+	return 0
+}
+
+func (l *ledger) runExecutor(p *localmesos.Process, args []string) int {
+	l.live(p, args[0], 0)
+	return 0
+}
+
+// processes counts the live processes of each job and application.
+func (l *ledger) processes() map[string]int {
+	counts := make(map[string]int)
+	l.locked(func() {
+		for _, owner := range l.alive {
+			counts[owner]++
+		}
+	})
+	return counts
+}
+
+// progress is how far a task has got, according to a state.
+type progress int
+
+const (
+	unknown progress = iota
+	launched
+	started
+	over
+)
+
+// checkCall makes sure that nothing reaches Mesos before it is committed.
+func (l *ledger) checkCall(call *scheduler.Call) {
+	framework := call.GetFrameworkID().GetValue()
+	for _, op := range call.GetAccept().GetOperations() {
+		for _, task := range op.GetLaunch().GetTaskInfos() {
+			if l.committed(framework, task.TaskID.Value) == unknown {
+				l.Failf("task %s was launched before its intent was committed", task.TaskID.Value)
+			}
+		}
+	}
+	if ack := call.Acknowledge; ack != nil && l.era.Load() == 0 { // a recovered cluster also acknowledges tasks that it has forgotten
+		state, _ := l.updates.Load(string(ack.UUID))
+		need := over
+		if fsm.TaskState(state.(mesos.TaskState)).Alive() {
+			need = started
+		}
+		if l.committed(framework, ack.TaskID.Value) < need {
+			l.Failf("%s of task %s was acknowledged before it was committed", state, ack.TaskID.Value)
+		}
+	}
+}
+
+func (l *ledger) committed(framework, task string) (furthest progress) {
+	l.locked(func() {
+		for _, s := range l.states {
+			furthest = max(furthest, progressIn(s.View(), framework, task))
+		}
+	})
+	return furthest
+}
+
+func progressIn(v *fsm.View, framework, task string) progress {
+	of := func(startedMs int64, ended bool) progress {
+		switch {
+		case ended:
+			return over
+		case startedMs != 0:
+			return started
+		}
+		return launched
+	}
+	if d, found := v.Driver(fsm.DriverOfTask(task)); found {
+		for _, a := range d.Attempts {
+			if a.TaskID == task {
+				return of(a.StartedMs, !d.State.Active() || a != d.Current())
+			}
+		}
+	}
+	for app := range v.Apps {
+		if e, found := v.Executor(app.ID, task); found && e.FrameworkID == framework {
+			return of(e.StartedMs, e.EndedMs != 0)
+		}
+	}
+	return unknown
+}

@@ -1,0 +1,116 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestMain(m *testing.M) {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // RecoverPeers logs there
+	m.Run()
+}
+
+func TestSimulation(t *testing.T) { sim.Campaigns(t, 3, newProgram) }
+
+// The hosts beside the nodes, and the size of the cluster.
+const (
+	mesosHost  = "127.0.0.1"
+	clientHost = "client"
+
+	agents        = 3
+	coresPerAgent = 4
+)
+
+// program is the sim.Program of these tests.
+type program struct {
+	*sim.World
+	mesos   *localmesos.Mesos
+	clients *simnet.Process
+	ledger  *ledger
+	// orphans are the frameworks from before the latest recovery. Those that it has lost stay until their failover timeout.
+	orphans []localmesos.FrameworkView
+	flaky   flakiness
+	busy    sync.Map // the parts of Mesos that have a fault
+}
+
+func newProgram(w *sim.World) sim.Program {
+	p := &program{World: w, clients: w.Net.Start(clientHost), ledger: newLedger(w)}
+	p.flaky.dice = w.Dice("messages")
+	network := w.Net.Start(mesosHost)
+	w.T.Cleanup(func() {
+		p.clients.PowerOff()
+		network.PowerOff()
+		time.Sleep(time.Minute) // for the goroutines that only wait for a timer
+	})
+	programs := testcluster.NewJournal()
+	programs.Install("job", p.ledger.runJob)
+	programs.Install("scheduled", p.ledger.runScheduled)
+	programs.Install("executor", p.ledger.runExecutor)
+	p.mesos = localmesos.ForTest(w.T, localmesos.Options{
+		Agents: agents, Resources: fmt.Sprintf("cpus:%d;mem:65536;ports:[31000-31999]", coresPerAgent),
+		Network: network, Program: programs.Execute,
+	})
+	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent})
+	return p
+}
+
+func nodeOf(p *sim.Process) *node.Node { return p.Value.(*node.Node) }
+
+func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
+	h := process.Host
+	if p.Dice("settings").OneIn(2) {
+		cfg.SnapshotInterval, cfg.SnapshotThreshold = 2*time.Second, 50
+		cfg.TrailingLogs = 10
+	}
+	failpoint := func(ctx context.Context, name string) error {
+		p.Happened(h, "failpoint "+name)
+		retry.Sleep(ctx, time.Microsecond) // so that a fault strikes before the next step
+		return nil
+	}
+	n, err := node.Start(process.Ctx, node.Config{
+		RESTAddr: h.ID + ":7077", WebUIAddr: h.ID + ":8081", Master: p.mesos.Addr(), Network: process.Net,
+		REST: rest.Config{Auth: rest.AuthConfig{AllowUnauthenticated: true}},
+		Spark: sparkconf.New(map[string]string{
+			"spark.mesos.dispatcher.driverMaster": "local[1]", "spark.mesos.maxDrivers": "100000", "spark.mesos.retainedDrivers": "100000",
+		}),
+		Env: func(string) (string, bool) { return "", false }, Failpoint: failpoint, Backends: true,
+		TuneHost: func(c *host.Config) {
+			c.Tune = func(b *backend.Config) {
+				app := b.AppID
+				b.Failpoint = failpoint
+				b.Command = func(backend.ExecutorSpec) (*mesos.CommandInfo, error) {
+					return &mesos.CommandInfo{Value: new("executor " + app)}, nil
+				}
+			}
+		},
+	}.WithRaft(cfg))
+	if err != nil {
+		return sim.Node{}, err
+	}
+	p.ledger.watch(n.State())
+	return sim.Node{Store: n.Store(), Close: n.Close, Crash: n.Crash, Value: n}, nil
+}
+
+func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
+	p.ledger.goBack()
+	p.orphans = p.mesos.Frameworks()
+	return raftstore.RecoverPeers(h.DataDir(), "", node.EmptyMachine(), peers)
+}
