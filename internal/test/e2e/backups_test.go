@@ -72,7 +72,7 @@ func TestTheRunbookRestoresAnAutomaticBackupWithItsSchedules(t *testing.T) {
 	c := start(t, devcluster.Options{DataDir: dir, NodeArgs: []string{"--backup-dir", backups, "--backup-interval", "1s", "--backup-keep", "2", "--backup-with-files"}})
 	c.elsewhere = []string{"/var/backups/ha-dispatcher", backups}
 	leader := c.ready(t)
-	c.shellWithRetries(t, "echo data > input; ha-dispatcher schedule set tick --cron '@every 1s' --upload -- --files input --command true", true)
+	c.shell(t, "echo data > input; ha-dispatcher schedule set tick --cron '@every 1s' --upload -- --files input --command true", true)
 	partial := c.killDuringBackup(t, leader)
 	c.awaitNewBackup(t, (leader+1)%3)
 	c.restart(t, leader)
@@ -102,7 +102,7 @@ func TestTheRunbookRestoresAnAutomaticBackupWithItsSchedules(t *testing.T) {
 	}
 	times := "ha-dispatcher schedule times tick"
 	gap := c.awaitOutput(t, times, `(?s)(\S+) +uncertain +-\n.*succeeded`)[1]
-	c.shellWithRetries(t, "ha-dispatcher schedule backfill tick --from "+gap+" --to "+gap, true)
+	c.shell(t, "ha-dispatcher schedule backfill tick --from "+gap+" --to "+gap, true)
 	c.awaitOutput(t, times+" --from "+gap, regexp.QuoteMeta(gap)+" +succeeded")
 	c.awaitNewBackup(t, 0)
 	for _, file := range good {
@@ -127,7 +127,7 @@ func TestNoAutomaticBackupIsInPlainTextWhileAMemberEncrypts(t *testing.T) {
 		},
 	})
 	if c.ready(t) == 0 {
-		c.shellWithRetries(t, "ha-dispatcher cluster transfer n2", true)
+		c.shell(t, "ha-dispatcher cluster transfer n2", true)
 	}
 	c.awaitNewBackup(t, 0)
 	c.awaitOutput(t, "ha-dispatcher cluster health && echo fine", `(warning: n[23]: .*although n1 encrypts.*no encryption key.*\n){2}fine`)
@@ -136,7 +136,7 @@ func TestNoAutomaticBackupIsInPlainTextWhileAMemberEncrypts(t *testing.T) {
 	if err := c.Signal(0, syscall.SIGTERM, true); err != nil {
 		t.Fatal(err)
 	}
-	c.shellWithRetries(t, "ha-dispatcher cluster snapshot restore --yes --encryption-key-file keys "+c.backupFiles("backup-*")[0], true)
+	c.shell(t, "ha-dispatcher cluster snapshot restore --yes --encryption-key-file keys "+c.backupFiles("backup-*")[0], true)
 	c.awaitOutput(t, "ha-dispatcher cluster health", "whether the data is encrypted on n1;")
 	for _, file := range c.backupFiles("backup-*") {
 		if out := c.shell(t, "ha-dispatcher cluster snapshot inspect "+file, false); !strings.Contains(out, "is encrypted") {

@@ -38,13 +38,13 @@ func TestTheReadmesJobRunsFromALaptopOnRealMesos(t *testing.T) {
 	}}, "127.0.0.0/8"))
 	check(t, c.Kill(c.ready(t)))
 	c.ready(t)
-	out := c.shellWithRetries(t, onALaptop("echo true > run; ha-dispatcher submit --upload --follow --files run --command ./run"), false)
+	out := c.shell(t, onALaptop("echo true > run; ha-dispatcher submit --upload --follow --files run --command ./run"), false)
 	if !strings.Contains(out, "certificate") {
 		t.Errorf("want an agent that doesn't trust the nodes to refuse their certificates, got:\n%s", out)
 	}
 	check(t, os.WriteFile(trusted, must(os.ReadFile(c.ca)), 0o644))
 	example := strings.ReplaceAll(block(t, "../../../docs/first-spark-job.md", "cat > main.py"), "bin/ha-dispatcher", "ha-dispatcher")
-	if out := c.shellWithRetries(t, onALaptop(example), true); !strings.Contains(out, "499500") {
+	if out := c.shell(t, onALaptop(example), true); !strings.Contains(out, "499500") {
 		t.Errorf("want the sum 499500, got:\n%s", out)
 	}
 }

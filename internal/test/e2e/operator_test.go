@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -88,28 +87,6 @@ func (c *cluster) shell(t *testing.T, commands string, good bool) string {
 	out, err := c.operate(ctx, binary(t), commands)
 	if (err == nil) != good {
 		t.Fatalf("commands ended with error %v, want success = %t:\n%s\noutput:\n%s", err, good, commands, out[max(0, len(out)-5000):])
-	}
-	return out
-}
-
-// shellWithRetries is like shell, but repeats the commands while their exit code says that there was no leader
-// (3) or that the outcome is unknown (4). On a busy machine, an election can interrupt any command.
-func (c *cluster) shellWithRetries(t *testing.T, commands string, good bool) (out string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	var err error
-	eventually(t, "a definite result of "+commands, func() string {
-		out, err = c.operate(ctx, binary(t), commands)
-		var exit *exec.ExitError
-		if errors.As(err, &exit) && (exit.ExitCode() == 3 || exit.ExitCode() == 4) {
-			t.Logf("retrying after %v: %s", err, out)
-			return err.Error()
-		}
-		return ""
-	})
-	if (err == nil) != good {
-		t.Fatalf("commands ended with error %v, want success = %t:\n%s\noutput:\n%s", err, good, commands, out)
 	}
 	return out
 }

@@ -100,19 +100,14 @@ func TestRealPrometheusAlertsOnlyWhenSomethingIsWrong(t *testing.T) {
 	await(3, "ha_dispatcher_schedule_last_success_timestamp_seconds")
 	await(3, `ha_dispatcher_host_applications{state="STOPPED"} offset 3s == 1`) // the rules have seen it too
 	now := time.Now()
-	since := func(from time.Time) string {
-		return fmt.Sprintf("[%dms] @ %.3f", now.Sub(from).Milliseconds(), float64(now.UnixMilli())/1000)
-	}
-	// If the machine stalls so that a scrape fails or the leader steps down, these alerts are right.
+	since := fmt.Sprintf("[%dms] @ %.3f", now.Sub(began).Milliseconds(), float64(now.UnixMilli())/1000)
+	// These alerts depend on the machine's speed. TestRealPromtoolFindsNoAlertUntilANodeDies checks them in virtual time.
 	const ofStalls = "HaDispatcher(Node.*|NoLeader|NoRedundancy|NotSubscribed|NothingCommitted|DiskStalls|RunsMissed)"
-	stalled := fmt.Sprintf("min_over_time(up%s) == 0 or changes(ha_dispatcher_raftstore_leader%[1]s) > 0", since(began.Add(-2*time.Second)))
-	await(0, fmt.Sprintf("count_over_time(ALERTS{alertname=~%q}%s) unless on () (%s)", ofStalls, since(began), stalled))
-	await(0, fmt.Sprintf("count_over_time(ALERTS{alertname!~%q}%s)", ofStalls, since(began)))
-
+	await(0, fmt.Sprintf("count_over_time(ALERTS{alertname!~%q}%s)", ofStalls, since))
 	c.shell(t, "ha-dispatcher schedule set slow --cron '@every 1s' --overlap forbid -- --command 'sleep 5'", true)
 	await(1, `ALERTS{alertname="HaDispatcherRunsMissed", schedule="slow"}`)
 	var leader int
-	health := c.shellWithRetries(t, "ha-dispatcher cluster health", true)
+	health := c.shell(t, "ha-dispatcher cluster health", true)
 	for i, n := range c.Info().Nodes {
 		if strings.Contains(health, "leader "+n.ID) {
 			leader = i

@@ -53,12 +53,14 @@ func TestSubmitSurvivesTheDeathOfTheNodeThatItUploadsTo(t *testing.T) {
 	if copies := must(filepath.Glob(fmt.Sprintf("%s/*/files/%x*", c.dir, sha256.Sum256(data)))); len(copies) != 2 {
 		t.Errorf("got the copies %v, want one on each of the other nodes", copies)
 	}
-	out := c.shellWithRetries(t, "ha-dispatcher schedule set s --cron @daily --"+job+"\nha-dispatcher schedule export | ha-dispatcher schedule apply -", true)
+	out := c.shell(t, "ha-dispatcher schedule set s --cron @daily --"+job+
+		"\nha-dispatcher schedule export | ha-dispatcher schedule apply -", true)
 	if strings.Contains(out, "uploaded") || !strings.Contains(out, "s is unchanged") {
 		t.Errorf("want a schedule to reuse the file, and its export to change nothing, got:\n%s", out)
 	}
 	check(t, os.Truncate(filepath.Join(c.dir, "data"), 1<<40)) // sparse, and too large to hash in time
-	if out := c.shellWithRetries(t, "ha-dispatcher submit"+job, false); !strings.Contains(out, "cannot upload data") || !strings.Contains(out, "allows 1 GiB") {
+	out = c.shell(t, "ha-dispatcher submit"+job, false)
+	if !strings.Contains(out, "cannot upload data") || !strings.Contains(out, "allows 1 GiB") {
 		t.Errorf("want a refusal that names the file and the limit, got:\n%s", out)
 	}
 	check(t, os.Remove(filepath.Join(c.dir, "data")))

@@ -30,9 +30,9 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 		t.Helper()
 		for i := range c.nodes() {
 			if !good { // a node accepts the token until it has heard of the revocation
-				c.shellWithRetries(t, "ha-dispatcher list --server "+c.rest(i), true)
+				c.shell(t, "ha-dispatcher list --server "+c.rest(i), true)
 			}
-			out := c.shellWithRetries(t, "ha-dispatcher submit --server "+c.rest(i)+" --token-file "+c.operator(t, 0)+"/ci.token --command date", good)
+			out := c.shell(t, "ha-dispatcher submit --server "+c.rest(i)+" --token-file "+c.operator(t, 0)+"/ci.token --command date", good)
 			if !good && !strings.Contains(out, "revoked") {
 				t.Errorf("%s: want node %d to say that the token was revoked, got:\n%s", when, i, out)
 			}
@@ -52,9 +52,7 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 	if len(steps) != 2 {
 		t.Fatalf("the runbook has %d blocks of commands, want one to create and one to revoke", len(steps))
 	}
-	// An interrupted attempt leaves an empty file, and may have created a token whose secret nobody has seen.
-	cleanUp := "if test -e ci.token && ! test -s ci.token; then ha-dispatcher token revoke ci --token-file " + file + " || test $? = 1 || exit 3; fi\n"
-	c.shellWithRetries(t, c.forHost(t, 0, cleanUp+steps[0]), true)
+	c.shell(t, c.forHost(t, 0, steps[0]), true)
 	submits("created", true)
 	for i := range c.nodes() {
 		if err := c.Kill(i); err != nil {
@@ -65,12 +63,12 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 		c.restart(t, i)
 	}
 	submits("all nodes restarted", true)
-	out := c.shellWithRetries(t, "ha-dispatcher cluster snapshot save backup.snap --token-file "+c.operator(t, 0)+"/ci.token", false)
+	out := c.shell(t, "ha-dispatcher cluster snapshot save backup.snap --token-file "+c.operator(t, 0)+"/ci.token", false)
 	if !strings.Contains(out, "needs the role 'operate'") {
 		t.Errorf("want a backup with the new token to be refused for its role, got:\n%s", out)
 	}
 	snapshot("save backup.snap")
-	c.shellWithRetries(t, c.forHost(t, 0, steps[1]), true)
+	c.shell(t, c.forHost(t, 0, steps[1]), true)
 	submits("revoked", false)
 	snapshot("restore backup.snap --yes")
 	submits("restored", true)

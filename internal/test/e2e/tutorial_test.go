@@ -93,7 +93,7 @@ var tutorialVariables = []struct {
 	{regexp.MustCompile(`\bn[123]\b`), "<node>"},
 	{regexp.MustCompile(`\+0[12]:00`), "<zone>"},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d`), "<date>"},
-	// On a busy machine, an election can interrupt a launch, which adds an attempt.
+	// The number of attempts depends on the machine's speed. TestDriversOutliveTheirLeader checks it in virtual time.
 	{regexp.MustCompile(`\d\d-\d\d \d\d:\d\d \d+`), "<submitted> <attempts>"},
 	{regexp.MustCompile(`(?m)^\d+ driver-`), "<attempt> driver-"},
 	{regexp.MustCompile(` \d\d:\d\d:\d\d`), " <time>"},

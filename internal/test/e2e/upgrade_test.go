@@ -171,7 +171,7 @@ func (u *heldUpgrade) upgradeTwice(t *testing.T) {
 	c := u.cluster
 	u.onEachNode(t, "Upgrade", u.hold)
 	u.awaitHolds(t, 3)
-	c.shellWithRetries(t, "ha-dispatcher cluster snapshot save held.snap", true)
+	c.shell(t, "ha-dispatcher cluster snapshot save held.snap", true)
 	u.onEachNode(t, "Roll back", u.hold)
 	u.awaitHolds(t, 0)
 	u.onEachNode(t, "Upgrade", u.hold)
@@ -240,7 +240,7 @@ func (u *heldUpgrade) foundMixedCluster(t *testing.T) {
 	}
 	c.ready(t)
 	c.allWell(t)
-	c.shellWithRetries(t, "ha-dispatcher cluster transfer n3; "+u.old+" cluster snapshot restore held.snap --yes", true)
+	c.shell(t, "ha-dispatcher cluster transfer n3; "+u.old+" cluster snapshot restore held.snap --yes", true)
 	check(t, c.Kill(0))
 	c.shell(t, u.old+" cluster snapshot save --offline n1 mixed.snap", true)
 }

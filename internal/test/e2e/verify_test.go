@@ -72,7 +72,7 @@ func TestTheRunbookRepairsANodeWhoseStateDiffers(t *testing.T) {
 	prints("ha-dispatcher cluster verify", "n2 could not be compared", "exit 3")
 
 	c.ready(t)
-	c.shellWithRetries(t, "ha-dispatcher submit --wait --name overlooked --command true", true)
+	c.shell(t, "ha-dispatcher submit --wait --name overlooked --command true", true)
 	replayWithABug(t, filepath.Join(c.dir, "n2"), "overlooked")
 	c.restart(t, 1)
 	prints("ha-dispatcher cluster verify", "the state differs on n2;", "exit 1")
