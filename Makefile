@@ -51,9 +51,15 @@ export GORACE      ?= atexit_sleep_ms=0
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# PROGRESS replaces the names of packages and downloads with a few lines, and passes everything else on.
+PROGRESS = { n=0; while IFS= read -r line; do case $$line in \
+  'go: downloading '*) [ -n "$$said" ] || echo '  downloading modules'; said=1 ;; \
+  *[[:space:]]*) printf '%s\n' "$$line" >&2 ;; \
+  *) (( ++n % 100 )) || echo "  $$n packages compiled" ;; esac; done; }
+
 build: ## build bin/ha-dispatcher, a static binary, and copy the Spark plug-in to bin/
 	@echo 'building bin/ha-dispatcher; the first time, this compiles several hundred packages, which takes minutes'
-	go build -v -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher
+	@set -o pipefail; go build -v -ldflags '$(LDFLAGS)' -o bin/ha-dispatcher ./cmd/ha-dispatcher 2>&1 | $(PROGRESS)
 	cp $(PLUGIN)/ha-dispatcher-spark.jar bin/
 
 release vulncheck test-release: export GOTOOLCHAIN = $(RELEASE_GO)
@@ -92,12 +98,12 @@ packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n
 
 # These packages start first, so that the others compile while their tests wait.
 FIRST := ./raftstore ./shuffle
-# Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those of whole clusters of
-# dispatchers, those of the tools for tests, and the examples.
+# Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those
+# of the tools for tests, and the examples.
 ALL_TESTS  = $(SLOW)$(RUN)
 SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
-QUICK      = $$(go list ./... | grep -vE '/internal/(testcluster|test/)') ./internal/test/lint/...
-PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/testcluster ./internal/test/e2e ./...,$(QUICK))
+QUICK      = $$(go list ./... | grep -v /internal/test/) ./internal/test/lint/...
+PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
 test: PARALLEL = 4
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
 	$(call run_tests,$(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
@@ -122,9 +128,13 @@ test-often: ## N=20 times make test, in random order, while other processes keep
 	for i in $$(seq $(N)); do echo "run $$i of $(N)"; \
 	  $(MAKE) --no-print-directory test GOTESTFLAGS='-count=1 -shuffle=on $(GOTESTFLAGS)' || exit 1; done
 
-simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one
+SIMULATION_library    := ./raftstore/internal/simulation
+SIMULATION_dispatcher := ./internal/testcluster/simulation
+SIMULATION_           := $(SIMULATION_library) $(SIMULATION_dispatcher)
+simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the faults of one; OF=library or dispatcher narrows
+	$(if $(SIMULATION_$(OF)),,$(error OF must be library or dispatcher))
 	SEED=$(SEED) TIME=$(or $(TIME),$(if $(SEED),,10m)) go test -vet=off -run '^TestSimulation$$' -count=1 -timeout 0 -v -failfast \
-	  $(GOTESTFLAGS) $(call packages_with,Simulation\b)
+	  $(GOTESTFLAGS) -p 2 $(SIMULATION_$(OF))
 
 planted: ## fail unless the simulations find each planted bug; RUN=stale narrows
 	go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))
@@ -151,7 +161,7 @@ lint: style ## make style, and golangci-lint, pinned in tools/go.mod (built the 
 
 # The commit stays the same from release to release: it marks the code that is older than the rules.
 style: ## fail if a new line is too long, or does too much at once
-	go run ./internal/test/lint/style 4242cae
+	go run ./internal/test/lint/style f0d0a8a
 
 compatible: ## fail if the last release offered, printed or stored something that no longer works
 	tools/compatible/run.sh $(RELEASE)

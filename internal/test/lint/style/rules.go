@@ -64,6 +64,12 @@ func problemOf(node ast.Node) (token.Pos, string) {
 		if isOnlyAnEffect(n.Init) {
 			return n.Init.Pos(), "the header of this if statement has a side effect: give that a line of its own"
 		}
+	case *ast.BinaryExpr:
+		for _, operand := range []ast.Expr{n.X, n.Y} {
+			if inner, ok := operand.(*ast.BinaryExpr); ok && n.Op == token.LOR && inner.Op == token.LAND {
+				return inner.OpPos, "&& and || are mixed: add parentheses, or name a part"
+			}
+		}
 	case *ast.AssignStmt:
 		values = n.Rhs
 	case *ast.ValueSpec:
