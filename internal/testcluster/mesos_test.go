@@ -217,3 +217,16 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 		})
 	}
 }
+
+func TestTheTaskOfAForgottenDriverIsKilledWhenItsAgentReturns(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		id := c.Submit(leader, testcluster.Submission{Key: "d", Conf: map[string]string{"spark.mesos.dispatcher.driver.keepFor": "2s"}})
+		agent := c.In(id, fsm.DriverRunning).Current().AgentID
+		c.Do(c.Mesos.LoseAgent(agent))
+		leader.WaitState("the driver to be forgotten", func(s *fsm.State) bool { return s.View().Len() == 0 })
+		c.Do(c.Mesos.ReturnAgent(agent))
+		c.Until("its process to be killed", func() bool { return c.Runs("d", 1)[0].Killed })
+	})
+}

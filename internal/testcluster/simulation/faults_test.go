@@ -35,7 +35,10 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "handover", Procedure: true, Inject: p.handover},
 		{Name: "failpoints", Procedure: true, Inject: p.strikeAtFailpoints},
 	}
-	return slices.Repeat(faults, 3) // about as many as those of the log
+	return append(slices.Repeat(faults, 3), // about as many as those of the log
+		sim.Fault{Name: "unanswered", Procedure: true, Inject: p.unanswered},
+		sim.Fault{Name: "forgetful-recovery", Procedure: true, Inject: p.forgetfulRecovery},
+	)
 }
 
 var failpoints = []string{
@@ -117,6 +120,28 @@ func (p *program) handover(sim.Strike) {
 		return nil
 	})
 	p.Net.Reset(h.ID) // or its connections would stay stalled for as long again
+}
+
+// unanswered keeps a leader from learning that a submission was committed, for longer than a request may wait.
+func (p *program) unanswered(s sim.Strike) {
+	h, j := p.LeadingHost(), p.newJob(s.Dice)
+	var user sync.WaitGroup
+	defer user.Wait()
+	user.Go(func() { _ = p.ask(context.Background(), h, p.submit(j, "")) }) // the ledger has the outcome
+	p.AwaitOn(h, "write append", time.Second)
+	p.Inject("deaf", h, 12*time.Second)
+}
+
+// forgetfulRecovery starts a stream while the node that will survive is cut off.
+func (p *program) forgetfulRecovery(s sim.Strike) {
+	other, j := p.Others(s.Victim)[0], p.ledger.add(&job{supervised: true})
+	var user sync.WaitGroup
+	defer user.Wait()
+	user.Go(func() {
+		p.Sleep(time.Second)
+		_ = p.ask(context.Background(), other, p.submit(j, "")) // the ledger has the outcome
+	})
+	p.Inject("recovery", s.Victim, 3*time.Second)
 }
 
 // flakiness decides what happens to the messages between Mesos and its frameworks.

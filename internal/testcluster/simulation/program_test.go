@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -28,7 +30,23 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.Campaigns(t, 3, newProgram) }
+func TestSimulation(t *testing.T) { sim.Campaigns(t, 2, newProgram) }
+
+// A few seeds would leave out some of the faults.
+func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
+	for _, faults := range []string{"lost-agent flaky-mesos new-master handover", "unanswered failpoints", "forgetful-recovery"} {
+		t.Run(faults, func(t *testing.T) {
+			sim.Run(t, 1, sim.Usual, newProgram, func(w *sim.World) {
+				for _, fault := range slices.Repeat(strings.Fields(faults), 2) {
+					w.Settle()
+					w.Sleep(2 * time.Second)
+					w.Inject(fault, w.Follower(), 8*time.Second)
+				}
+				w.Settle()
+			})
+		})
+	}
+}
 
 // The hosts beside the nodes, and the size of the cluster.
 const (
