@@ -159,7 +159,7 @@ vet: ## go vet, also for macOS
 lint: style ## make style, and golangci-lint, pinned in tools/go.mod (built the first time: some minutes)
 	$(GOLANGCI) run ./...
 
-# The commit stays the same from release to release: it marks the code that is older than the rules.
+# The commit marks the code that is older than the latest rule. It does not change with a release.
 style: ## fail if a new line is too long, or does too much at once
 	go run ./internal/test/lint/style f0d0a8a
 

@@ -177,7 +177,7 @@ func (s *Store) connectParts() {
 	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
 
 	s.transport = workaround.NewTransport(s.node, workaround.Config{
-		Stream: s.mux.StreamLayer(), Snapshots: s.storage.Snapshots.OnlyLatest(), MaxCommandBytes: s.cfg.MaxCommandBytes,
+		Stream: s.mux.StreamLayer(), Log: s.storage.Log, Snapshots: s.storage.Snapshots.OnlyLatest(), MaxCommandBytes: s.cfg.MaxCommandBytes,
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease,
 		Stored: s.liveness.Logs.Record, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
 	})

@@ -1,5 +1,6 @@
 // Package testcluster runs dispatcher nodes inside a test, with a small Mesos,
-// and injects faults. Everything runs in virtual time, over a network in memory, with the default timers.
+// and injects faults. Unless a test brings a real Mesos, everything runs in virtual
+// time, over a network in memory, with the default timers.
 //
 // A Cluster is a storetest.Cluster of three nodes, which are configured as in the
 // command ha-dispatcher: each has its own log on disk, REST port and web port.

@@ -149,6 +149,10 @@ func submissionsBesideSnapshots(t *testing.T, c *testcluster.Cluster, leader *te
 			}
 		})
 	}
+	// This one gets stuck while it writes the state.
+	unread, stuck := io.Pipe()
+	defer unread.Close()
+	writing.Go(func() { _, _ = leader.State().View().WriteTo(stuck) })
 	time.Sleep(snapshotTakes / 10)
 	ctx, cancel := context.WithTimeout(t.Context(), snapshotTakes/2)
 	defer cancel()

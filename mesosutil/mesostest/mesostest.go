@@ -19,6 +19,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -30,7 +31,7 @@ type Options struct {
 	// Default 4 CPUs, 4 GiB of memory, 8 GiB of disk and 1000 ports.
 	Resources string
 	// Simulated tasks do not run their command, so a test needs no Spark. They are running
-	// until their framework kills them, or until [Mesos.EndTask]. Fine-grained executors
+	// until their framework kills them, or until [Mesos.EndTask], and have no sandbox or logs. Fine-grained executors
 	// are still real processes.
 	Simulated bool
 	// VirtualTime is for a test within testing/synctest's Test. Mesos then starts no process, and listens on a network in
@@ -50,6 +51,9 @@ type Mesos struct {
 // its tasks, when the test ends.
 func Start(t storetest.TB, opts Options) *Mesos {
 	t.Helper()
+	if opts.VirtualTime != simnet.InVirtualTime() {
+		t.Fatal("mesostest: set Options.VirtualTime if, and only if, you call Start within synctest.Test")
+	}
 	m := &Mesos{t: t}
 	settings := localmesos.Options{Agents: opts.Agents, Resources: opts.Resources, Simulated: opts.Simulated}.Brisk()
 	if opts.VirtualTime {

@@ -2,6 +2,7 @@ package mesostest
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
@@ -19,10 +20,6 @@ type virtual struct {
 }
 
 func newVirtual(t storetest.TB) *virtual {
-	t.Helper()
-	if !simnet.InVirtualTime() {
-		t.Fatal("mesostest: with VirtualTime, call Start within synctest.Test")
-	}
 	v := &virtual{network: simnet.Loopback(t)}
 	t.Cleanup(func() {
 		if v.missed.Load() {
@@ -45,6 +42,9 @@ func (v *virtual) runExecutor(p *localmesos.Process) int {
 	}
 	if err != nil {
 		p.Println("stderr", err)
+		if p.Ctx.Err() == nil {
+			slog.Warn("mesostest: a simulated executor has failed", "error", err)
+		}
 		return 1
 	}
 	return 0
@@ -61,6 +61,7 @@ func (m *Mesos) Network() raftstore.Transport {
 
 // SimulateExecutors has a Mesos in virtual time call run in place of each fine-grained executor's process. run usually
 // passes cfg to Run of package backend/executor. It must return when ctx ends, which means that the process was killed.
+// Its error goes to slog's default logger.
 func (m *Mesos) SimulateExecutors(run func(ctx context.Context, cfg agent.Config) error) {
 	m.t.Helper()
 	if m.virtual == nil || run == nil {

@@ -2,7 +2,9 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -57,6 +59,11 @@ func (n *Node[T]) Start() {
 		return
 	}
 	p, err := n.c.open(n.c.Ctx(), n.c.config(n))
+	// A process that has crashed with a hung disk releases its files only when its write returns.
+	for end := time.Now().Add(5 * time.Second); errors.Is(err, raftstore.ErrLocked) && time.Now().Before(end); {
+		time.Sleep(poll)
+		p, err = n.c.open(n.c.Ctx(), n.c.config(n))
+	}
 	if err != nil {
 		n.c.t.Fatal("start "+n.ID+": ", err)
 	}

@@ -5,8 +5,8 @@
 //
 // Failures are tested on the configurations that users run: the defaults of `ha-dispatcher dev`, and the setup in
 // docs/installation.md with TLS, tokens and a port for spark-submit (install_test.go). Tests of a single feature
-// may use other settings. Settings that make rare events more likely, such as frequent snapshots, small logs and
-// short timers, are used in internal/testcluster, whose TestRandomFaultsLoseAndDuplicateNoDriver combines them with the same faults.
+// may use other settings. Settings that make rare events more likely, such as frequent snapshots and small logs,
+// are used in internal/testcluster/simulation, which combines them with the same faults.
 //
 // The drivers are shell commands, or applications that get their executors from the nodes;
 // driver_test.go plays Spark for the latter. Each records its task, its process and the time in a

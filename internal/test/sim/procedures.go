@@ -44,15 +44,14 @@ func (h *Host) replaceDisk() {
 	h.world.atOnce(func() { h.world.must(h.Disk.Replace()) })
 }
 
-// CopyLog copies the first file of a node's raft-wal. goBack puts the copy in its place, once the node has stopped.
-func (h *Host) CopyLog() (goBack func()) {
-	const segment = "wal/00000000000000000001-0000000000000000.wal"
-	data, err := os.ReadFile(filepath.Join(h.DataDir(), segment))
+// CopyLog copies a file of a node's log. goBack puts the copy in its place, once the node has stopped.
+func (h *Host) CopyLog(file string) (goBack func()) {
+	data, err := os.ReadFile(filepath.Join(h.DataDir(), file))
 	h.world.must(err)
 	return func() {
 		h.loseData()
 		h.locked(func() { h.damaged = true })
-		h.world.must(os.WriteFile(filepath.Join(h.DataDir(), segment), data, 0o600))
+		h.world.must(os.WriteFile(filepath.Join(h.DataDir(), file), data, 0o600))
 	}
 }
 

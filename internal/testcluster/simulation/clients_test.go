@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -65,9 +66,13 @@ func (p *program) submit(j *job, key string) request {
 		answer, err := c.Submit(ctx, r, key)
 		p.ledger.locked(func() {
 			j.refused = err != nil && key == "" && !errors.Is(err, client.ErrOutcomeUnknown)
-			if err == nil {
-				j.id = answer.SubmissionID
+			if err != nil {
+				return
 			}
+			if j.id != "" && j.id != answer.SubmissionID && j.era == p.ledger.era.Load() {
+				p.Failf("%s was acknowledged as both %s and %s", j.name, j.id, answer.SubmissionID)
+			}
+			j.id = answer.SubmissionID
 		})
 		return err
 	}
@@ -87,6 +92,9 @@ func (p *program) read(j *job) request {
 func (p *program) Serve(ctx context.Context, process *sim.Process) error {
 	j := p.ledger.add(&job{takes: 100 * time.Millisecond})
 	if err := p.ask(ctx, process.Host, p.submit(j, "")); err != nil {
+		if strings.Contains(err.Error(), "Scheduler is not ready") && nodeOf(process).State().Framework().Master == "" {
+			return nil // that is the right answer until the first subscription
+		}
 		return err
 	}
 	return p.ask(ctx, process.Host, p.read(j))

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -73,14 +72,11 @@ func (p *program) outage(s sim.Strike, part string, begin, end func() error) {
 		return
 	}
 	defer p.busy.Delete(part)
+	p.Logf("%s fails", part)
 	err := begin()
-	p.Logf("%s fails: %v", part, cmp.Or[any](err, "done"))
-	if err != nil { // for example, no master is there to lose an agent
-		return
-	}
 	p.Sleep(s.Lasts)
-	if err := end(); err != nil {
-		p.Failf("%s does not return: %v", part, err)
+	if err := errors.Join(err, end()); err != nil {
+		p.Failf("the outage of %s: %v", part, err)
 	}
 }
 

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +24,13 @@ func (p *program) Finish() {
 	if p.ledger.era.Load() > 0 {
 		p.repeatLostRequests(d)
 	}
+	before := p.ledger.scheduled.Load()
+	p.await("a scheduled run", func(*fsm.View) error {
+		if p.ledger.scheduled.Load() == before {
+			return errors.New("none has started")
+		}
+		return nil
+	})
 	p.insist(d, "the pause of the schedule", func(ctx context.Context, c *client.Client) error {
 		_, err := c.PauseSchedule(ctx, scheduleName, "")
 		return err
@@ -40,8 +48,8 @@ func (p *program) Finish() {
 	p.checkJobs(p.view())
 	p.insist(d, "a comparison of the nodes", func(ctx context.Context, c *client.Client) error {
 		v, err := c.Verify(ctx)
-		if err == nil && slices.ContainsFunc(v.Nodes, func(n api.NodeChecksum) bool { return n.Differs }) {
-			p.Failf("the nodes' states differ: %+v", v)
+		if err == nil && slices.ContainsFunc(v.Nodes, func(n api.NodeChecksum) bool { return n.Differs || n.Skipped != "" }) {
+			p.Failf("the nodes' states differ, or were not compared: %+v", v)
 		}
 		return err
 	})
@@ -178,6 +186,8 @@ func (l *ledger) contradiction(j *job, drivers []*fsm.Driver) string {
 		return "is lost"
 	case len(drivers) == 0:
 		return ""
+	case j.id != "" && j.id != drivers[0].ID:
+		return "has another id than its user was told"
 	case j.refused:
 		return "was refused, but has a driver"
 	}
@@ -192,7 +202,7 @@ func (l *ledger) contradiction(j *job, drivers []*fsm.Driver) string {
 	case fsm.DriverLost: // nobody can know what has become of it
 		_, truthful = l.unreachable.Load(d.ID)
 	default:
-		truthful = !succeeded && j.starts > 0
+		truthful = j.exited && j.code != 0
 	}
 	if !truthful {
 		return fmt.Sprintf("is wrongly reported as %s (%s)", d.State, d.Reason)

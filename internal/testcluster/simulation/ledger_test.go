@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,11 +38,13 @@ type ledger struct {
 	*sim.World
 	// era grows with each recovery, which may lose or repeat the work of earlier eras.
 	era         atomic.Int64
-	updates     sync.Map // the mesos.TaskState of each update, by its UUID
-	unreachable sync.Map // the drivers that Mesos has reported as such
+	scheduled   atomic.Int64 // how many runs have started
+	updates     sync.Map     // the mesos.TaskState of each update, by its UUID
+	unreachable sync.Map     // the drivers that Mesos has reported as such
 	mu          sync.Mutex
 	jobs        map[string]*job
 	states      []*fsm.State                   // of all processes so far; whatever one of them has applied is committed
+	earlier     int                            // how many of those are from earlier eras
 	started     map[string]int64               // the era in which each task or scheduled time last started
 	alive       map[*localmesos.Process]string // the job or application of each
 }
@@ -56,7 +59,10 @@ func (l *ledger) locked(f func()) {
 	f()
 }
 
-func (l *ledger) goBack() { l.era.Add(1) }
+func (l *ledger) goBack() {
+	l.era.Add(1)
+	l.locked(func() { l.earlier = len(l.states) })
+}
 
 func (l *ledger) watch(s *fsm.State) { l.locked(func() { l.states = append(l.states, s) }) }
 
@@ -106,6 +112,7 @@ func (l *ledger) runJob(p *localmesos.Process, args []string) int {
 
 func (l *ledger) runScheduled(p *localmesos.Process, _ []string) int {
 	l.once("the run for " + p.Getenv("HA_DISPATCHER_SCHEDULED_TIME"))
+	l.scheduled.Add(1)
 	l.live(p, scheduleName, time.Second)
 	return 0
 }
@@ -146,7 +153,7 @@ func (l *ledger) checkCall(call *scheduler.Call) {
 			}
 		}
 	}
-	if ack := call.Acknowledge; ack != nil && l.era.Load() == 0 { // a recovered cluster also acknowledges tasks that it has forgotten
+	if ack := call.Acknowledge; ack != nil && !l.forgotten(framework, ack.TaskID.Value) {
 		state, _ := l.updates.Load(string(ack.UUID))
 		need := over
 		if fsm.TaskState(state.(mesos.TaskState)).Alive() {
@@ -156,6 +163,13 @@ func (l *ledger) checkCall(call *scheduler.Call) {
 			l.Failf("%s of task %s was acknowledged before it was committed", state, ack.TaskID.Value)
 		}
 	}
+}
+
+// forgotten reports whether a recovery may have lost a task. Its updates are then acknowledged without a record.
+func (l *ledger) forgotten(framework, task string) (lost bool) {
+	knows := func(s *fsm.State) bool { return progressIn(s.View(), framework, task) != unknown }
+	l.locked(func() { lost = slices.ContainsFunc(l.states[:l.earlier], knows) })
+	return lost
 }
 
 func (l *ledger) committed(framework, task string) (furthest progress) {

@@ -148,10 +148,13 @@ func (m *Manager) probeTimeout() time.Duration {
 // happens when an old copy of its disk is restored.
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
 	if m.dir.Info().Shortened {
-		if len(members) > 1 {
-			return m.dir.RecordDataLoss(m.node.Log, "its log is an earlier version of itself, as in a copy of a running node")
+		// A sole member has nobody to wait for. Of two voters, only the one with the longer log can be elected.
+		if len(members) > 1 && len(m.node.Voters()) != 2 {
+			return m.dir.RecordDataLoss(m.node.Log, "its log lacks entries that were synced, as in a copy of a running node")
 		}
-		return m.dir.Update(func(info *storage.NodeInfo) { info.Shortened = false }) // no other node has more
+		if err := m.dir.Update(func(info *storage.NodeInfo) { info.Shortened = false }); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()

@@ -14,12 +14,27 @@ import (
 )
 
 func TestANodeWithAnEarlierVersionOfItsLogDoesNotVote(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
+	for store, file := range map[raftstore.LogStore]string{raftstore.WAL: firstSegment, raftstore.Bolt: "log.db"} {
+		for _, missing := range []int{1, 3} {
+			t.Run(fmt.Sprint(store, ",missing=", missing), func(t *testing.T) { startFromACopy(t, store, file, missing) })
+		}
+	}
+}
+
+const firstSegment = "wal/00000000000000000001-0000000000000000.wal"
+
+func startFromACopy(t *testing.T, store raftstore.LogStore, file string, missing int) {
+	withStore := func(w *sim.World) sim.Program {
+		p := withDefaults(w).(*program)
+		p.tune = func(cfg *raftstore.Config) { cfg.LogStore = store }
+		return idle{p}
+	}
+	sim.Run(t, 1, sim.Usual, withStore, func(w *sim.World) {
 		w.Settle()
 		leader, victim := w.LeadingHost(), w.Follower()
 		startBehind := w.Stop(sim.Kill, w.Others(leader, victim)...)
-		goBack := victim.CopyLog()
-		for range 3 {
+		goBack := victim.CopyLog(file)
+		for range missing {
 			w.CheckServing(sim.ServeLimit, leader)
 		}
 		startLeader, startVictim := w.Stop(sim.Kill, leader), w.Stop(sim.Kill, victim)

@@ -180,3 +180,21 @@ func TestARestoreDoesNotWaitForATaskThatHasPanicked(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeCatchesUpQuicklyAlthoughCommandsMayBeLarge(t *testing.T) {
+	slowDisks := sim.Usual
+	slowDisks.SyncTime = 10 * time.Millisecond
+	sim.Run(t, 1, slowDisks, func(w *sim.World) sim.Program {
+		p := withDefaults(w).(*program)
+		p.tune = func(cfg *raftstore.Config) { cfg.MaxCommandBytes = 16 << 20 } // as in the dispatcher
+		return idle{p}
+	}, func(w *sim.World) {
+		w.Settle()
+		restart := w.Stop(sim.Kill, w.Follower())
+		for range 1000 {
+			w.CheckServing(sim.ServeLimit, w.LeadingHost())
+		}
+		restart()
+		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+	})
+}

@@ -40,7 +40,14 @@ func readBoltLog(path string) (closableLog, error) {
 		_ = b.Close() // err is the error to report
 		return nil, damage(path, "the log", err)
 	}
-	return b, nil
+	earlier := marked && got.File == want.File && got.Transaction < want.Transaction
+	return foundBoltLog{b, earlier && got.LastIndex < want.LastIndex}, nil
+}
+
+// foundBoltLog is a log that is open for reading.
+type foundBoltLog struct {
+	*boltStore
+	shortened bool // it ends before its mark
 }
 
 func (b *boltStore) currentMark() (mark boltMark, err error) {

@@ -54,7 +54,7 @@ type NodeInfo struct {
 	// Discarded is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
 	// position, although the log now ends before it.
 	Discarded format.Position `json:"discarded,omitzero"`
-	// Shortened means that the log is an earlier version of itself, and that the node has yet to act on that.
+	// Shortened means that the log lacks entries that were synced, and that the node has yet to act on that.
 	Shortened bool `json:"shortened,omitempty"`
 }
 

@@ -89,7 +89,7 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	}
 	var store closableLog
 	if path := filepath.Join(d.Path, name); name == logPaths[WAL] {
-		store, err = readWAL(path, log)
+		store, err = readWAL(path)
 	} else {
 		store, err = readBoltLog(path)
 	}
@@ -103,8 +103,14 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	s := d.layers(name, store)
 	s.Votes = &Votes{rec: vote, end: func() error { return nil }}
 	s.missing = missing
-	if w, ok := store.(*walLog); ok {
-		s.shortened = w.files.found.last.end < w.files.found.mark.Start
+	switch l := store.(type) {
+	case *walLog:
+		s.shortened = l.files.found.last.end < l.files.found.mark.End
+	case foundBoltLog:
+		s.shortened = l.shortened
+	}
+	if s.shortened {
+		log.Warn("raftstore: the end of the log is missing although it was synced; unless this is a copy, check the disk", "log", s.Log.path)
 	}
 	return s, nil
 }

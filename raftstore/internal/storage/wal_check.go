@@ -163,7 +163,8 @@ func (c *walContents) checkMark(path string, data frames) error {
 	if info, err := os.Stat(path); err == nil && info.Size() >= mark.End && end%sectorSize != 0 {
 		return nil
 	}
-	return fmt.Errorf("%w; if the directory was copied while its node ran, delete the file %q beside it", short, walMarkFile)
+	return fmt.Errorf("%w; if this is a copy of a running node, and no other node has the data, delete the file %q beside it",
+		short, walMarkFile)
 }
 
 // readFrames reads a segment without the zeros at its end.

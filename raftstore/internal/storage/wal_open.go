@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,14 +17,10 @@ import (
 )
 
 // readWAL opens a log without changing its files. It returns nil if the log has yet to be created.
-func readWAL(dir string, log *slog.Logger) (closableLog, error) {
+func readWAL(dir string) (closableLog, error) {
 	found, err := checkWAL(dir)
 	if err != nil || len(found.list.Segments) == 0 {
 		return nil, err
-	}
-	if found.last.end < found.mark.End {
-		log.Warn("raftstore: the end of the log is missing although it was synced; unless this is a copy, check the disk",
-			"log", dir, "entry", found.next)
 	}
 	w := newWALLog(dir, found, new(Retrier))
 	if err := w.start(dir, readOnlyFiles{&w.files}); err != nil {

@@ -4,6 +4,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// fullAppend is raft's usual number of entries in a message.
+const fullAppend = 64
+
+// fill adds entries for a follower that is catching up. If commands may be large, raft may read only a few entries at a
+// time, however small they are, and each message costs the follower a sync. raft continues after the last entry in q.
+func (t Transport) fill(to follower, q *raft.AppendEntriesRequest) {
+	entries, size := q.Entries, 0
+	for _, entry := range entries {
+		size += len(entry.Data)
+	}
+	for len(entries) > 0 && len(entries) < fullAppend && size < appendBytes {
+		index, next := entries[len(entries)-1].Index+1, new(raft.Log)
+		if index > q.LeaderCommitIndex || t.cfg.Log.GetLog(index, next) != nil {
+			break
+		}
+		entries = append(entries, next)
+		size += len(next.Data)
+	}
+	if len(entries) > len(q.Entries) && t.replicatesTo(to) { // a removed node gets the log only up to its removal
+		q.Entries = entries
+	}
+}
+
 // sendInParts sends the entries in as many messages as they need. If a message
 // after the first one fails, raft is told about the entries that arrived, and
 // runs into the failure with its next call.

@@ -68,6 +68,7 @@ func (t Transport) AppendEntries(
 	if q.PrevLogEntry == 0 && len(q.Entries) == 0 {
 		return t.sendAppend(to, q, r)
 	}
+	t.fill(to, q)
 	t.insist(to, func() bool {
 		err = t.sendInParts(to, q, r)
 		return err == nil && !couldNotStore(q, r)

@@ -12,7 +12,10 @@ func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, transport: t, id: id, answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{})}
+	p := &pipeline{
+		AppendPipeline: inner, transport: t, id: id, addr: target,
+		answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{}),
+	}
 	go p.pump()
 	return p, nil
 }
@@ -25,12 +28,14 @@ type pipeline struct {
 	raft.AppendPipeline
 	transport Transport
 	id        raft.ServerID
+	addr      raft.ServerAddress
 	answers   chan raft.AppendFuture
 	closed    chan struct{}
 	once      sync.Once
 }
 
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.transport.fill(follower{p.id, p.addr, q.Term}, q)
 	limitAppend(q) // raft looks at q afterwards and sends the rest next
 	if len(q.Entries) == 0 {
 		p.transport.idle.hold(p.id, p.transport.node.Stopped)

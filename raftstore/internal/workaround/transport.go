@@ -28,6 +28,7 @@ type Transport struct {
 // Config connects a Transport to the rest of the node.
 type Config struct {
 	Stream          raft.StreamLayer
+	Log             raft.LogStore
 	Snapshots       raft.SnapshotStore
 	Timeout, Lease  time.Duration
 	MaxCommandBytes int

@@ -37,7 +37,7 @@ func (m *Mesos) StopAgent(id string) error {
 			}
 		}
 		for _, r := range a.runs {
-			if r.exec == nil && r.proc == nil && !r.exited {
+			if r.exec == nil && r.proc == nil && !r.exited && !m.opts.Simulated {
 				r.interrupted = true
 				r.cancel()
 			}
