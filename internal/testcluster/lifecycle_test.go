@@ -72,11 +72,11 @@ func TestRetryOutlivesTheLeader(t *testing.T) {
 		leader := c.Ready()
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
 		c.End(id, 1)
-		due := c.In(id, fsm.DriverRetrying).NotBeforeMs
+		due := c.In(id, fsm.DriverRetrying).DueMs
 		leader.Crash()
 		c.End(fsm.TaskID(id, 1), 0)
 		d := c.In(id, fsm.DriverFinished)
-		if got := d.Attempts[1].LaunchedMs; got < due {
+		if got := d.Attempts[1].LaunchedClockMs; got < due {
 			t.Errorf("launched %d ms too early", due-got)
 		}
 		leader.Start()

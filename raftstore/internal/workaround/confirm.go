@@ -13,11 +13,11 @@ import (
 // confirmations replaces raft's VerifyLeader, which counts non-voters, and answers to messages from before the call.
 // Each call here begins a round. A message belongs to the round in which it is sent, and so does its answer.
 type confirmations struct {
-	mu        sync.Mutex
-	round     uint64
-	answered  map[raft.ServerID]confirmation // the latest of each follower
-	prompting map[raft.ServerID]bool         // a goroutine is sending heartbeats to it
-	changed   chan struct{}                  // holds a value after an answer
+	mu       sync.Mutex
+	round    uint64
+	answered map[raft.ServerID]confirmation // the latest of each follower
+	prompts  map[follower]chan struct{}     // each wakes the goroutine that sends a follower heartbeats
+	changed  chan struct{}                  // holds a value after an answer
 }
 
 // confirmation says that a follower was still in a term after a round had begun.
@@ -25,7 +25,7 @@ type confirmation struct{ term, round uint64 }
 
 func newConfirmations() *confirmations {
 	return &confirmations{
-		answered: make(map[raft.ServerID]confirmation), prompting: make(map[raft.ServerID]bool), changed: make(chan struct{}, 1),
+		answered: make(map[raft.ServerID]confirmation), prompts: make(map[follower]chan struct{}), changed: make(chan struct{}, 1),
 	}
 }
 
@@ -35,17 +35,18 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	gometrics.IncrCounter([]string{"raft", "verify_leader"}, 1) // as raft's VerifyLeader does
 	c := t.confirmations
 	want := confirmation{term, c.begin()}
-	for _, voter := range t.node.Voters() {
-		if string(voter.ID) != t.node.ID && c.beginPrompting(voter.ID) {
-			t.node.Background.Go(func() { t.prompt(follower{voter.ID, voter.Address, term}) })
+	voters := t.node.Voters()
+	for _, voter := range voters {
+		if string(voter.ID) != t.node.ID {
+			t.prompt(follower{voter.ID, voter.Address, term})
 		}
 	}
-	for {
+	for ; ; voters = t.node.Voters() {
 		_, _, changed := t.node.Leadership.Watch()
 		if !t.leads(term) {
 			return false
 		}
-		if c.hasMajority(t.node.Voters(), t.node.ID, want) {
+		if c.hasMajority(voters, t.node.ID, want) {
 			return t.leads(term)
 		}
 		select {
@@ -59,16 +60,39 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	}
 }
 
-// prompt sends heartbeats until one has been sent in the latest round. Followers answer them without their disks.
+// prompt has a heartbeat sent after this call. Followers answer those without their disks.
 func (t Transport) prompt(to follower) {
+	c := t.confirmations
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wake := c.prompts[to]
+	if wake == nil {
+		wake = make(chan struct{}, 1)
+		c.prompts[to] = wake
+		t.node.Background.Go(func() { t.sendPrompts(to, wake) })
+	}
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// sendPrompts runs for the whole term, because a goroutine for each read would spend a tenth of its time growing its stack.
+func (t Transport) sendPrompts(to follower, wake <-chan struct{}) {
+	defer t.confirmations.endPrompts(to)
 	heartbeat := raft.AppendEntriesRequest{RPCHeader: t.node.Header(), Term: to.term}
-	for done := false; !done; {
-		round := t.confirmations.current()
-		err := t.sendAppend(to, &heartbeat, new(raft.AppendEntriesResponse))
-		if err != nil { // raft's own heartbeats count too, so a follower that is down need not be dialed for each read
-			retry.Sleep(t.node.Gate.Open, t.cfg.Lease/4)
+	for _, _, changed := t.node.Leadership.Watch(); t.leads(to.term); {
+		select {
+		case <-wake:
+			if t.sendAppend(to, &heartbeat, new(raft.AppendEntriesResponse)) != nil {
+				// raft's own heartbeats count too, so a follower that is down need not be dialed for each read.
+				retry.Sleep(t.node.Gate.Open, t.cfg.Lease/4)
+			}
+		case <-changed:
+			_, _, changed = t.node.Leadership.Watch()
+		case <-t.node.Closing:
+			return
 		}
-		done = t.confirmations.endPrompting(to.id, round, err != nil)
 	}
 }
 
@@ -85,24 +109,10 @@ func (c *confirmations) current() uint64 {
 	return c.round
 }
 
-// beginPrompting returns false if another goroutine is already at it.
-func (c *confirmations) beginPrompting(id raft.ServerID) bool {
+func (c *confirmations) endPrompts(to follower) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	busy := c.prompting[id]
-	c.prompting[id] = true
-	return !busy
-}
-
-// endPrompting returns false if the caller must send another heartbeat, because a new round has begun.
-func (c *confirmations) endPrompting(id raft.ServerID, round uint64, failed bool) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if round < c.round && !failed {
-		return false
-	}
-	delete(c.prompting, id)
-	return true
+	delete(c.prompts, to)
 }
 
 func (c *confirmations) record(id raft.ServerID, got confirmation) {
