@@ -3,6 +3,7 @@ package workaround
 import (
 	"context"
 	"sync"
+	"time"
 
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
@@ -18,7 +19,15 @@ type confirmations struct {
 	answered map[raft.ServerID]confirmation // the latest of each follower
 	prompts  map[follower]chan struct{}     // each wakes the goroutine that sends a follower heartbeats
 	changed  chan struct{}                  // holds a value after an answer
+
+	// Only ConfirmLeadership uses the rest.
+	quickest []raft.Server // the majority that has answered first
+	racedAt  time.Time     // when all voters were last prompted
 }
+
+// raceEvery is how often all voters are prompted. In between, only the quickest majority is, which saves up to half of the
+// messages. If one of those fails just then, raft's own heartbeats complete the round.
+const raceEvery = 5 * time.Millisecond
 
 // confirmation says that a follower was still in a term after a round had begun.
 type confirmation struct{ term, round uint64 }
@@ -36,7 +45,10 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	c := t.confirmations
 	want := confirmation{term, c.begin()}
 	voters := t.node.Voters()
-	for _, voter := range voters {
+	if time.Since(c.racedAt) >= raceEvery {
+		c.quickest, c.racedAt = voters, time.Now()
+	}
+	for _, voter := range c.quickest {
 		if string(voter.ID) != t.node.ID {
 			t.prompt(follower{voter.ID, voter.Address, term})
 		}
@@ -46,7 +58,8 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 		if !t.leads(term) {
 			return false
 		}
-		if c.hasMajority(voters, t.node.ID, want) {
+		if confirmed := c.confirmedBy(voters, t.node.ID, want); len(confirmed) > len(voters)/2 {
+			c.quickest = confirmed
 			return t.leads(term)
 		}
 		select {
@@ -128,14 +141,13 @@ func (c *confirmations) record(id raft.ServerID, got confirmation) {
 	}
 }
 
-func (c *confirmations) hasMajority(voters []raft.Server, self string, want confirmation) bool {
+func (c *confirmations) confirmedBy(voters []raft.Server, self string, want confirmation) (confirmed []raft.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	count := 0
 	for _, voter := range voters {
 		if string(voter.ID) == self || c.answered[voter.ID] == want {
-			count++
+			confirmed = append(confirmed, voter)
 		}
 	}
-	return count > len(voters)/2
+	return confirmed
 }
