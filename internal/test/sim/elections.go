@@ -37,6 +37,11 @@ func (p *Process) checkMessage(message string, values map[string]slog.Value) {
 	case "raftstore: admitted to the cluster":
 		p.checkAdmission()
 	case "raftstore: this node has lost data; it stays out of the cluster until a leader admits it again":
+		var damaged bool
+		h.locked(func() { damaged = h.damaged })
+		if damaged && strings.Contains(values["why"].String(), "votes are missing") { // a flipped bit can rename the vote's key
+			h.loseData()
+		}
 		if h.Intact() {
 			w.Failf("%s is intact, but believes that it has lost data: %v", h, values["why"])
 		}

@@ -1,4 +1,4 @@
-// Package slow marks the tests that `make test` leaves out, so that it ends within five minutes.
+// Package slow marks the tests that `make test` leaves out, so that it stays short.
 // `make test SLOW=1`, CI and a plain `go test` run them.
 package slow
 

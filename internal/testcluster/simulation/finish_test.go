@@ -148,7 +148,9 @@ func (p *program) reclaimGuarantee(d sim.Dice) {
 func (p *program) nothingIsLeft(v *fsm.View) error {
 	processes := p.ledger.processes()
 	for _, f := range p.mesos.Frameworks() {
-		if !f.Completed && f.ID != v.Framework().ID && !p.isOrphan(f.ID) {
+		// If an application stops before its subscription is committed, its empty framework is left to the failover timeout.
+		used := f.Connected || slices.ContainsFunc(p.mesos.Tasks(), func(t localmesos.TaskView) bool { return t.FrameworkID == f.ID })
+		if used && !f.Completed && f.ID != v.Framework().ID && !p.isOrphan(f.ID) {
 			return fmt.Errorf("a framework is left: %+v", f)
 		}
 	}
