@@ -148,9 +148,9 @@ func (m *Manager) probeTimeout() time.Duration {
 // happens when an old copy of its disk is restored.
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
 	if m.dir.Info().Shortened {
-		// A sole member has nobody to wait for. Of two voters, only the one with the longer log can be elected.
-		if len(members) > 1 && len(m.node.Voters()) != 2 {
-			return m.dir.RecordDataLoss(m.node.Log, "its log lacks entries that were synced, as in a copy of a running node")
+		if len(members) > 1 { // a sole member has nobody to wait for
+			return m.dir.RecordDataLoss(m.node.Log, "its log lacks entries that were synced, as in a copy of a running node; "+
+				"if the other voters are no majority, recover the node with the longest log")
 		}
 		if err := m.dir.Update(func(info *storage.NodeInfo) { info.Shortened = false }); err != nil {
 			return err

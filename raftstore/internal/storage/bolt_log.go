@@ -41,13 +41,13 @@ func readBoltLog(path string) (closableLog, error) {
 		return nil, damage(path, "the log", err)
 	}
 	earlier := marked && got.File == want.File && got.Transaction < want.Transaction
-	return foundBoltLog{b, earlier && got.LastIndex < want.LastIndex}, nil
+	return foundBoltLog{b, earlier}, nil
 }
 
 // foundBoltLog is a log that is open for reading.
 type foundBoltLog struct {
 	*boltStore
-	shortened bool // it ends before its mark
+	shortened bool // it is older than its mark
 }
 
 func (b *boltStore) currentMark() (mark boltMark, err error) {

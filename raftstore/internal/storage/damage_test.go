@@ -178,6 +178,23 @@ func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
 	}
 }
 
+func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
+	for kind, mark := range map[LogKind]string{WAL: filepath.Join(logPaths[WAL], walMarkFile), Bolt: logPaths[Bolt] + boltMarkSuffix} {
+		n := newMember(t, kind, "", 4096)
+		must(t, n.append(1, 2, 9, 10))
+		earlier, path := n.image(), filepath.Join(n.path(), mark)
+		must(t, errors.Join(n.Log.DeleteRange(3, 9), n.append(2, 3, 4, 10), n.restart()))
+		if n.Dir.Info().Shortened {
+			t.Errorf("%s: a truncation counts as a shortened log", kind)
+		}
+		n.load(earlier.with(path, n.image()[path]))
+		must(t, n.restart())
+		if !n.Dir.Info().Shortened {
+			t.Errorf("%s: a log from before the truncation does not count as shortened", kind)
+		}
+	}
+}
+
 func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	must(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))

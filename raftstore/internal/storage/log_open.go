@@ -105,7 +105,7 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	s.missing = missing
 	switch l := store.(type) {
 	case *walLog:
-		s.shortened = l.files.found.last.end < l.files.found.mark.End
+		s.shortened = l.files.found.superseded || l.files.found.last.end < l.files.found.mark.End
 	case foundBoltLog:
 		s.shortened = l.shortened
 	}

@@ -27,6 +27,8 @@ type walContents struct {
 	next    uint64 // the index that follows its entries
 	used    int64  // it has only zeros from this offset on
 	missing bool   // a crash has prevented its creation
+
+	superseded bool // the mark belongs to a later segment
 }
 
 func (c *walContents) tail() *types.SegmentInfo { return &c.list.Segments[len(c.list.Segments)-1] }
@@ -114,6 +116,7 @@ func checkSegmentList(list types.PersistentState, files map[uint64]uint64) error
 func (c *walContents) checkTail(path string) error {
 	tail := c.tail()
 	mark, marked := readMark[tailMark](filepath.Join(filepath.Dir(path), walMarkFile))
+	c.superseded = marked && mark.Segment > tail.ID
 	if marked = marked && mark.Segment == tail.ID; !marked {
 		mark = tailMark{Segment: tail.ID}
 	}
