@@ -42,7 +42,7 @@ func votes(t *testing.T, c *cluster, id string, want bool) {
 // survivors could elect a leader that lacks everything written since.
 func TestANodeThatLostItsDiskHelpsElectNobody(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
+		c := virtualCluster(t, storetest.Options{})
 		leader := c.Leader()
 		away, empty := c.Others(leader)[0], c.Others(leader)[1]
 		away.Crash()
@@ -77,21 +77,23 @@ func TestANodeThatLostItsDiskHelpsElectNobody(t *testing.T) {
 // The leader joined later, so it isn't in the peer list of a node that has lost
 // its disk.
 func TestANodeThatLostItsDiskIsAdmittedByALaterMember(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	later := c.Add()
-	if err := c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: later.ID, Addr: later.Addr}, true); err != nil {
-		t.Fatal(err)
-	}
-	c.Same()
-	later.Lead()
-	c.Nodes[0].Crash()
-	lose(t, c.Nodes[0])
-	c.Nodes[0].Start()
-	votes(t, c, c.Nodes[0].ID, true)
-	if c.Leader() != later {
-		t.Error("another node leads now, and may have helped")
-	}
-	c.Same()
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		later := c.Add()
+		if err := c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: later.ID, Addr: later.Addr}, true); err != nil {
+			t.Fatal(err)
+		}
+		c.Same()
+		later.Lead()
+		c.Nodes[0].Crash()
+		lose(t, c.Nodes[0])
+		c.Nodes[0].Start()
+		votes(t, c, c.Nodes[0].ID, true)
+		if c.Leader() != later {
+			t.Error("another node leads now, and may have helped")
+		}
+		c.Same()
+	})
 }
 
 // A disk is replaced by an old copy of itself, as when a virtual machine is restored.
@@ -194,45 +196,47 @@ func TestNobodyFoundsAClusterWhileANodeIsAway(t *testing.T) {
 func TestADamagedLogIsRepairedFromTheOthers(t *testing.T) {
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
-			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.LogStore = kind }})
-			c.Leader().Propose([]byte("echo good"))
-			for range 10 {
-				c.Leader().Propose([]byte("more"))
-			}
-			c.Applied() // but take no snapshot, or the log isn't read again
-			bad := c.Others(c.Leader())[0]
-			bad.Crash()
-			found := 0
-			files, _ := filepath.Glob(filepath.Join(bad.Dir, "wal", "*.wal"))
-			for _, file := range append(files, filepath.Join(bad.Dir, "log.db")) {
-				raw, err := os.ReadFile(file)
-				if err != nil {
-					continue
+			inVirtualTime(t, func(t *testing.T) {
+				c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.LogStore = kind }})
+				c.Leader().Propose([]byte("echo good"))
+				for range 10 {
+					c.Leader().Propose([]byte("more"))
 				}
-				found += bytes.Count(raw, []byte("echo good"))
-				if err := os.WriteFile(file, bytes.ReplaceAll(raw, []byte("echo good"), []byte("echo evil")), 0o600); err != nil {
+				c.Applied() // but take no snapshot, or the log isn't read again
+				bad := c.Others(c.Leader())[0]
+				bad.Crash()
+				found := 0
+				files, _ := filepath.Glob(filepath.Join(bad.Dir, "wal", "*.wal"))
+				for _, file := range append(files, filepath.Join(bad.Dir, "log.db")) {
+					raw, err := os.ReadFile(file)
+					if err != nil {
+						continue
+					}
+					found += bytes.Count(raw, []byte("echo good"))
+					if err := os.WriteFile(file, bytes.ReplaceAll(raw, []byte("echo good"), []byte("echo evil")), 0o600); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if found == 0 {
+					t.Fatal("the command is not in the log")
+				}
+				s, err := raftstore.Open(t.Context(), bad.Config(), &list{})
+				if err == nil {
+					<-s.Failed()
+					err = s.Err()
+					s.Crash()
+				}
+				var damaged *raftstore.DamagedError
+				if !errors.As(err, &damaged) || !strings.HasPrefix(damaged.Path, bad.Dir) {
+					t.Errorf("a damaged log: %v", err)
+				}
+				if err := raftstore.Repair(bad.Dir, bad.ID); err != nil {
 					t.Fatal(err)
 				}
-			}
-			if found == 0 {
-				t.Fatal("the command is not in the log")
-			}
-			s, err := raftstore.Open(t.Context(), bad.Config(), &list{})
-			if err == nil {
-				<-s.Failed()
-				err = s.Err()
-				s.Crash()
-			}
-			var damaged *raftstore.DamagedError
-			if !errors.As(err, &damaged) || !strings.HasPrefix(damaged.Path, bad.Dir) {
-				t.Errorf("a damaged log: %v", err)
-			}
-			if err := raftstore.Repair(bad.Dir, bad.ID); err != nil {
-				t.Fatal(err)
-			}
-			bad.Start()
-			votes(t, c, bad.ID, true)
-			c.Same()
+				bad.Start()
+				votes(t, c, bad.ID, true)
+				c.Same()
+			})
 		})
 	}
 }
@@ -296,43 +300,45 @@ func damageSnapshot(t *testing.T, name string, damage func([]byte) []byte) {
 func TestANodeRestartsIfPowerFailsRightAfterASnapshotArrives(t *testing.T) {
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
-			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-				cfg.LogStore = kind
-				cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 20, 1<<20, 20*time.Millisecond // so that the leader appends
-			}})
-			leader := c.Leader()
-			leader.Propose([]byte("before"))
-			c.Same()
-			away := c.Others(leader)[0]
-			away.Crash()
-			ends, err := raftstore.Inspect(away.Dir, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			arrived := ""
-			c.Until("a snapshot that the log of the other does not reach", func() bool {
-				leader.Propose([]byte("more"))
-				taken, _ := filepath.Glob(filepath.Join(leader.Dir, "snapshots", "*[0-9]"))
-				for _, dir := range taken {
-					var term, index uint64
-					if fmt.Sscanf(filepath.Base(dir), "%d-%d-", &term, &index); index > ends.LastIndex+10 {
-						arrived = dir
-					}
+			inVirtualTime(t, func(t *testing.T) {
+				c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+					cfg.LogStore = kind
+					cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 20, 1<<20, 20*time.Millisecond // so that the leader appends
+				}})
+				leader := c.Leader()
+				leader.Propose([]byte("before"))
+				c.Same()
+				away := c.Others(leader)[0]
+				away.Crash()
+				ends, err := raftstore.Inspect(away.Dir, "")
+				if err != nil {
+					t.Fatal(err)
 				}
-				return arrived != ""
+				arrived := ""
+				c.Until("a snapshot that the log of the other does not reach", func() bool {
+					leader.Propose([]byte("more"))
+					taken, _ := filepath.Glob(filepath.Join(leader.Dir, "snapshots", "*[0-9]"))
+					for _, dir := range taken {
+						var term, index uint64
+						if fmt.Sscanf(filepath.Base(dir), "%d-%d-", &term, &index); index > ends.LastIndex+10 {
+							arrived = dir
+						}
+					}
+					return arrived != ""
+				})
+				leader.Stop()
+				if err := os.CopyFS(filepath.Join(away.Dir, "snapshots", filepath.Base(arrived)), os.DirFS(arrived)); err != nil {
+					t.Fatal(err)
+				}
+				leader.Start()
+				away.Start()
+				c.Leader().Propose([]byte("after"))
+				c.Same()
+				away.Stop()
+				if now, err := raftstore.Inspect(away.Dir, ""); err != nil || now.FirstIndex <= ends.LastIndex {
+					t.Errorf("the log has a gap, or began again at its old end, %d: %+v, %v", ends.LastIndex, now, err)
+				}
 			})
-			leader.Stop()
-			if err := os.CopyFS(filepath.Join(away.Dir, "snapshots", filepath.Base(arrived)), os.DirFS(arrived)); err != nil {
-				t.Fatal(err)
-			}
-			leader.Start()
-			away.Start()
-			c.Leader().Propose([]byte("after"))
-			c.Same()
-			away.Stop()
-			if now, err := raftstore.Inspect(away.Dir, ""); err != nil || now.FirstIndex <= ends.LastIndex {
-				t.Errorf("the log has a gap, or began again at its old end, %d: %+v, %v", ends.LastIndex, now, err)
-			}
 		})
 	}
 }

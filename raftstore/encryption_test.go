@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -66,64 +65,65 @@ func holding(t *testing.T, dir, text string) (paths []string) {
 // does so again with a new key, and the old one is no longer needed. No two nodes have the same key,
 // not even one that joins and gets a snapshot.
 func TestEncryptionIsTurnedOnNodeByNode(t *testing.T) {
-	slow.Require(t)
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
-			dir, on := t.TempDir(), false
-			file := func(id string) string { return filepath.Join(dir, id) }
-			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-				if cfg.LogStore, cfg.TrailingLogs = kind, 1; on {
-					cfg.EncryptionKeyFile = file(cfg.NodeID)
+			inVirtualTime(t, func(t *testing.T) {
+				dir, on := t.TempDir(), false
+				file := func(id string) string { return filepath.Join(dir, id) }
+				c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+					if cfg.LogStore, cfg.TrailingLogs = kind, 1; on {
+						cfg.EncryptionKeyFile = file(cfg.NodeID)
+					}
+				}})
+				c.Nodes[0].Propose([]byte("in the snapshot: password"))
+				c.Same() // takes snapshots
+				c.Nodes[0].Propose([]byte("in the log: password"))
+				c.Applied()
+				if n := c.Nodes[2]; len(holding(t, n.Dir, "password")) < 2 {
+					t.Error("the search does not find what is there")
 				}
-			}})
-			c.Nodes[0].Propose([]byte("in the snapshot: password"))
-			c.Same() // takes snapshots
-			c.Nodes[0].Propose([]byte("in the log: password"))
-			c.Applied()
-			if n := c.Nodes[2]; len(holding(t, n.Dir, "password")) < 2 {
-				t.Error("the search does not find what is there")
-			}
-			keys := map[string][2]string{}
-			for _, id := range []string{"n1", "n2", "n3", "n4"} {
-				keys[id] = [2]string{newKey(), newKey()}
-			}
-			for _, lines := range []func(old, now string) string{
-				func(old, _ string) string { return old },
-				func(old, now string) string { return "# new\n" + now + "\n" + old },
-				func(_, now string) string { return now },
-			} {
-				for id, k := range keys {
-					writeFile(t, file(id), lines(k[0], k[1]))
+				keys := map[string][2]string{}
+				for _, id := range []string{"n1", "n2", "n3", "n4"} {
+					keys[id] = [2]string{newKey(), newKey()}
 				}
-				on = true
-				for _, n := range c.Nodes {
-					n.Stop()
-					n.Start()
-					n.Propose([]byte("in between: password"))
-				}
-				for _, n := range c.Nodes {
-					if left := holding(t, n.Dir, "password"); left != nil {
-						t.Errorf("readable: %q", left)
+				for _, lines := range []func(old, now string) string{
+					func(old, _ string) string { return old },
+					func(old, now string) string { return "# new\n" + now + "\n" + old },
+					func(_, now string) string { return now },
+				} {
+					for id, k := range keys {
+						writeFile(t, file(id), lines(k[0], k[1]))
+					}
+					on = true
+					for _, n := range c.Nodes {
+						n.Stop()
+						n.Start()
+						n.Propose([]byte("in between: password"))
+					}
+					for _, n := range c.Nodes {
+						if left := holding(t, n.Dir, "password"); left != nil {
+							t.Errorf("readable: %q", left)
+						}
 					}
 				}
-			}
-			c.Same()
-			joiner := c.Add()
-			if err := c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: joiner.ID, Addr: joiner.Addr}, true); err != nil {
-				t.Fatal(err)
-			}
-			c.Same()
-			if got := len(joiner.Inside().all()); got != 2+3*3 {
-				t.Errorf("%d commands", got)
-			}
-			joiner.Stop()
-			info, err := raftstore.Inspect(joiner.Dir, file(joiner.ID))
-			if err != nil || info.FirstIndex == 1 {
-				t.Errorf("the new node got no snapshot: %+v, %v", info, err)
-			}
-			if left := holding(t, joiner.Dir, "password"); left != nil {
-				t.Errorf("readable: %q", left)
-			}
+				c.Same()
+				joiner := c.Add()
+				if err := c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: joiner.ID, Addr: joiner.Addr}, true); err != nil {
+					t.Fatal(err)
+				}
+				c.Same()
+				if got := len(joiner.Inside().all()); got != 2+3*3 {
+					t.Errorf("%d commands", got)
+				}
+				joiner.Stop()
+				info, err := raftstore.Inspect(joiner.Dir, file(joiner.ID))
+				if err != nil || info.FirstIndex == 1 {
+					t.Errorf("the new node got no snapshot: %+v, %v", info, err)
+				}
+				if left := holding(t, joiner.Dir, "password"); left != nil {
+					t.Errorf("readable: %q", left)
+				}
+			})
 		})
 	}
 }
@@ -195,51 +195,53 @@ func TestOpenExplainsAWrongKeyFile(t *testing.T) {
 
 // An archive can be restored wherever its key is, and nowhere else.
 func TestAnArchiveNeedsItsKey(t *testing.T) {
-	dir := t.TempDir()
-	ours, theirs := filepath.Join(dir, "ours"), filepath.Join(dir, "theirs")
-	key := newKey()
-	writeFile(t, ours, key)
-	writeFile(t, theirs, newKey())
-	from := newCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = ours }}).Nodes[0]
-	c := storetest.New(t, func() *list { return &list{} }, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = theirs }})
-	to := c.Nodes[0]
-	from.Propose([]byte("password"))
-	to.Propose([]byte("old"))
-	var saved, exported bytes.Buffer
-	if err := from.Store().SaveSnapshot(c.Ctx(), &saved); err != nil {
-		t.Fatal(err)
-	}
-	from.Crash()
-	if err := raftstore.ExportSnapshot(from.Dir, ours, "list", &list{}, &exported); err != nil {
-		t.Fatal(err)
-	}
-	for _, archive := range [][]byte{saved.Bytes(), exported.Bytes()} {
-		if bytes.Contains(archive, []byte("password")) {
-			t.Error("the password is in an archive")
+	inVirtualTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		ours, theirs := filepath.Join(dir, "ours"), filepath.Join(dir, "theirs")
+		key := newKey()
+		writeFile(t, ours, key)
+		writeFile(t, theirs, newKey())
+		from := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = ours }}).Nodes[0]
+		c := storetest.New(t, func() *list { return &list{} }, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = theirs }})
+		to := c.Nodes[0]
+		from.Propose([]byte("password"))
+		to.Propose([]byte("old"))
+		var saved, exported bytes.Buffer
+		if err := from.Store().SaveSnapshot(c.Ctx(), &saved); err != nil {
+			t.Fatal(err)
 		}
-		for file, missing := range map[string]bool{"": true, theirs: true, ours: false} {
-			var state bytes.Buffer
-			_, err := raftstore.ReadArchive(bytes.NewReader(archive), &state, "", file)
-			if errors.As(err, new(*raftstore.KeyError)) != missing || !missing && !bytes.Equal(state.Bytes(), from.Inside().bytes()) {
-				t.Errorf("with the keys %q: %q, %v", file, state.Bytes(), err)
+		from.Crash()
+		if err := raftstore.ExportSnapshot(from.Dir, ours, "list", &list{}, &exported); err != nil {
+			t.Fatal(err)
+		}
+		for _, archive := range [][]byte{saved.Bytes(), exported.Bytes()} {
+			if bytes.Contains(archive, []byte("password")) {
+				t.Error("the password is in an archive")
+			}
+			for file, missing := range map[string]bool{"": true, theirs: true, ours: false} {
+				var state bytes.Buffer
+				_, err := raftstore.ReadArchive(bytes.NewReader(archive), &state, "", file)
+				if errors.As(err, new(*raftstore.KeyError)) != missing || !missing && !bytes.Equal(state.Bytes(), from.Inside().bytes()) {
+					t.Errorf("with the keys %q: %q, %v", file, state.Bytes(), err)
+				}
 			}
 		}
-	}
-	if err := to.Store().RestoreSnapshot(c.Ctx(), &exported); !errors.As(err, new(*raftstore.KeyError)) || string(to.Inside().all()[0]) != "old" {
-		t.Errorf("restored without the key: %v", err)
-	}
-	to.Stop()
-	content, err := os.ReadFile(theirs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, theirs, string(content)+key)
-	to.Start()
-	c.Leader()
-	if err := to.Store().RestoreSnapshot(c.Ctx(), &saved); err != nil || string(to.Inside().all()[0]) != "password" {
-		t.Errorf("restored: %q, %v", to.Inside().all(), err)
-	}
-	if left := holding(t, to.Dir, "password"); left != nil {
-		t.Errorf("readable after a restore: %q", left)
-	}
+		if err := to.Store().RestoreSnapshot(c.Ctx(), &exported); !errors.As(err, new(*raftstore.KeyError)) || string(to.Inside().all()[0]) != "old" {
+			t.Errorf("restored without the key: %v", err)
+		}
+		to.Stop()
+		content, err := os.ReadFile(theirs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		writeFile(t, theirs, string(content)+key)
+		to.Start()
+		c.Leader()
+		if err := to.Store().RestoreSnapshot(c.Ctx(), &saved); err != nil || string(to.Inside().all()[0]) != "password" {
+			t.Errorf("restored: %q, %v", to.Inside().all(), err)
+		}
+		if left := holding(t, to.Dir, "password"); left != nil {
+			t.Errorf("readable after a restore: %q", left)
+		}
+	})
 }

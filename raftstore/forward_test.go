@@ -38,15 +38,17 @@ func TestForwardedCommandIsNotForwardedAgain(t *testing.T) {
 }
 
 func TestCommandsAreRefusedWithoutAMajority(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	l := c.Leader()
-	fs := c.Others(l)
-	l.Crash()
-	fs[0].Crash()
-	c.Until("the last node to know that nobody leads", func() bool { return fs[1].Store().Status().LeaderID == "" })
-	if _, err := fs[1].Store().Propose(c.Ctx(), []byte("x")); !errors.Is(err, raftstore.ErrNoLeader) {
-		t.Errorf("a command that nobody can execute: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		l := c.Leader()
+		fs := c.Others(l)
+		l.Crash()
+		fs[0].Crash()
+		c.Until("the last node to know that nobody leads", func() bool { return fs[1].Store().Status().LeaderID == "" })
+		if _, err := fs[1].Store().Propose(c.Ctx(), []byte("x")); !errors.Is(err, raftstore.ErrNoLeader) {
+			t.Errorf("a command that nobody can execute: %v", err)
+		}
+	})
 }
 
 // begun starts a call on one node that doesn't end by itself, and returns once
@@ -156,19 +158,21 @@ func TestACallToAnUnresponsiveLeaderEndsWithItsContext(t *testing.T) {
 }
 
 func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	leader := c.Leader()
-	follower := c.Others(leader)[0]
-	follower.Propose([]byte("good"))
-	for i := range 1000 {
-		data := []byte("good")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Microsecond)
-		_, _ = follower.Store().Propose(ctx, data)
-		copy(data, "evil")
-		cancel()
-	}
-	follower.Propose([]byte("good"))
-	if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
-		t.Error("the leader applied a command that nobody proposed")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		leader := c.Leader()
+		follower := c.Others(leader)[0]
+		follower.Propose([]byte("good"))
+		for i := range 1000 {
+			data := []byte("good")
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Microsecond)
+			_, _ = follower.Store().Propose(ctx, data)
+			copy(data, "evil")
+			cancel()
+		}
+		follower.Propose([]byte("good"))
+		if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
+			t.Error("the leader applied a command that nobody proposed")
+		}
+	})
 }

@@ -11,19 +11,21 @@ import (
 
 // The leader's longer setting spaces out its heartbeats. On a follower, it would slow down the next failover.
 func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
-	for range 2 {
-		c.Until("the followers to have the profile's timeout, and the leader a longer one", func() bool {
-			leader := c.Leader()
-			for _, n := range c.Others(leader) {
-				if n.Store().HeartbeatTimeout() != raftstore.LAN.Heartbeat {
-					return false
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		for range 2 {
+			c.Until("the followers to have the profile's timeout, and the leader a longer one", func() bool {
+				leader := c.Leader()
+				for _, n := range c.Others(leader) {
+					if n.Store().HeartbeatTimeout() != raftstore.LAN.Heartbeat {
+						return false
+					}
 				}
-			}
-			return leader.Store().HeartbeatTimeout() > raftstore.LAN.Heartbeat
-		})
-		c.Try("a handover", func(ctx context.Context) error { return c.Leader().Store().HandOver(ctx) })
-	}
+				return leader.Store().HeartbeatTimeout() > raftstore.LAN.Heartbeat
+			})
+			c.Try("a handover", func(ctx context.Context) error { return c.Leader().Store().HandOver(ctx) })
+		}
+	})
 }
 
 func TestAnIdleLeaderKeepsALeaseThatIsShorterThanItsHeartbeatInterval(t *testing.T) {
@@ -40,7 +42,7 @@ func TestAnIdleLeaderKeepsALeaseThatIsShorterThanItsHeartbeatInterval(t *testing
 
 func TestAnIdleLeaderSendsNoHeartbeatsAfterSteppingDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Nodes: 4, Tune: func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }})
+		c := virtualCluster(t, storetest.Options{Nodes: 4})
 		leader := c.Leader()
 		others := c.Others(leader)
 		time.Sleep(3 * time.Second)

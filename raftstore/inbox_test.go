@@ -17,7 +17,12 @@ func eachLogStore(t *testing.T, test func(t *testing.T, tune func(*raftstore.Con
 	t.Parallel()
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
-			test(t, func(cfg *raftstore.Config) { cfg.LogStore, cfg.SnapshotThreshold, cfg.TrailingLogs = kind, 1<<20, 1 })
+			inVirtualTime(t, func(t *testing.T) {
+				test(t, func(cfg *raftstore.Config) {
+					cfg.LogStore = kind
+					cfg.SnapshotThreshold, cfg.TrailingLogs = 1<<20, 1
+				})
+			})
 		})
 	}
 }
@@ -53,7 +58,7 @@ func follows(t *testing.T, c *cluster, n *node, restores uint64) {
 func TestAFollowerCatchesUpIfItsFirstAcknowledgementAfterASnapshotIsLost(t *testing.T) {
 	eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
 		var stored atomic.Pointer[func(id string)]
-		c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			tune(cfg)
 			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
 				err := write()
@@ -82,7 +87,7 @@ func TestAFollowerCatchesUpIfItsFirstAcknowledgementAfterASnapshotIsLost(t *test
 
 func TestASnapshotThatAFollowerDoesNotNeedChangesNothing(t *testing.T) {
 	eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
-		c := newCluster(t, storetest.Options{Tune: tune})
+		c := virtualCluster(t, storetest.Options{Tune: tune})
 		leader := c.Leader()
 		f := c.Others(leader)[0]
 		c.Applied()

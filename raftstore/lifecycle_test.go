@@ -56,186 +56,196 @@ func TestNodesCanJoinLeadAndBeRemoved(t *testing.T) {
 }
 
 func TestJoinRefusesOtherTimers(t *testing.T) {
-	c := newCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
-		if cfg.NodeID == "n2" {
-			cfg.Profile = raftstore.LAN
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID == "n2" {
+				cfg.Profile = raftstore.WAN
+			}
+		}})
+		l, other := c.Leader(), c.Add()
+		err := l.Store().Join(c.Ctx(), raftstore.Peer{ID: "n2", Addr: other.Addr}, true)
+		if !errors.Is(err, raftstore.ErrTimersDiffer) {
+			t.Errorf("join with other timers: %v", err)
 		}
-	}})
-	l, other := c.Leader(), c.Add()
-	err := l.Store().Join(c.Ctx(), raftstore.Peer{ID: "n2", Addr: other.Addr}, true)
-	if !errors.Is(err, raftstore.ErrTimersDiffer) {
-		t.Errorf("join with other timers: %v", err)
-	}
+	})
 }
 
 func TestStatusReportsMembersAndTheirLowestVersion(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.Version = map[string]uint32{"n1": 5, "n2": 6, "n3": 7}[cfg.NodeID]
-	}})
-	c.Leader().Propose([]byte("x"))
-	connected(t, c)
-	for _, nd := range c.Nodes {
-		c.Until("all versions known", func() bool { return nd.Store().Status().MinVersion == 5 })
-		st := nd.Store().Status()
-		if st.LeaderID == "" || len(st.Members) != 3 || st.Term == 0 || st.LastIndex == 0 {
-			t.Errorf("status: %+v", st)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Version = map[string]uint32{"n1": 5, "n2": 6, "n3": 7}[cfg.NodeID]
+		}})
+		c.Leader().Propose([]byte("x"))
+		connected(t, c)
+		for _, nd := range c.Nodes {
+			c.Until("all versions known", func() bool { return nd.Store().Status().MinVersion == 5 })
+			st := nd.Store().Status()
+			if st.LeaderID == "" || len(st.Members) != 3 || st.Term == 0 || st.LastIndex == 0 {
+				t.Errorf("status: %+v", st)
+			}
 		}
-	}
-	for _, nd := range c.Nodes {
-		nd.Crash()
-	}
-	c.Nodes[0].Start()
-	if v := c.Nodes[0].Store().Status().MinVersion; v != 5 {
-		t.Errorf("version %d after a restart, before a leader is known", v)
-	}
+		for _, nd := range c.Nodes {
+			nd.Crash()
+		}
+		c.Nodes[0].Start()
+		if v := c.Nodes[0].Store().Status().MinVersion; v != 5 {
+			t.Errorf("version %d after a restart, before a leader is known", v)
+		}
+	})
 }
 
 // A node must never skip a command that the others execute.
 func TestANodeThatDoesNotKnowACommandStops(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	leader := c.Leader()
-	old := c.Others(leader)[0]
-	old.Inside().old.Store(true)
-	leader.Propose([]byte("new"))
-	<-old.Store().Failed()
-	if err := old.Store().Err(); !errors.Is(err, raftstore.ErrTooOld) {
-		t.Errorf("it stopped because of %v", err)
-	}
-	leader.Propose([]byte("more"))
-	old.Crash()
-	old.Start() // as a release that knows it
-	c.Same()
-
-	for _, nd := range c.Nodes {
-		nd.Inside().old.Store(true)
-	}
-	for _, nd := range c.Nodes {
-		if _, err := nd.Store().Propose(c.Ctx(), []byte("new")); !errors.Is(err, raftstore.ErrTooOld) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-			t.Errorf("an old leader wrote it: %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		leader := c.Leader()
+		old := c.Others(leader)[0]
+		old.Inside().old.Store(true)
+		leader.Propose([]byte("new"))
+		<-old.Store().Failed()
+		if err := old.Store().Err(); !errors.Is(err, raftstore.ErrTooOld) {
+			t.Errorf("it stopped because of %v", err)
 		}
-	}
-	c.Same()
+		leader.Propose([]byte("more"))
+		old.Crash()
+		old.Start() // as a release that knows it
+		c.Same()
+
+		for _, nd := range c.Nodes {
+			nd.Inside().old.Store(true)
+		}
+		for _, nd := range c.Nodes {
+			if _, err := nd.Store().Propose(c.Ctx(), []byte("new")); !errors.Is(err, raftstore.ErrTooOld) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
+				t.Errorf("an old leader wrote it: %v", err)
+			}
+		}
+		c.Same()
+	})
 }
 
 func TestASavedSnapshotCanBeRestored(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	for i := range 10 {
-		c.Nodes[0].Propose(fmt.Append(nil, i))
-	}
-	ctx := c.Ctx()
-	var archive bytes.Buffer
-	if err := c.Others(c.Leader())[0].Store().SaveSnapshot(ctx, &archive); err != nil {
-		t.Fatal(err)
-	}
-	want := c.Leader().Inside().bytes()
-	c.Nodes[0].Propose([]byte("to be forgotten"))
-
-	l := c.Leader().Store()
-	damaged := bytes.Clone(archive.Bytes())
-	damaged[len(damaged)-40] ^= 1
-	for name, bad := range map[string][]byte{
-		"damaged": damaged, "truncated": archive.Bytes()[:archive.Len()-1], "empty": nil, "text": []byte("hello, this is no archive"),
-	} {
-		err := l.RestoreSnapshot(ctx, bytes.NewReader(bad))
-		if !errors.Is(err, raftstore.ErrBadSnapshot) && !errors.Is(err, raftstore.ErrWrongVersion) {
-			t.Errorf("%s archive: %v", name, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		for i := range 10 {
+			c.Nodes[0].Propose(fmt.Append(nil, i))
 		}
-	}
-	other := c.Others(c.Leader())[0]
-	half := filepath.Join(other.Config().DataDir, "restore-1.tmp")
-	if err := os.WriteFile(half, []byte("secret"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	other.Crash() // in the middle of a restore
-	other.Start()
-	if _, err := os.Stat(half); err == nil {
-		t.Error("the leftovers of a restore are still there")
-	}
-	c.Same()
-	var begun atomic.Int32
-	task := func(context.Context, uint64) error { begun.Add(1); return nil }
-	for _, nd := range c.Nodes {
-		go nd.Store().RunWhileLeader(ctx, task)
-	}
-	c.Until("a leader at work", func() bool { return begun.Load() == 1 })
-	for i, nd := range []*node{other, other} { // first as a follower, then as the leader
-		if err := nd.Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes())); err != nil {
+		ctx := c.Ctx()
+		var archive bytes.Buffer
+		if err := c.Others(c.Leader())[0].Store().SaveSnapshot(ctx, &archive); err != nil {
 			t.Fatal(err)
 		}
-		if c.Leader() != nd {
-			t.Errorf("%s does not lead after it restored an archive", nd.ID)
-		}
-		c.Until("the leader's work to begin anew", func() bool { return begun.Load() >= int32(i)+2 })
-	}
-	c.Until("the old state everywhere", func() bool {
-		for _, nd := range c.Nodes {
-			if !bytes.Equal(nd.Inside().bytes(), want) {
-				return false
+		want := c.Leader().Inside().bytes()
+		c.Nodes[0].Propose([]byte("to be forgotten"))
+
+		l := c.Leader().Store()
+		damaged := bytes.Clone(archive.Bytes())
+		damaged[len(damaged)-40] ^= 1
+		for name, bad := range map[string][]byte{
+			"damaged": damaged, "truncated": archive.Bytes()[:archive.Len()-1], "empty": nil, "text": []byte("hello, this is no archive"),
+		} {
+			err := l.RestoreSnapshot(ctx, bytes.NewReader(bad))
+			if !errors.Is(err, raftstore.ErrBadSnapshot) && !errors.Is(err, raftstore.ErrWrongVersion) {
+				t.Errorf("%s archive: %v", name, err)
 			}
 		}
-		return true
-	})
-	for _, nd := range c.Nodes {
-		if _, err := nd.Store().Linearize(ctx); err != nil {
-			t.Errorf("linearize after restore on %s: %v", nd.ID, err)
+		other := c.Others(c.Leader())[0]
+		half := filepath.Join(other.Config().DataDir, "restore-1.tmp")
+		if err := os.WriteFile(half, []byte("secret"), 0o600); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.Nodes[1].Propose([]byte("new"))
-	c.Same()
+		other.Crash() // in the middle of a restore
+		other.Start()
+		if _, err := os.Stat(half); err == nil {
+			t.Error("the leftovers of a restore are still there")
+		}
+		c.Same()
+		var begun atomic.Int32
+		task := func(context.Context, uint64) error { begun.Add(1); return nil }
+		for _, nd := range c.Nodes {
+			go nd.Store().RunWhileLeader(ctx, task)
+		}
+		c.Until("a leader at work", func() bool { return begun.Load() == 1 })
+		for i, nd := range []*node{other, other} { // first as a follower, then as the leader
+			if err := nd.Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes())); err != nil {
+				t.Fatal(err)
+			}
+			if c.Leader() != nd {
+				t.Errorf("%s does not lead after it restored an archive", nd.ID)
+			}
+			c.Until("the leader's work to begin anew", func() bool { return begun.Load() >= int32(i)+2 })
+		}
+		c.Until("the old state everywhere", func() bool {
+			for _, nd := range c.Nodes {
+				if !bytes.Equal(nd.Inside().bytes(), want) {
+					return false
+				}
+			}
+			return true
+		})
+		for _, nd := range c.Nodes {
+			if _, err := nd.Store().Linearize(ctx); err != nil {
+				t.Errorf("linearize after restore on %s: %v", nd.ID, err)
+			}
+		}
+		c.Nodes[1].Propose([]byte("new"))
+		c.Same()
+	})
 }
 
 // A node is still writing a snapshot when it receives a later one. If raft took the first
 // for the latest one, the node would, as the leader, look for entries that are no longer in
 // its log, and send the same snapshot again and again.
 func TestAReceivedSnapshotOvertakesAnother(t *testing.T) {
-	var hold atomic.Bool
-	begun, goOn := make(chan struct{}), make(chan struct{})
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 20, 1, 20*time.Millisecond
-		disk := cfg.Hooks.Disk
-		if cfg.NodeID == "n3" {
-			cfg.SnapshotInterval = time.Hour
-			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
-				if op.Kind == "snapshot" && hold.CompareAndSwap(true, false) {
-					close(begun)
-					<-goOn
+	inVirtualTime(t, func(t *testing.T) {
+		var hold atomic.Bool
+		begun, goOn := make(chan struct{}), make(chan struct{})
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.SnapshotThreshold, cfg.TrailingLogs, cfg.SnapshotInterval = 20, 1, 20*time.Millisecond
+			disk := cfg.Hooks.Disk
+			if cfg.NodeID == "n3" {
+				cfg.SnapshotInterval = time.Hour
+				cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
+					if op.Kind == "snapshot" && hold.CompareAndSwap(true, false) {
+						close(begun)
+						<-goOn
+					}
+					return disk(op, write)
 				}
-				return disk(op, write)
 			}
+		}})
+		slow := c.Nodes[2]
+		c.Nodes[0].Lead()
+		c.Leader().Propose([]byte("before"))
+		c.Same()
+		hold.Store(true)
+		saved := make(chan error, 1)
+		go func() { saved <- slow.Store().SaveSnapshot(c.Ctx(), io.Discard) }()
+		<-begun
+		c.Network.Isolate(slow.Addr)
+		for range 50 {
+			c.NextLeader(slow).Propose([]byte("more"))
 		}
-	}})
-	slow := c.Nodes[2]
-	c.Nodes[0].Lead()
-	c.Leader().Propose([]byte("before"))
-	c.Same()
-	hold.Store(true)
-	saved := make(chan error, 1)
-	go func() { saved <- slow.Store().SaveSnapshot(c.Ctx(), io.Discard) }()
-	<-begun
-	c.Network.Isolate(slow.Addr)
-	for range 50 {
-		c.NextLeader(slow).Propose([]byte("more"))
-	}
-	c.Until("a log that begins after the end of the other", func() bool {
-		c.NextLeader(slow).Propose([]byte("more"))
-		return c.Nodes[0].Store().Status().SnapshotAt > slow.Store().Status().LastIndex+2
+		c.Until("a log that begins after the end of the other", func() bool {
+			c.NextLeader(slow).Propose([]byte("more"))
+			return c.Nodes[0].Store().Status().SnapshotAt > slow.Store().Status().LastIndex+2
+		})
+		oldEnd := slow.Store().Status().LastIndex
+		c.Network.Heal()
+		c.Until("the later snapshot", func() bool { return slow.Store().Status().SnapshotAt > oldEnd })
+		close(goOn)
+		if err := <-saved; err != nil {
+			t.Errorf("save: %v", err)
+		}
+		if at := slow.Store().Status().SnapshotAt; at <= oldEnd {
+			t.Fatalf("the latest snapshot is at index %d, want one beyond %d", at, oldEnd)
+		}
+		slow.Lead()
+		n := c.Add()
+		if err := slow.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true); err != nil {
+			t.Fatal(err)
+		}
+		c.Same()
 	})
-	oldEnd := slow.Store().Status().LastIndex
-	c.Network.Heal()
-	c.Until("the later snapshot", func() bool { return slow.Store().Status().SnapshotAt > oldEnd })
-	close(goOn)
-	if err := <-saved; err != nil {
-		t.Errorf("save: %v", err)
-	}
-	if at := slow.Store().Status().SnapshotAt; at <= oldEnd {
-		t.Fatalf("the latest snapshot is at index %d, want one beyond %d", at, oldEnd)
-	}
-	slow.Lead()
-	n := c.Add()
-	if err := slow.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true); err != nil {
-		t.Fatal(err)
-	}
-	c.Same()
 }
 
 func TestAStoppedNodeCanBeInspectedExportedAndRecovered(t *testing.T) {
@@ -333,41 +343,45 @@ func TestOpenRefusesAnUnusableDirectoryOrAddress(t *testing.T) {
 }
 
 func TestProposeRefusesATooLargeCommandOrAnEndedContext(t *testing.T) {
-	c := newCluster(t, storetest.Options{Nodes: 1})
-	s := c.Leader().Store()
-	if _, err := s.Propose(t.Context(), bytes.Repeat([]byte("x"), 2<<20)); !errors.Is(err, raftstore.ErrTooLarge) {
-		t.Errorf("too large: %v", err)
-	}
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := s.Propose(ended, nil); !errors.Is(err, context.Canceled) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-		t.Errorf("ended context: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		s := c.Leader().Store()
+		if _, err := s.Propose(t.Context(), bytes.Repeat([]byte("x"), 2<<20)); !errors.Is(err, raftstore.ErrTooLarge) {
+			t.Errorf("too large: %v", err)
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := s.Propose(ended, nil); !errors.Is(err, context.Canceled) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("ended context: %v", err)
+		}
+	})
 }
 
 func TestAClosedStoreReturnsErrClosed(t *testing.T) {
-	s := newCluster(t, storetest.Options{Nodes: 1, Tune: wan}).Leader().Store()
-	if err := s.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Propose(t.Context(), nil); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-		t.Errorf("propose: %v", err)
-	}
-	if _, err := s.Linearize(t.Context()); !errors.Is(err, raftstore.ErrClosed) {
-		t.Errorf("linearize: %v", err)
-	}
-	if err := s.WaitLeader(t.Context()); !errors.Is(err, raftstore.ErrClosed) && err != nil {
-		t.Errorf("wait leader: %v", err)
-	}
-	if err := s.RunWhileLeader(t.Context(), nil); !errors.Is(err, raftstore.ErrClosed) {
-		t.Errorf("run: %v", err)
-	}
-	if err := s.Close(t.Context()); err != nil {
-		t.Errorf("second close: %v", err)
-	}
-	if st := s.Status(); st.Role != raftstore.Stopped {
-		t.Errorf("status: %+v", st)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		s := virtualCluster(t, storetest.Options{Nodes: 1}).Leader().Store()
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Propose(t.Context(), nil); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("propose: %v", err)
+		}
+		if _, err := s.Linearize(t.Context()); !errors.Is(err, raftstore.ErrClosed) {
+			t.Errorf("linearize: %v", err)
+		}
+		if err := s.WaitLeader(t.Context()); !errors.Is(err, raftstore.ErrClosed) && err != nil {
+			t.Errorf("wait leader: %v", err)
+		}
+		if err := s.RunWhileLeader(t.Context(), nil); !errors.Is(err, raftstore.ErrClosed) {
+			t.Errorf("run: %v", err)
+		}
+		if err := s.Close(t.Context()); err != nil {
+			t.Errorf("second close: %v", err)
+		}
+		if st := s.Status(); st.Role != raftstore.Stopped {
+			t.Errorf("status: %+v", st)
+		}
+	})
 }
 
 // A follower has missed far more than fits into one message. If the leader has

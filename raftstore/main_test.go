@@ -123,7 +123,7 @@ type (
 	node    = storetest.Node[*list]
 )
 
-// newCluster starts nodes with a list each, in parallel with other tests.
+// newCluster starts nodes with a list each, in parallel with other tests. It is for tests that need real sockets or real time.
 func newCluster(t *testing.T, opts storetest.Options) *cluster {
 	t.Helper()
 	t.Parallel()
@@ -133,9 +133,14 @@ func newCluster(t *testing.T, opts storetest.Options) *cluster {
 // steady gives a cluster timers that outlast a pause of the test process, so that its leader stays in
 // office unless the test removes it. Tune can still choose other timers.
 func steady(opts storetest.Options) storetest.Options {
+	const long = 3 * time.Second
+	return withProfile(raftstore.Profile{Name: "steady", Heartbeat: long, Election: long, Lease: long}, opts)
+}
+
+func withProfile(p raftstore.Profile, opts storetest.Options) storetest.Options {
 	tune := opts.Tune
 	opts.Tune = func(cfg *raftstore.Config) {
-		cfg.Profile = raftstore.Profile{Name: "steady", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
+		cfg.Profile = p
 		if tune != nil {
 			tune(cfg)
 		}

@@ -30,56 +30,60 @@ func slowDisks(c *cluster) {
 }
 
 func TestAMemberThatIsRemovedWhileItJoinsStaysAway(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	c.Leader()
-	slowDisks(c)
-	for range 6 {
-		n, leader := c.Add(), c.Leader()
-		joined := make(chan struct{})
-		go func() {
-			defer close(joined)
-			_ = leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true) // whether it had its vote before depends
-		}()
-		c.Until(n.ID+" to be a member", func() bool {
-			_, in := member(leader, n.ID)
-			select {
-			case <-joined: // or the leader has changed
-				return true
-			default:
-				return in
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Leader()
+		slowDisks(c)
+		for range 6 {
+			n, leader := c.Add(), c.Leader()
+			joined := make(chan struct{})
+			go func() {
+				defer close(joined)
+				_ = leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true) // whether it had its vote before depends
+			}()
+			c.Until(n.ID+" to be a member", func() bool {
+				_, in := member(leader, n.ID)
+				select {
+				case <-joined: // or the leader has changed
+					return true
+				default:
+					return in
+				}
+			})
+			c.Try("its removal", func(ctx context.Context) error {
+				if err := leader.Store().Remove(ctx, n.ID); !errors.Is(err, raftstore.ErrUnknownMember) {
+					return err
+				}
+				return nil
+			})
+			<-joined
+			for range 20 {
+				if m, in := member(leader, n.ID); in {
+					t.Fatalf("%s was removed, and is a member again: %+v", n.ID, m)
+				}
+				time.Sleep(10 * time.Millisecond)
 			}
-		})
-		c.Try("its removal", func(ctx context.Context) error {
-			if err := leader.Store().Remove(ctx, n.ID); !errors.Is(err, raftstore.ErrUnknownMember) {
-				return err
-			}
-			return nil
-		})
-		<-joined
-		for range 20 {
-			if m, in := member(leader, n.ID); in {
-				t.Fatalf("%s was removed, and is a member again: %+v", n.ID, m)
-			}
-			time.Sleep(10 * time.Millisecond)
+			n.Crash()
 		}
-		n.Crash()
-	}
+	})
 }
 
 func TestConcurrentChangesOfVotesAllTakeEffect(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	leader := c.Leader()
-	added := []*node{c.Add(), c.Add()}
-	slowDisks(c)
-	for _, voter := range []bool{false, true, false, true} {
-		var all sync.WaitGroup
-		for _, n := range added {
-			all.Go(func() {
-				c.Try(fmt.Sprintf("%s, voter %t", n.ID, voter), func(ctx context.Context) error {
-					return leader.Store().Join(ctx, raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		leader := c.Leader()
+		added := []*node{c.Add(), c.Add()}
+		slowDisks(c)
+		for _, voter := range []bool{false, true, false, true} {
+			var all sync.WaitGroup
+			for _, n := range added {
+				all.Go(func() {
+					c.Try(fmt.Sprintf("%s, voter %t", n.ID, voter), func(ctx context.Context) error {
+						return leader.Store().Join(ctx, raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter)
+					})
 				})
-			})
+			}
+			all.Wait()
 		}
-		all.Wait()
-	}
+	})
 }

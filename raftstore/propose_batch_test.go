@@ -33,63 +33,65 @@ func behind(t *testing.T, c *cluster, l *node, ctx context.Context, cmds ...stri
 }
 
 func TestCommandsThatWaitShareAnEntry(t *testing.T) {
-	var mu sync.Mutex
-	index := make(map[string]uint64)
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.DiskDeadline = time.Minute
-		cfg.Hooks.BeforeApply = func(e raftstore.Entry) {
-			mu.Lock()
-			defer mu.Unlock()
-			index[string(e.Data)] = e.Index // the same on every node
+	inVirtualTime(t, func(t *testing.T) {
+		var mu sync.Mutex
+		index := make(map[string]uint64)
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.DiskDeadline = time.Minute
+			cfg.Hooks.BeforeApply = func(e raftstore.Entry) {
+				mu.Lock()
+				defer mu.Unlock()
+				index[string(e.Data)] = e.Index // the same on every node
+			}
+		}})
+		l := c.Leader()
+		connected(t, c)
+		l.Disk.Hang()
+		first := make(chan answer, 1)
+		go func() {
+			result, err := l.Store().Propose(c.Ctx(), []byte("first"))
+			first <- answer{"first", string(result), err}
+		}()
+		c.Until("an entry to be under way", func() bool { return l.Store().UnderWay() == 1 })
+		var cmds []string
+		for i := range 20 {
+			cmds = append(cmds, fmt.Sprintf("cmd %d", i))
 		}
-	}})
-	l := c.Leader()
-	connected(t, c)
-	l.Disk.Hang()
-	first := make(chan answer, 1)
-	go func() {
-		result, err := l.Store().Propose(c.Ctx(), []byte("first"))
-		first <- answer{"first", string(result), err}
-	}()
-	c.Until("an entry to be under way", func() bool { return l.Store().UnderWay() == 1 })
-	var cmds []string
-	for i := range 20 {
-		cmds = append(cmds, fmt.Sprintf("cmd %d", i))
-	}
-	answers := behind(t, c, l, c.Ctx(), cmds...)
-	ctx, cancel := context.WithCancel(c.Ctx())
-	taken := behind(t, c, l, ctx, "taken back")
-	cancel()
-	if a := <-taken; !errors.Is(a.err, raftstore.ErrNoLeader) || errors.Is(a.err, raftstore.ErrOutcomeUnknown) ||
-		errors.Is(a.err, context.Canceled) { // the dispatcher would report an unknown outcome
-		t.Errorf("a command that was taken back in time: %v", a.err)
-	}
-	l.Disk.Heal()
-	if a := <-first; a.err != nil {
-		t.Fatal(a.err)
-	}
-	given := make(map[string]bool)
-	for range cmds {
-		a := <-answers
-		if a.err != nil || given[a.result] {
-			t.Fatalf("%+v, of %v", a, given)
+		answers := behind(t, c, l, c.Ctx(), cmds...)
+		ctx, cancel := context.WithCancel(c.Ctx())
+		taken := behind(t, c, l, ctx, "taken back")
+		cancel()
+		if a := <-taken; !errors.Is(a.err, raftstore.ErrNoLeader) || errors.Is(a.err, raftstore.ErrOutcomeUnknown) ||
+			errors.Is(a.err, context.Canceled) { // the dispatcher would report an unknown outcome
+			t.Errorf("a command that was taken back in time: %v", a.err)
 		}
-		given[a.result] = true
-		if at := string(l.Inside().all()[number(t, a.result)-1]); at != a.cmd {
-			t.Errorf("%q got the answer to %q", a.cmd, at)
+		l.Disk.Heal()
+		if a := <-first; a.err != nil {
+			t.Fatal(a.err)
 		}
-	}
-	c.Same()
-	mu.Lock()
-	defer mu.Unlock()
-	if index["taken back"] != 0 || index["first"] == index[cmds[0]] {
-		t.Errorf("the commands have the indexes %v; want none for the withdrawn one, and the first in an entry of its own", index)
-	}
-	for _, cmd := range cmds {
-		if index[cmd] != index[cmds[0]] {
-			t.Errorf("%q has an entry of its own: %v", cmd, index)
+		given := make(map[string]bool)
+		for range cmds {
+			a := <-answers
+			if a.err != nil || given[a.result] {
+				t.Fatalf("%+v, of %v", a, given)
+			}
+			given[a.result] = true
+			if at := string(l.Inside().all()[number(t, a.result)-1]); at != a.cmd {
+				t.Errorf("%q got the answer to %q", a.cmd, at)
+			}
 		}
-	}
+		c.Same()
+		mu.Lock()
+		defer mu.Unlock()
+		if index["taken back"] != 0 || index["first"] == index[cmds[0]] {
+			t.Errorf("the commands have the indexes %v; want none for the withdrawn one, and the first in an entry of its own", index)
+		}
+		for _, cmd := range cmds {
+			if index[cmd] != index[cmds[0]] {
+				t.Errorf("%q has an entry of its own: %v", cmd, index)
+			}
+		}
+	})
 }
 
 func number(t *testing.T, text string) (n int) {

@@ -48,17 +48,19 @@ func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
 
 // A leader that nobody reaches at its advertised address is reached at the one in the list of members.
 func TestAWrongAdvertisedAddressDoesNotStopForwarding(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.BindAddr, cfg.AdvertiseAddr = cfg.AdvertiseAddr, "wrong-"+cfg.AdvertiseAddr
-	}})
-	for _, n := range c.Nodes {
-		n.Lead()
-		term := n.Store().Status().Term
-		for _, o := range c.Others(n) {
-			o.Propose([]byte("x"))
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.BindAddr, cfg.AdvertiseAddr = cfg.AdvertiseAddr, "wrong-"+cfg.AdvertiseAddr
+		}})
+		for _, n := range c.Nodes {
+			n.Lead()
+			term := n.Store().Status().Term
+			for _, o := range c.Others(n) {
+				o.Propose([]byte("x"))
+			}
+			if now := n.Store().Status().Term; now != term {
+				t.Errorf("%s led in term %d, and now it is %d", n.ID, term, now)
+			}
 		}
-		if now := n.Store().Status().Term; now != term {
-			t.Errorf("%s led in term %d, and now it is %d", n.ID, term, now)
-		}
-	}
+	})
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -36,35 +35,36 @@ func wantCommands(t *testing.T, c *cluster, n *node, want string) {
 
 // With 50 entries, the node's state is at a higher index than the new leader's whole log.
 func TestARecoveredNodeDropsWhatTheNewLeaderLacks(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for _, uncommitted := range []int{1, 50} {
 		t.Run(fmt.Sprint(uncommitted), func(t *testing.T) {
-			c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { wan(cfg); cfg.SnapshotRetain = 1 }})
-			c.Leader().Propose([]byte("before"))
-			c.Applied()
-			for _, n := range c.Nodes {
-				n.Crash()
-			}
-			ahead := c.Nodes[0]
-			if err := raftstore.AppendOffline(ahead.Dir, "uncommitted", uncommitted); err != nil {
-				t.Fatal(err)
-			}
-			for _, n := range c.Nodes {
-				if err := raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)); err != nil {
+			inVirtualTime(t, func(t *testing.T) {
+				c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.SnapshotRetain = 1 }})
+				c.Leader().Propose([]byte("before"))
+				c.Applied()
+				for _, n := range c.Nodes {
+					n.Crash()
+				}
+				ahead := c.Nodes[0]
+				if err := raftstore.AppendOffline(ahead.Dir, "uncommitted", uncommitted); err != nil {
 					t.Fatal(err)
 				}
-			}
-			c.Nodes[1].Start()
-			c.Nodes[2].Start()
-			leader := c.Leader()
-			leader.Propose([]byte("after"))
-			want := string(bytes.Join(leader.Inside().all(), []byte(" ")))
-			for range 2 {
-				ahead.Start()
-				wantCommands(t, c, ahead, want)
-				ahead.Crash()
-			}
+				for _, n := range c.Nodes {
+					if err := raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c.Nodes[1].Start()
+				c.Nodes[2].Start()
+				leader := c.Leader()
+				leader.Propose([]byte("after"))
+				want := string(bytes.Join(leader.Inside().all(), []byte(" ")))
+				for range 2 {
+					ahead.Start()
+					wantCommands(t, c, ahead, want)
+					ahead.Crash()
+				}
+			})
 		})
 	}
 }

@@ -92,7 +92,7 @@ func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
 		c := r.cluster(t, 3)
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
-		_, err := r.order.Do(c.Ctx(), n, order{To: "later", Cents: 5, In: time.Hour})
+		_, err := r.order.Do(c.Ctx(), n, order{To: "later", Cents: 5, In: time.Minute})
 		wantError(t, "the order", err, nil)
 		var wg sync.WaitGroup
 		for i := range 20 {
@@ -110,7 +110,7 @@ func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
 		wantError(t, "another kind under a used key", err, raftstore.ErrInvalidKey)
 
 		restartFromSnapshots(c)
-		time.Sleep(time.Hour + time.Minute)
+		time.Sleep(2 * time.Minute)
 		wantCents(t, leader.Inside(), "a", 10)
 		wantCents(t, leader.Inside(), "later", 5)
 		c.Same()

@@ -52,34 +52,36 @@ func (m *monitor) check(fails bool) (int, error) {
 }
 
 func TestASnapshotThatWouldLoseDataNeverReplacesTheLog(t *testing.T) {
-	var log logbuffer.Buffer
-	c := storetest.Replicate(t, (*monitor).check, steady(storetest.Options{Tune: func(cfg *raftstore.Config) {
-		cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 1, 20*time.Millisecond, 1
-		cfg.Logger, cfg.Hooks.AfterApply = slog.New(slog.NewTextHandler(&log, nil)), nil
-	}}))
-	leader := c.Leader()
-	complaining := func() (n int) {
-		for _, m := range c.Nodes[0].Store().Status().Members {
-			if !m.Healthy && strings.Contains(m.Problem, "LastErr") {
-				n++
+	inVirtualTime(t, func(t *testing.T) {
+		var log logbuffer.Buffer
+		c := storetest.Replicate(t, (*monitor).check, lan(storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 1, 20*time.Millisecond, 1
+			cfg.Logger, cfg.Hooks.AfterApply = slog.New(slog.NewTextHandler(&log, nil)), nil
+		}}))
+		leader := c.Leader()
+		complaining := func() (n int) {
+			for _, m := range c.Nodes[0].Store().Status().Members {
+				if !m.Healthy && strings.Contains(m.Problem, "LastErr") {
+					n++
+				}
 			}
+			return n
 		}
-		return n
-	}
-	for range 5 {
-		do(t, leader.Inside(), true)
-	}
-	c.Until("all nodes to name the field", func() bool { return complaining() == 3 && log.Contains("LastErr") })
-	wantLoss(t, leader.Store().SaveSnapshot(c.Ctx(), io.Discard), "LastErr")
+		for range 5 {
+			do(t, leader.Inside(), true)
+		}
+		c.Until("all nodes to name the field", func() bool { return complaining() == 3 && log.Contains("LastErr") })
+		wantLoss(t, leader.Store().SaveSnapshot(c.Ctx(), io.Discard), "LastErr")
 
-	leader.Crash()
-	leader.Start()
-	do(t, leader.Inside(), false)
-	c.Until("health to recover", func() bool { return complaining() == 0 })
-	c.Same()
-	if checks := do(t, leader.Inside(), false); checks != 7 {
-		t.Errorf("%d checks, want 7", checks)
-	}
+		leader.Crash()
+		leader.Start()
+		do(t, leader.Inside(), false)
+		c.Until("health to recover", func() bool { return complaining() == 0 })
+		c.Same()
+		if checks := do(t, leader.Inside(), false); checks != 7 {
+			t.Errorf("%d checks, want 7", checks)
+		}
+	})
 }
 
 // reporting is a test that expects to fail.
@@ -91,42 +93,46 @@ type reporting struct {
 func (r *reporting) Error(args ...any) { fmt.Fprintln(&r.Buffer, args...) }
 
 func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
-	test := &reporting{T: t}
-	c := storetest.Replicate(test, (*monitor).check, steady(storetest.Options{}))
-	for _, fails := range []bool{false, true, false} {
-		do(t, c.Nodes[1].Inside(), fails)
-	}
-	c.Applied()
-	if said := test.String(); strings.Count(said, "\n") != 1 || !strings.Contains(said, "after the command true") || !strings.Contains(said, "LastErr") {
-		t.Errorf("the test was told %q", said)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		test := &reporting{T: t}
+		c := storetest.Replicate(test, (*monitor).check, lan(storetest.Options{}))
+		for _, fails := range []bool{false, true, false} {
+			do(t, c.Nodes[1].Inside(), fails)
+		}
+		c.Applied()
+		if said := test.String(); strings.Count(said, "\n") != 1 || !strings.Contains(said, "after the command true") || !strings.Contains(said, "LastErr") {
+			t.Errorf("the test was told %q", said)
+		}
+	})
 }
 
 func TestSharedPointersSurviveACrash(t *testing.T) {
-	type job struct{ Claimed bool }
-	type state struct {
-		ByID  map[string]*job
-		Queue []*job
-	}
-	c := storetest.Replicate(t, func(s *state, claim bool) (bool, error) {
-		if claim {
-			s.Queue[0].Claimed = true
-		} else {
-			s.Queue = []*job{{}}
-			s.ByID = map[string]*job{"a": s.Queue[0]}
+	inVirtualTime(t, func(t *testing.T) {
+		type job struct{ Claimed bool }
+		type state struct {
+			ByID  map[string]*job
+			Queue []*job
 		}
-		return s.ByID["a"].Claimed, nil
-	}, steady(storetest.Options{}))
-	n := c.Leader()
-	do(t, n.Inside(), false)
-	c.Same() // takes snapshots
-	n.Crash()
-	n.Start()
-	n.Lead()
-	if !do(t, n.Inside(), true) {
-		t.Error("the map and the queue have different jobs")
-	}
-	c.Same()
+		c := storetest.Replicate(t, func(s *state, claim bool) (bool, error) {
+			if claim {
+				s.Queue[0].Claimed = true
+			} else {
+				s.Queue = []*job{{}}
+				s.ByID = map[string]*job{"a": s.Queue[0]}
+			}
+			return s.ByID["a"].Claimed, nil
+		}, lan(storetest.Options{}))
+		n := c.Leader()
+		do(t, n.Inside(), false)
+		c.Same() // takes snapshots
+		n.Crash()
+		n.Start()
+		n.Lead()
+		if !do(t, n.Inside(), true) {
+			t.Error("the map and the queue have different jobs")
+		}
+		c.Same()
+	})
 }
 
 // retried gets three retries unless it names a number.
@@ -175,65 +181,69 @@ func TestOwnMethodsAndEmptyMapsSurviveACrash(t *testing.T) {
 }
 
 func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
-	type state struct {
-		Executed int
-		Address  netip.Addr // has no exported field
-	}
-	errBusy := errors.New("busy")
-	c := storetest.Replicate(t, func(s *state, command string) (any, error) {
-		s.Executed++
-		switch command {
-		case "wrapped":
-			return nil, errors.Join(io.EOF, fmt.Errorf("%w", (*fs.PathError)(nil)), fmt.Errorf("lock \xff: %w, try later", errBusy))
-		case "no JSON":
-			return func() {}, nil
-		case "hash":
-			return "\xff", nil
+	inVirtualTime(t, func(t *testing.T) {
+		type state struct {
+			Executed int
+			Address  netip.Addr // has no exported field
 		}
-		return s.Executed, nil
-	}, steady(storetest.Options{}))
-	leader := c.Leader()
-	n := c.Others(leader)[0].Inside()
+		errBusy := errors.New("busy")
+		c := storetest.Replicate(t, func(s *state, command string) (any, error) {
+			s.Executed++
+			switch command {
+			case "wrapped":
+				return nil, errors.Join(io.EOF, fmt.Errorf("%w", (*fs.PathError)(nil)), fmt.Errorf("lock \xff: %w, try later", errBusy))
+			case "no JSON":
+				return func() {}, nil
+			case "hash":
+				return "\xff", nil
+			}
+			return s.Executed, nil
+		}, lan(storetest.Options{}))
+		leader := c.Leader()
+		n := c.Others(leader)[0].Inside()
 
-	if _, err := n.Do(c.Ctx(), "wrapped"); !errors.Is(err, errBusy) || !errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("a wrapped error: %v", err)
-	}
-	for _, command := range []string{"no JSON", "hash"} {
-		_, err := n.Do(c.Ctx(), command)
-		if !errors.Is(err, raftstore.ErrResultLost) || !errors.Is(err, raftstore.ErrOutcomeUnknown) || errors.As(err, new(*raftstore.CommandError)) {
-			t.Errorf("%s as the result: %v", command, err)
+		if _, err := n.Do(c.Ctx(), "wrapped"); !errors.Is(err, errBusy) || !errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("a wrapped error: %v", err)
 		}
-	}
-	_, err := n.Do(c.Ctx(), "\xff")
-	wantLoss(t, err, "UTF-8")
-	if executed := do(t, n, "count"); executed != 4.0 {
-		t.Errorf("%v commands were executed, want 4", executed)
-	}
-	c.Same()
+		for _, command := range []string{"no JSON", "hash"} {
+			_, err := n.Do(c.Ctx(), command)
+			if !errors.Is(err, raftstore.ErrResultLost) || !errors.Is(err, raftstore.ErrOutcomeUnknown) || errors.As(err, new(*raftstore.CommandError)) {
+				t.Errorf("%s as the result: %v", command, err)
+			}
+		}
+		_, err := n.Do(c.Ctx(), "\xff")
+		wantLoss(t, err, "UTF-8")
+		if executed := do(t, n, "count"); executed != 4.0 {
+			t.Errorf("%v commands were executed, want 4", executed)
+		}
+		c.Same()
 
-	leader.Crash()
-	c.Running()[1].Crash()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := n.Do(ctx, "count"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Do without a leader: %v", err)
-	}
-	if err := n.Read(ctx, func(*state) {}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Read without a leader: %v", err)
-	}
+		leader.Crash()
+		c.Running()[1].Crash()
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := n.Do(ctx, "count"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Do without a leader: %v", err)
+		}
+		if err := n.Read(ctx, func(*state) {}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Read without a leader: %v", err)
+		}
+	})
 }
 
 func set(s *int, n int) (int, error) { *s = n; return n, nil }
 
 func TestWaitSeesTheNodesOwnCommands(t *testing.T) {
-	c := storetest.Replicate(t, set, steady(storetest.Options{}))
-	for i := 1; i <= 12; i++ {
-		n, seen := c.Nodes[i%3].Inside(), 0
-		do(t, n, i)
-		if err := n.Wait(c.Ctx(), func(s *int) bool { seen = *s; return true }); err != nil || seen != i {
-			t.Errorf("after setting %d, Wait sees %d: %v", i, seen, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, set, lan(storetest.Options{}))
+		for i := 1; i <= 12; i++ {
+			n, seen := c.Nodes[i%3].Inside(), 0
+			do(t, n, i)
+			if err := n.Wait(c.Ctx(), func(s *int) bool { seen = *s; return true }); err != nil || seen != i {
+				t.Errorf("after setting %d, Wait sees %d: %v", i, seen, err)
+			}
 		}
-	}
+	})
 }
 
 // starts lets the cluster see as many writers as if its nodes had started so often.

@@ -59,41 +59,43 @@ func upgrade[T, S, C, R any](t *testing.T, n *storetest.Node[T], apply func(*S, 
 }
 
 func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
-	do(t, c.Leader().Inside(), pushV1{0}) // must be converted too, although nothing would be lost
-	do(t, c.Leader().Inside(), pushV1{1})
-	c.Applied()
-	fromLog, fromSnapshot := c.Nodes[0], c.Nodes[1]
-	if err := fromSnapshot.Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	wrong, err := upgrade(t, fromLog, (*listV2).push)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantLoss(t, wrong.Read(c.Ctx(), func(l *listV2) { t.Errorf("it serves %v", l) }), "ID")
-	wrong.Crash()
-	_, err = upgrade(t, fromSnapshot, (*listV2).push)
-	wantLoss(t, err, "Jobs")
-	unconverted := func() raftstore.Machine { return raftstore.MachineFor(raftstore.Config{}, (*listV2).push) }
-	wantLoss(t, raftstore.ExportSnapshot(fromLog.Dir, "", "", unconverted(), io.Discard), "ID")
-	wantLoss(t, raftstore.RecoverPeers(fromSnapshot.Dir, "", unconverted(), []raftstore.Peer{{ID: "n2", Addr: "n2"}}), "Jobs")
-
-	var nodes []*raftstore.Replicated[listV2, pushV2, int]
-	for _, n := range c.Nodes {
-		r, err := upgrade(t, n, (*listV2).push, toV2...)
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+		do(t, c.Leader().Inside(), pushV1{0}) // must be converted too, although nothing would be lost
+		do(t, c.Leader().Inside(), pushV1{1})
+		c.Applied()
+		fromLog, fromSnapshot := c.Nodes[0], c.Nodes[1]
+		if err := fromSnapshot.Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {
+			t.Fatal(err)
+		}
+		wrong, err := upgrade(t, fromLog, (*listV2).push)
 		if err != nil {
 			t.Fatal(err)
 		}
-		nodes = append(nodes, r)
-	}
-	do(t, nodes[0], pushV2{ID: "two"})
-	for _, n := range nodes {
-		var got string
-		if err := n.Read(c.Ctx(), func(l *listV2) { got = fmt.Sprint(l.Tasks) }); err != nil || got != "[0 1 two]" {
-			t.Errorf("the tasks are %s (%v), want [0 1 two]", got, err)
+		wantLoss(t, wrong.Read(c.Ctx(), func(l *listV2) { t.Errorf("it serves %v", l) }), "ID")
+		wrong.Crash()
+		_, err = upgrade(t, fromSnapshot, (*listV2).push)
+		wantLoss(t, err, "Jobs")
+		unconverted := func() raftstore.Machine { return raftstore.MachineFor(raftstore.Config{}, (*listV2).push) }
+		wantLoss(t, raftstore.ExportSnapshot(fromLog.Dir, "", "", unconverted(), io.Discard), "ID")
+		wantLoss(t, raftstore.RecoverPeers(fromSnapshot.Dir, "", unconverted(), []raftstore.Peer{{ID: "n2", Addr: "n2"}}), "Jobs")
+
+		var nodes []*raftstore.Replicated[listV2, pushV2, int]
+		for _, n := range c.Nodes {
+			r, err := upgrade(t, n, (*listV2).push, toV2...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			nodes = append(nodes, r)
 		}
-	}
+		do(t, nodes[0], pushV2{ID: "two"})
+		for _, n := range nodes {
+			var got string
+			if err := n.Read(c.Ctx(), func(l *listV2) { got = fmt.Sprint(l.Tasks) }); err != nil || got != "[0 1 two]" {
+				t.Errorf("the tasks are %s (%v), want [0 1 two]", got, err)
+			}
+		}
+	})
 }
 
 // goleak, in TestMain, finds what such a leader would leave behind.
@@ -111,120 +113,128 @@ func TestALeaderThatCannotReadItsLogCloses(t *testing.T) {
 }
 
 func TestOldNodesNeverExecuteACommandWithoutItsNewField(t *testing.T) {
-	type push struct {
-		ID     int
-		DryRun bool
-	}
-	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
-	leader := c.Leader()
-	others := c.Others(leader)
-	apply := func(l *listV1, p push) (int, error) {
-		if p.DryRun {
-			return len(l.Jobs), nil
+	inVirtualTime(t, func(t *testing.T) {
+		type push struct {
+			ID     int
+			DryRun bool
 		}
-		return l.push(pushV1{p.ID})
-	}
-	first, err := upgrade(t, others[0], apply)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leader.Lead()
-	do(t, first, push{ID: 1})
-	_, err = first.Do(c.Ctx(), push{2, true})
-	wantLoss(t, err, "DryRun") // the old leader refuses it
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+		leader := c.Leader()
+		others := c.Others(leader)
+		apply := func(l *listV1, p push) (int, error) {
+			if p.DryRun {
+				return len(l.Jobs), nil
+			}
+			return l.push(pushV1{p.ID})
+		}
+		first, err := upgrade(t, others[0], apply)
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader.Lead()
+		do(t, first, push{ID: 1})
+		_, err = first.Do(c.Ctx(), push{2, true})
+		wantLoss(t, err, "DryRun") // the old leader refuses it
 
-	if _, err := upgrade(t, others[1], apply); err != nil {
-		t.Fatal(err)
-	}
-	c.Try("a new node to lead", func(ctx context.Context) error {
-		return errors.Join(first.Transfer(ctx, others[0].ID), first.VerifyLeader(ctx))
+		if _, err := upgrade(t, others[1], apply); err != nil {
+			t.Fatal(err)
+		}
+		c.Try("a new node to lead", func(ctx context.Context) error {
+			return errors.Join(first.Transfer(ctx, others[0].ID), first.VerifyLeader(ctx))
+		})
+		do(t, first, push{2, true})
+		c.Until("the old follower to stop", func() bool { return leader.Store().Err() != nil })
+		wantLoss(t, leader.Store().Err(), "DryRun")
 	})
-	do(t, first, push{2, true})
-	c.Until("the old follower to stop", func() bool { return leader.Store().Err() != nil })
-	wantLoss(t, leader.Store().Err(), "DryRun")
 }
 
 func TestANodeStopsAtASnapshotOfALaterRelease(t *testing.T) {
-	type list struct {
-		Jobs  []string
-		Count int
-	}
-	c := storetest.Replicate(t, func(l *list, _ pushV1) (int, error) { l.Count++; return 0, nil },
-		steady(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }}))
-	behind := c.Others(c.Leader())[0]
-	behind.Crash()
-	for range 5 {
-		do(t, c.Leader().Inside(), pushV1{})
-	}
-	c.Same() // takes snapshots
-	old, err := upgrade(t, behind, (*listV1).push)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Until("the node to stop", func() bool { return old.Err() != nil })
-	wantLoss(t, old.Err(), "Count")
-	if err := old.Close(c.Ctx()); err != nil {
-		t.Error(err)
-	}
-	type dropping struct {
-		Jobs  []string
-		Count raftstore.Dropped
-	}
-	next, err := upgrade(t, behind, func(*dropping, pushV1) (int, error) { return 0, nil })
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := next.Read(c.Ctx(), func(*dropping) {}); err != nil {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		type list struct {
+			Jobs  []string
+			Count int
+		}
+		c := storetest.Replicate(t, func(l *list, _ pushV1) (int, error) { l.Count++; return 0, nil },
+			lan(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }}))
+		behind := c.Others(c.Leader())[0]
+		behind.Crash()
+		for range 5 {
+			do(t, c.Leader().Inside(), pushV1{})
+		}
+		c.Same() // takes snapshots
+		old, err := upgrade(t, behind, (*listV1).push)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Until("the node to stop", func() bool { return old.Err() != nil })
+		wantLoss(t, old.Err(), "Count")
+		if err := old.Close(c.Ctx()); err != nil {
+			t.Error(err)
+		}
+		type dropping struct {
+			Jobs  []string
+			Count raftstore.Dropped
+		}
+		next, err := upgrade(t, behind, func(*dropping, pushV1) (int, error) { return 0, nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := next.Read(c.Ctx(), func(*dropping) {}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAForeignArchiveIsRefused(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
-	leader := c.Leader()
-	do(t, leader.Inside(), pushV1{1})
-	for name, state := range map[string]string{
-		"no JSON": "\x00\x01", "other JSON": `{"Jobs":["x"]}`, "other type": `{"value":{"Sums":{"a":1}},"writers":{}}`,
-		"other type, empty": `{"value":{"Sums":null},"writers":{}}`,
-	} {
-		var archive bytes.Buffer
-		if err := raftstore.WriteArchive(&archive, raftstore.ArchiveMeta{Size: int64(len(state))}, strings.NewReader(state)); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+		leader := c.Leader()
+		do(t, leader.Inside(), pushV1{1})
+		for name, state := range map[string]string{
+			"no JSON": "\x00\x01", "other JSON": `{"Jobs":["x"]}`, "other type": `{"value":{"Sums":{"a":1}},"writers":{}}`,
+			"other type, empty": `{"value":{"Sums":null},"writers":{}}`,
+		} {
+			var archive bytes.Buffer
+			if err := raftstore.WriteArchive(&archive, raftstore.ArchiveMeta{Size: int64(len(state))}, strings.NewReader(state)); err != nil {
+				t.Fatal(err)
+			}
+			if err := leader.Store().RestoreSnapshot(c.Ctx(), &archive); !errors.Is(err, raftstore.ErrBadSnapshot) {
+				t.Errorf("restoring %s returned %v, want ErrBadSnapshot", name, err)
+			}
 		}
-		if err := leader.Store().RestoreSnapshot(c.Ctx(), &archive); !errors.Is(err, raftstore.ErrBadSnapshot) {
-			t.Errorf("restoring %s returned %v, want ErrBadSnapshot", name, err)
+		leader.Crash()
+		leader.Start()
+		if jobs := do(t, leader.Inside(), pushV1{2}); jobs != 2 {
+			t.Errorf("%d jobs", jobs)
 		}
-	}
-	leader.Crash()
-	leader.Start()
-	if jobs := do(t, leader.Inside(), pushV1{2}); jobs != 2 {
-		t.Errorf("%d jobs", jobs)
-	}
+	})
 }
 
 func TestTheLastNodeOfAReplicatedIsRecovered(t *testing.T) {
-	c := storetest.Replicate(t, (*listV1).push, steady(storetest.Options{}))
-	last := c.Leader()
-	do(t, last.Inside(), pushV1{1})
-	for _, n := range c.Nodes {
-		n.Crash()
-	}
-	var archive bytes.Buffer
-	v1 := raftstore.MachineFor(raftstore.Config{}, (*listV1).push)
-	v2 := raftstore.MachineFor(raftstore.Config{Conversions: toV2}, (*listV2).push)
-	err := errors.Join(raftstore.ExportSnapshot(last.Dir, "", "", v2, &archive),
-		raftstore.RecoverPeers(last.Dir, "", v1, []raftstore.Peer{{ID: last.ID, Addr: last.Addr}}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	last.Start()
-	fresh := storetest.Replicate(t, (*listV2).push, oneNode).Leader().Inside()
-	if err := fresh.RestoreSnapshot(c.Ctx(), &archive); err != nil {
-		t.Fatal(err)
-	}
-	if recovered, restored := do(t, last.Inside(), pushV1{2}), do(t, fresh, pushV2{}); recovered != 2 || restored != 2 {
-		t.Errorf("%d jobs after the recovery, %d after the restore", recovered, restored)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+		last := c.Leader()
+		do(t, last.Inside(), pushV1{1})
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		var archive bytes.Buffer
+		v1 := raftstore.MachineFor(raftstore.Config{}, (*listV1).push)
+		v2 := raftstore.MachineFor(raftstore.Config{Conversions: toV2}, (*listV2).push)
+		err := errors.Join(raftstore.ExportSnapshot(last.Dir, "", "", v2, &archive),
+			raftstore.RecoverPeers(last.Dir, "", v1, []raftstore.Peer{{ID: last.ID, Addr: last.Addr}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		last.Start()
+		fresh := storetest.Replicate(t, (*listV2).push, oneNode).Leader().Inside()
+		if err := fresh.RestoreSnapshot(c.Ctx(), &archive); err != nil {
+			t.Fatal(err)
+		}
+		if recovered, restored := do(t, last.Inside(), pushV1{2}), do(t, fresh, pushV2{}); recovered != 2 || restored != 2 {
+			t.Errorf("%d jobs after the recovery, %d after the restore", recovered, restored)
+		}
+	})
 }
 
 // openReleased opens the counters that 87dd0c1 stored. Only n2 has a snapshot.

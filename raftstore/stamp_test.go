@@ -19,21 +19,22 @@ func (*wrapper) Stamp(data []byte, version uint32) []byte {
 }
 
 func TestAStampMayBeANewSlice(t *testing.T) {
-	t.Parallel()
-	c := storetest.New(t, func() *wrapper { return &wrapper{} }, steady(storetest.Options{}))
-	leader := c.Leader()
-	var all sync.WaitGroup
-	for i := range 50 {
-		all.Go(func() { leader.Propose(fmt.Appendf(nil, "command %d", i)) })
-	}
-	all.Wait()
-	seen := make(map[string]bool)
-	for _, cmd := range leader.Inside().all() {
-		seen[string(cmd)] = true
-	}
-	for i := range 50 {
-		if want := fmt.Sprintf("v1 command %d", i); !seen[want] {
-			t.Errorf("no %q", want)
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.New(t, func() *wrapper { return &wrapper{} }, lan(storetest.Options{}))
+		leader := c.Leader()
+		var all sync.WaitGroup
+		for i := range 50 {
+			all.Go(func() { leader.Propose(fmt.Appendf(nil, "command %d", i)) })
 		}
-	}
+		all.Wait()
+		seen := make(map[string]bool)
+		for _, cmd := range leader.Inside().all() {
+			seen[string(cmd)] = true
+		}
+		for i := range 50 {
+			if want := fmt.Sprintf("v1 command %d", i); !seen[want] {
+				t.Errorf("no %q", want)
+			}
+		}
+	})
 }

@@ -57,86 +57,94 @@ func differing(n *node) string {
 }
 
 func TestANodeThatDiffersIsNamedUntilItIsRepaired(t *testing.T) {
-	metrics := meters{}
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { metrics.attach(cfg); cfg.VerifyInterval = 10 * time.Millisecond }})
-	bad := c.Nodes[0]
-	bad.Lead()
-	connected(t, c)
-	corrupt(bad)
-	for _, n := range c.Nodes {
-		c.Until(n.ID+" to name the leader", func() bool { return differing(n) == "n1" })
-	}
-	if got := metrics.sum(t, "ha_dispatcher_raftstore_state_differs"); got != 3 {
-		t.Errorf("the metric adds up to %v, want 1 on each node", got)
-	}
-	c.NextLeader(bad)
-	bad.Propose([]byte("it still works"))
+	inVirtualTime(t, func(t *testing.T) {
+		metrics := meters{}
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { metrics.attach(cfg); cfg.VerifyInterval = 10 * time.Millisecond }})
+		bad := c.Nodes[0]
+		bad.Lead()
+		connected(t, c)
+		corrupt(bad)
+		for _, n := range c.Nodes {
+			c.Until(n.ID+" to name the leader", func() bool { return differing(n) == "n1" })
+		}
+		if got := metrics.sum(t, "ha_dispatcher_raftstore_state_differs"); got != 3 {
+			t.Errorf("the metric adds up to %v, want 1 on each node", got)
+		}
+		c.NextLeader(bad)
+		bad.Propose([]byte("it still works"))
 
-	bad.Crash()
-	wantVerified(t, c, c.Leader(), "it does not respond, ok, ok")
-	if got := differing(c.Leader()); got != "n1" {
-		t.Errorf("the next leader names %q, want n1", got)
-	}
-	if err := raftstore.Repair(bad.Dir, bad.ID); err != nil {
-		t.Fatal(err)
-	}
-	bad.Start()
-	c.Until("the finding to end", func() bool {
-		return differing(c.Leader()) == "" && metrics.sum(t, "ha_dispatcher_raftstore_state_differs") == 0
+		bad.Crash()
+		wantVerified(t, c, c.Leader(), "it does not respond, ok, ok")
+		if got := differing(c.Leader()); got != "n1" {
+			t.Errorf("the next leader names %q, want n1", got)
+		}
+		if err := raftstore.Repair(bad.Dir, bad.ID); err != nil {
+			t.Fatal(err)
+		}
+		bad.Start()
+		c.Until("the finding to end", func() bool {
+			return differing(c.Leader()) == "" && metrics.sum(t, "ha_dispatcher_raftstore_state_differs") == 0
+		})
 	})
 }
 
 func TestWithoutAMajorityThatAgreesAllNodesAreNamed(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	c.Leader()
-	c.Applied()
-	corrupt(c.Nodes[1])
-	corrupt(c.Nodes[2])
-	wantVerified(t, c, c.Nodes[1], "differs, differs, differs")
-	c.Nodes[2].Crash()
-	wantVerified(t, c, c.Nodes[0], "differs, differs, it does not respond")
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Leader()
+		c.Applied()
+		corrupt(c.Nodes[1])
+		corrupt(c.Nodes[2])
+		wantVerified(t, c, c.Nodes[1], "differs, differs, differs")
+		c.Nodes[2].Crash()
+		wantVerified(t, c, c.Nodes[0], "differs, differs, it does not respond")
+	})
 }
 
 func TestVerifyWritesNothingAndSkipsOtherReleases(t *testing.T) {
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		if cfg.NodeID == "n3" {
-			cfg.Version = 2
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			if cfg.NodeID == "n3" {
+				cfg.Version = 2
+			}
+		}})
+		leader := c.Leader()
+		c.Applied()
+		corrupt(c.Nodes[2])
+		before := leader.Store().Status().LastIndex
+		wantVerified(t, c, c.Nodes[0], "ok, ok, it runs another release")
+		wantVerified(t, c, c.Nodes[2], "it runs another release, it runs another release, ok")
+		if after := leader.Store().Status().LastIndex; after != before {
+			t.Errorf("the log grew from %d to %d entries", before, after)
 		}
-	}})
-	leader := c.Leader()
-	c.Applied()
-	corrupt(c.Nodes[2])
-	before := leader.Store().Status().LastIndex
-	wantVerified(t, c, c.Nodes[0], "ok, ok, it runs another release")
-	wantVerified(t, c, c.Nodes[2], "it runs another release, it runs another release, ok")
-	if after := leader.Store().Status().LastIndex; after != before {
-		t.Errorf("the log grew from %d to %d entries", before, after)
-	}
+	})
 }
 
 func TestVerifyFindsACommonIndexDuringCommandsAndRestores(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	leader := c.Leader()
-	var archive bytes.Buffer
-	if err := leader.Store().SaveSnapshot(c.Ctx(), &archive); err != nil {
-		t.Fatal(err)
-	}
-	var writers sync.WaitGroup
-	defer writers.Wait()
-	ctx, cancel := context.WithCancel(c.Ctx())
-	defer cancel()
-	for _, n := range c.Nodes {
-		writers.Go(func() {
-			for i := 0; ctx.Err() == nil; i++ {
-				if _, _ = n.Store().Propose(ctx, []byte("x")); n == leader && i%20 == 0 {
-					_ = n.Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		leader := c.Leader()
+		var archive bytes.Buffer
+		if err := leader.Store().SaveSnapshot(c.Ctx(), &archive); err != nil {
+			t.Fatal(err)
+		}
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		ctx, cancel := context.WithCancel(c.Ctx())
+		defer cancel()
+		for _, n := range c.Nodes {
+			writers.Go(func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					if _, _ = n.Store().Propose(ctx, []byte("x")); n == leader && i%20 == 0 {
+						_ = n.Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
+					}
 				}
-			}
-		})
-	}
-	for i := range 15 {
-		wantVerified(t, c, c.Nodes[i%3], "ok, ok, ok")
-	}
+			})
+		}
+		for i := range 15 {
+			wantVerified(t, c, c.Nodes[i%3], "ok, ok, ok")
+		}
+	})
 }
 
 // slowHash is a list whose checksum is not done before the test says so.
@@ -159,40 +167,43 @@ func (m *slowHash) DeterministicSnapshot() (raftstore.Snapshot, error) {
 func (s slowHashSnapshot) Release() { <-s.finish }
 
 func TestCommandsGoOnAndTheLeaderDiesDuringAComparison(t *testing.T) {
-	t.Parallel()
-	var began atomic.Int32
-	finish := make(chan struct{})
-	c := storetest.New(t, func() *slowHash { return &slowHash{began: &began, finish: finish} },
-		steady(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.VerifyInterval = -1 }}))
-	leader := c.Leader()
-	c.Applied()
-	var v raftstore.Verification
-	var err error
-	var wg sync.WaitGroup
-	asking, ctx := c.Others(leader)[0], c.Ctx()
-	wg.Go(func() { v, err = asking.Store().Verify(ctx) })
-	c.Until("all nodes to capture their states", func() bool { return began.Load() >= 3 })
-	leader.Propose([]byte("meanwhile"))
-	wg.Go(leader.Crash)
-	c.NextLeader(leader).Propose([]byte("after the failover"))
-	close(finish)
-	if wg.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range v.Members {
-		if m.Differs || (m.Skipped != "") != (m.ID == leader.ID) {
-			t.Errorf("got %+v, want no difference, and only %s skipped", m, leader.ID)
+	inVirtualTime(t, func(t *testing.T) {
+		var began atomic.Int32
+		finish := make(chan struct{})
+		c := storetest.New(t, func() *slowHash { return &slowHash{began: &began, finish: finish} },
+			lan(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.VerifyInterval = -1 }}))
+		leader := c.Leader()
+		c.Applied()
+		var v raftstore.Verification
+		var err error
+		var wg sync.WaitGroup
+		asking, ctx := c.Others(leader)[0], c.Ctx()
+		wg.Go(func() { v, err = asking.Store().Verify(ctx) })
+		c.Until("all nodes to capture their states", func() bool { return began.Load() >= 3 })
+		leader.Propose([]byte("meanwhile"))
+		wg.Go(leader.Crash)
+		c.NextLeader(leader).Propose([]byte("after the failover"))
+		close(finish)
+		if wg.Wait(); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for _, m := range v.Members {
+			if m.Differs || (m.Skipped != "") != (m.ID == leader.ID) {
+				t.Errorf("got %+v, want no difference, and only %s skipped", m, leader.ID)
+			}
+		}
+	})
 }
 
 func TestVerifySkipsANodeThatLags(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
-	c.Nodes[0].Lead()
-	c.Applied()
-	c.Nodes[2].Disk.Hang()
-	c.Nodes[0].Propose([]byte("x"))
-	wantVerified(t, c, c.Nodes[2], "ok, ok, it is catching up")
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Nodes[0].Lead()
+		c.Applied()
+		c.Nodes[2].Disk.Hang()
+		c.Nodes[0].Propose([]byte("x"))
+		wantVerified(t, c, c.Nodes[2], "ok, ok, it is catching up")
+	})
 }
 
 func TestVerifyNeedsADeterministicMachine(t *testing.T) {
@@ -203,15 +214,17 @@ func TestVerifyNeedsADeterministicMachine(t *testing.T) {
 }
 
 func TestNonVotersDoNotCountTowardTheMajority(t *testing.T) {
-	c := newCluster(t, storetest.Options{Nodes: 1})
-	leader := c.Leader()
-	for range 2 {
-		n := c.Add()
-		if err := leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		leader := c.Leader()
+		for range 2 {
+			n := c.Add()
+			if err := leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.Applied()
-	corrupt(leader)
-	wantVerified(t, c, leader, "ok, differs, differs")
+		c.Applied()
+		corrupt(leader)
+		wantVerified(t, c, leader, "ok, differs, differs")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -20,8 +21,11 @@ func inVirtualTime(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// virtualCluster is newCluster for use within inVirtualTime. Its nodes have the WAN timers.
+// virtualCluster is newCluster for use within inVirtualTime. Its nodes have the default timers.
 func virtualCluster(t *testing.T, opts storetest.Options) *cluster {
 	t.Helper()
-	return storetest.New(t, func() *list { return &list{} }, opts)
+	return storetest.New(t, func() *list { return &list{} }, lan(opts))
 }
+
+// lan gives a cluster the default timers of raftstore instead of those of storetest.
+func lan(opts storetest.Options) storetest.Options { return withProfile(raftstore.LAN, opts) }

@@ -67,14 +67,16 @@ func TestTheNextLeaderReplacesAFailedExecutor(t *testing.T) {
 }
 
 func TestALeaderIsCutFromMesosUntilTheNetworkHeals(t *testing.T) {
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
-	n := c.Leader()
-	c.Until("a subscription", func() bool { return n.Inside().Status().Subscribed })
-	c.Network.Cut(n.Addr, m.Addr())
-	c.Until("the subscription to end", func() bool { return !n.Inside().Status().Subscribed })
-	c.Network.Heal()
-	c.Until("another subscription", func() bool { return n.Inside().Status().Subscribed })
+	inVirtualTime(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Start(t, m, coarse, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		c.Until("a subscription", func() bool { return n.Inside().Status().Subscribed })
+		c.Network.Cut(n.Addr, m.Addr())
+		c.Until("the subscription to end", func() bool { return !n.Inside().Status().Subscribed })
+		c.Network.Heal()
+		c.Until("another subscription", func() bool { return n.Inside().Status().Subscribed })
+	})
 }
 
 func TestMistakesFailTheTest(t *testing.T) {

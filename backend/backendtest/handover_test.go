@@ -59,54 +59,56 @@ func TestALeaderThatCannotHandOverSaysSoUntilMesosIsBack(t *testing.T) {
 }
 
 func TestAClosedBackendHandsOverOnlyIfThatStrandsNoOther(t *testing.T) {
-	t.Parallel()
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	var configs sync.Map
-	c := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
-		configs.Store(cfg.Log, cfg)
-		return coarse(cfg)
-	}, storetest.Options{})
-	old := c.Leader()
-	stored, _ := configs.Load(old.Store())
-	cfg := stored.(backend.Config)
-	cfg.AppID = "second"
-	second, err := coarse(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer second.Close()
-	if err := second.Start(c.Ctx()); err != nil {
-		t.Fatal(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		var configs sync.Map
+		c := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
+			configs.Store(cfg.Log, cfg)
+			return coarse(cfg)
+		}, storetest.Options{})
+		old := c.Leader()
+		stored, _ := configs.Load(old.Store())
+		cfg := stored.(backend.Config)
+		cfg.AppID = "second"
+		second, err := coarse(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer second.Close()
+		if err := second.Start(c.Ctx()); err != nil {
+			t.Fatal(err)
+		}
 
-	old.Inside().Close()
-	c.Until("a problem that names the second backend", func() bool {
-		err := old.Inside().Status().Problem
-		return errors.Is(err, raftstore.ErrNoneAble) && strings.Contains(err.Error(), "does not run backend second")
+		old.Inside().Close()
+		c.Until("a problem that names the second backend", func() bool {
+			err := old.Inside().Status().Problem
+			return errors.Is(err, raftstore.ErrNoneAble) && strings.Contains(err.Error(), "does not run backend second")
+		})
+		c.Try("the end of the second backend", second.Stop)
+		scale(c, old, 1)
+		if err := old.Inside().Status().Problem; err != nil {
+			t.Errorf("Problem = %v after the handover, want none", err)
+		}
 	})
-	c.Try("the end of the second backend", second.Stop)
-	scale(c, old, 1)
-	if err := old.Inside().Status().Problem; err != nil {
-		t.Errorf("Problem = %v after the handover, want none", err)
-	}
 }
 
 func TestAHandoverCallsNewMesosOnlyToSubscribe(t *testing.T) {
-	t.Parallel()
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
-		cfg.Master = ""
-		cfg.NewMesos = func(f scheduler.Framework, gate func(context.Context) error) (backend.Mesos, error) {
-			info, err := f.Info()
-			if err != nil || f.ID == "" {
-				t.Errorf("NewMesos got the framework %q (%v), want the committed one", f.ID, err)
+	inVirtualTime(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
+			cfg.Master = ""
+			cfg.NewMesos = func(f scheduler.Framework, gate func(context.Context) error) (backend.Mesos, error) {
+				info, err := f.Info()
+				if err != nil || f.ID == "" {
+					t.Errorf("NewMesos got the framework %q (%v), want the committed one", f.ID, err)
+				}
+				client, err := scheduler.New(scheduler.Config{Master: m.Addr(), Dialer: m.Network(), Framework: info, Gate: gate})
+				return struct{ backend.Mesos }{client}, err // a wrapper hides Reach
 			}
-			client, err := scheduler.New(scheduler.Config{Master: m.Addr(), Framework: info, Gate: gate})
-			return struct{ backend.Mesos }{client}, err // a wrapper hides Reach
-		}
-		return coarse(cfg)
-	}, storetest.Options{})
-	old := c.Leader()
-	old.Inside().Close()
-	scale(c, old, 1)
+			return coarse(cfg)
+		}, storetest.Options{})
+		old := c.Leader()
+		old.Inside().Close()
+		scale(c, old, 1)
+	})
 }

@@ -40,11 +40,12 @@ func TestAProgramThatRunsNothingIsToldWhy(t *testing.T) {
 }
 
 func TestAProblemEndsWithTheWorkThatHadIt(t *testing.T) {
-	t.Parallel()
-	_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
-	enter(t, c, entry{Add: []string{"1", "1"}})
-	wantResults(t, c, "1")
-	c.Until("the problem to end", func() bool { return c.Leader().Inside().Fine.Status().Problem == nil })
+	inVirtualTime(t, func(t *testing.T) {
+		_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
+		enter(t, c, entry{Add: []string{"1", "1"}})
+		wantResults(t, c, "1")
+		c.Until("the problem to end", func() bool { return c.Leader().Inside().Fine.Status().Problem == nil })
+	})
 }
 
 func TestAForgottenWorkerOrStartIsExplained(t *testing.T) {

@@ -109,7 +109,10 @@ func ledgerConfig() backend.Config {
 
 func startLedger(t *testing.T, cfg backend.Config, opts storetest.Options) (*mesostest.Mesos, *ledgerCluster) {
 	t.Helper()
-	m := mesostest.Start(t, mesostest.Options{Resources: "cpus:33;mem:1024"})
+	m := mesostest.Start(t, mesostest.Options{Resources: "cpus:33;mem:1024", VirtualTime: true})
+	m.SimulateExecutors(func(ctx context.Context, cfg agent.Config) error {
+		return executor.Run(ctx, executor.Config{Mesos: cfg}, sizer{})
+	})
 	return m, backendtest.Replicate(t, m, cfg, ledgerProgram, opts)
 }
 

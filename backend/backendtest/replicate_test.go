@@ -23,168 +23,175 @@ import (
 )
 
 func TestAProgramGetsEachEventOnceWhereverTheLeaderDies(t *testing.T) {
-	slow.Require(t)
 	t.Parallel()
 	for _, point := range []string{backend.FailIntentCommitted, backend.FailAccepted, backend.FailStatusReceived, backend.FailStatusCommitted} {
 		t.Run(point, func(t *testing.T) {
-			t.Parallel()
-			var reached atomic.Bool
-			cfg := ledgerConfig()
-			cfg.Failpoint = func(ctx context.Context, name string) error {
-				if name == point && !reached.Swap(true) {
-					<-ctx.Done()
+			inVirtualTime(t, func(t *testing.T) {
+				var reached atomic.Bool
+				cfg := ledgerConfig()
+				cfg.Failpoint = func(ctx context.Context, name string) error {
+					if name == point && !reached.Swap(true) {
+						<-ctx.Done()
+					}
+					return ctx.Err()
 				}
-				return ctx.Err()
-			}
-			m, c := startLedger(t, cfg, storetest.Options{RestartFromSnapshots: true})
-			enter(t, c, entry{Add: []string{"1", "2", "3"}})
-			c.Until("the failpoint", reached.Load)
-			c.Leader().Crash()
-			wantResults(t, c, "1", "2", "3")
-			if all := m.Tasks(); len(all) != 3 {
-				t.Errorf("Mesos has run %v, want three tasks", all)
-			}
-			c.Same()
+				m, c := startLedger(t, cfg, storetest.Options{RestartFromSnapshots: true})
+				enter(t, c, entry{Add: []string{"1", "2", "3"}})
+				c.Until("the failpoint", reached.Load)
+				c.Leader().Crash()
+				wantResults(t, c, "1", "2", "3")
+				if all := m.Tasks(); len(all) != 3 {
+					t.Errorf("Mesos has run %v, want three tasks", all)
+				}
+				c.Same()
+			})
 		})
 	}
 }
 
 func TestResultsArriveUpToTheLimit(t *testing.T) {
-	slow.Require(t)
-	t.Parallel()
-	_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
-	var keys []string // more than one entry holds
-	for i := range 32 {
-		keys = append(keys, strconv.Itoa(backend.MaxTaskResult-i))
-	}
-	enter(t, c, entry{Add: keys})
-	wantResults(t, c, keys...)
-	enter(t, c, entry{Add: []string{strconv.Itoa(backend.MaxTaskResult + 1)}})
-	l := awaitLedger(t, c, func(l *ledger) bool { return len(l.Results) > len(keys) })
-	if end := l.Events[len(l.Events)-1]; end.State != mesosutil.TaskFailed || !strings.Contains(end.Message, "the limit is 65536") {
-		t.Errorf("a larger result ended as %+v, want a failure that names the limit", end)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		slow.Require(t)
+		_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
+		var keys []string // more than one entry holds
+		for i := range 32 {
+			keys = append(keys, strconv.Itoa(backend.MaxTaskResult-i))
+		}
+		enter(t, c, entry{Add: keys})
+		wantResults(t, c, keys...)
+		enter(t, c, entry{Add: []string{strconv.Itoa(backend.MaxTaskResult + 1)}})
+		l := awaitLedger(t, c, func(l *ledger) bool { return len(l.Results) > len(keys) })
+		if end := l.Events[len(l.Events)-1]; end.State != mesosutil.TaskFailed || !strings.Contains(end.Message, "the limit is 65536") {
+			t.Errorf("a larger result ended as %+v, want a failure that names the limit", end)
+		}
+	})
 }
 
 func TestApplyCanRefuseALaunch(t *testing.T) {
-	t.Parallel()
-	m, c := startLedger(t, ledgerConfig(), storetest.Options{})
-	enter(t, c, entry{Add: []string{"refused", "1"}})
-	wantResults(t, c, "1")
-	if all := m.Tasks(); len(all) != 1 {
-		t.Errorf("Mesos has run %v, want only the other task", all)
-	}
-	c.Same()
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := startLedger(t, ledgerConfig(), storetest.Options{})
+		enter(t, c, entry{Add: []string{"refused", "1"}})
+		wantResults(t, c, "1")
+		if all := m.Tasks(); len(all) != 1 {
+			t.Errorf("Mesos has run %v, want only the other task", all)
+		}
+		c.Same()
+	})
 }
 
 func TestAKillInTheStateSurvivesTheLeader(t *testing.T) {
-	t.Parallel()
-	m, c := startLedger(t, ledgerConfig(), storetest.Options{})
-	enter(t, c, entry{Add: []string{"endless"}})
-	c.Until("the task to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
-	id := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 0 }).Events[0].ID
-	enter(t, c, entry{Cancel: []int64{id, -1, id + 1}})
-	c.Leader().Crash()
-	if end := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 1 }).Events[1]; end.State != mesosutil.TaskKilled {
-		t.Errorf("the task ended as %+v, want it killed", end)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := startLedger(t, ledgerConfig(), storetest.Options{})
+		enter(t, c, entry{Add: []string{"endless"}})
+		c.Until("the task to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+		id := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 0 }).Events[0].ID
+		enter(t, c, entry{Cancel: []int64{id, -1, id + 1}})
+		c.Leader().Crash()
+		if end := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 1 }).Events[1]; end.State != mesosutil.TaskKilled {
+			t.Errorf("the task ended as %+v, want it killed", end)
+		}
+	})
 }
 
 func TestAWrongKeyIsExplained(t *testing.T) {
-	t.Parallel()
-	_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
-	enter(t, c, entry{Add: []string{"endless"}})
-	awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 0 })
-	for _, wrong := range [][2]string{{"endless", "the same Key"}, {"", "Key must be"}} {
-		enter(t, c, entry{Add: wrong[:1]})
-		c.Until(wrong[1], func() bool { return strings.Contains(fmt.Sprint(c.Leader().Inside().Fine.Status().Problem), wrong[1]) })
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		_, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
+		enter(t, c, entry{Add: []string{"endless"}})
+		awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 0 })
+		for _, wrong := range [][2]string{{"endless", "the same Key"}, {"", "Key must be"}} {
+			enter(t, c, entry{Add: wrong[:1]})
+			c.Until(wrong[1], func() bool { return strings.Contains(fmt.Sprint(c.Leader().Inside().Fine.Status().Problem), wrong[1]) })
+		}
+	})
 }
 
 func TestOneBackupHoldsTheProgramAndItsTasks(t *testing.T) {
-	t.Parallel()
-	m, c := startLedger(t, ledgerConfig(), storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.BackgroundSnapshots = true }})
-	enter(t, c, entry{Add: []string{"before"}})
-	c.Until("the first task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
-	var archive bytes.Buffer
-	if err := c.Leader().Store().SaveSnapshot(c.Ctx(), &archive); err != nil {
-		t.Fatal(err)
-	}
-	enter(t, c, entry{Add: []string{"after"}})
-	c.Until("the second task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
-	c.Try("the restore", func(ctx context.Context) error {
-		return c.Leader().Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := startLedger(t, ledgerConfig(), storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.BackgroundSnapshots = true }})
+		enter(t, c, entry{Add: []string{"before"}})
+		c.Until("the first task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+		var archive bytes.Buffer
+		if err := c.Leader().Store().SaveSnapshot(c.Ctx(), &archive); err != nil {
+			t.Fatal(err)
+		}
+		enter(t, c, entry{Add: []string{"after"}})
+		c.Until("the second task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
+		c.Try("the restore", func(ctx context.Context) error {
+			return c.Leader().Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
+		})
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		node := c.Nodes[0].Config()
+		export := func(m raftstore.Machine) error { return raftstore.ExportSnapshot(node.DataDir, "", "", m, io.Discard) }
+		if err := export(raftstore.MachineFor(node, ledgerProgram.Apply)); !strings.Contains(fmt.Sprint(err), "backend.Program") {
+			t.Errorf("an export without the backend: %v, want advice", err)
+		}
+		if err := export(ledgerProgram.MachineFor(node)); err != nil {
+			t.Error(err)
+		}
+		if err := export(ledgerProgram.Machine()); err != nil { //nolint:staticcheck // Program.Machine is deprecated, but must keep working
+			t.Error(err)
+		}
+		for _, n := range c.Nodes {
+			n.Start()
+		}
+		c.Until("the later task to be killed", func() bool { return len(m.Tasks(mesos.TASK_KILLED)) == 1 })
+		m.LoseAgent(m.Tasks()[0].AgentID)
+		if l := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 1 }); l.Events[1].Key != "before" || l.Events[1].State != mesosutil.TaskLost {
+			t.Errorf("the events are %+v, want the launch and the loss of the first task", l.Events)
+		}
+		if got := c.Leader().Store().MinVersion(); got != 1 {
+			t.Errorf("the version is %d, want the program's own, 1", got)
+		}
+		c.Same()
 	})
-	for _, n := range c.Nodes {
-		n.Crash()
-	}
-	node := c.Nodes[0].Config()
-	export := func(m raftstore.Machine) error { return raftstore.ExportSnapshot(node.DataDir, "", "", m, io.Discard) }
-	if err := export(raftstore.MachineFor(node, ledgerProgram.Apply)); !strings.Contains(fmt.Sprint(err), "backend.Program") {
-		t.Errorf("an export without the backend: %v, want advice", err)
-	}
-	if err := export(ledgerProgram.MachineFor(node)); err != nil {
-		t.Error(err)
-	}
-	if err := export(ledgerProgram.Machine()); err != nil { //nolint:staticcheck // Program.Machine is deprecated, but must keep working
-		t.Error(err)
-	}
-	for _, n := range c.Nodes {
-		n.Start()
-	}
-	c.Until("the later task to be killed", func() bool { return len(m.Tasks(mesos.TASK_KILLED)) == 1 })
-	m.LoseAgent(m.Tasks()[0].AgentID)
-	if l := awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 1 }); l.Events[1].Key != "before" || l.Events[1].State != mesosutil.TaskLost {
-		t.Errorf("the events are %+v, want the launch and the loss of the first task", l.Events)
-	}
-	if got := c.Leader().Store().MinVersion(); got != 1 {
-		t.Errorf("the version is %d, want the program's own, 1", got)
-	}
-	c.Same()
 }
 
 func TestACoarseProgramHearsOfItsExecutors(t *testing.T) {
-	t.Parallel()
-	p := ledgerProgram
-	p.Schedule, p.HasTasks = nil, nil
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Replicate(t, m, ledgerConfig(), p, storetest.Options{})
-	if err := c.Leader().Inside().Coarse.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}); err != nil {
-		t.Fatal(err)
-	}
-	c.Until("the executor to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
-	c.Leader().Crash()
-	m.EndTask(m.Tasks()[0], 1)
-	got := ""
-	for _, e := range awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 2 }).Events[:3] {
-		got += fmt.Sprintf("%d %s;", e.ID, e.State)
-	}
-	if want := "0 LAUNCHING;0 FAILED;1 LAUNCHING;"; got != want {
-		t.Errorf("the events are %s, want %s", got, want)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		p := ledgerProgram
+		p.Schedule, p.HasTasks = nil, nil
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Replicate(t, m, ledgerConfig(), p, storetest.Options{})
+		if err := c.Leader().Inside().Coarse.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 1}); err != nil {
+			t.Fatal(err)
+		}
+		c.Until("the executor to run", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 1 })
+		c.Leader().Crash()
+		m.EndTask(m.Tasks()[0], 1)
+		got := ""
+		for _, e := range awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) > 2 }).Events[:3] {
+			got += fmt.Sprintf("%d %s;", e.ID, e.State)
+		}
+		if want := "0 LAUNCHING;0 FAILED;1 LAUNCHING;"; got != want {
+			t.Errorf("the events are %s, want %s", got, want)
+		}
+	})
 }
 
 func TestMistakesWithAFrameworksLogAreExplained(t *testing.T) {
-	t.Parallel()
-	m, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
-	c.Nodes[0].Crash()
-	type program = backend.Program[ledger, entry, bool]
-	for want, mistake := range map[string]func(*raftstore.Config, *backend.Config, *program){
-		"OnTask":           func(_ *raftstore.Config, _ *backend.Config, p *program) { p.OnTask = nil },
-		"HasTasks":         func(_ *raftstore.Config, _ *backend.Config, p *program) { p.HasTasks = nil },
-		"MaxCommandBytes":  func(node *raftstore.Config, _ *backend.Config, _ *program) { node.MaxCommandBytes = 4096 },
-		"Config.Master":    func(_ *raftstore.Config, cfg *backend.Config, _ *program) { cfg.Master = "" },
-		"set Config.AppID": func(_ *raftstore.Config, cfg *backend.Config, _ *program) { cfg.Context.AppName = "renamed" },
-	} {
-		node, cfg, p := c.Nodes[0].Config(), ledgerConfig(), ledgerProgram
-		cfg.Master = m.Addr()
-		mistake(&node, &cfg, &p)
-		f, err := backend.Replicate(c.Ctx(), node, cfg, p)
-		if err == nil {
-			err = errors.Join(f.Start(c.Ctx()), f.Close(c.Ctx()))
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := startLedger(t, ledgerConfig(), storetest.Options{Nodes: 1})
+		c.Nodes[0].Crash()
+		type program = backend.Program[ledger, entry, bool]
+		for want, mistake := range map[string]func(*raftstore.Config, *backend.Config, *program){
+			"OnTask":           func(_ *raftstore.Config, _ *backend.Config, p *program) { p.OnTask = nil },
+			"HasTasks":         func(_ *raftstore.Config, _ *backend.Config, p *program) { p.HasTasks = nil },
+			"MaxCommandBytes":  func(node *raftstore.Config, _ *backend.Config, _ *program) { node.MaxCommandBytes = 4096 },
+			"Config.Master":    func(_ *raftstore.Config, cfg *backend.Config, _ *program) { cfg.Master = "" },
+			"set Config.AppID": func(_ *raftstore.Config, cfg *backend.Config, _ *program) { cfg.Context.AppName = "renamed" },
+		} {
+			node, cfg, p := c.Nodes[0].Config(), ledgerConfig(), ledgerProgram
+			cfg.Master = m.Addr()
+			mistake(&node, &cfg, &p)
+			f, err := backend.Replicate(c.Ctx(), node, cfg, p)
+			if err == nil {
+				err = errors.Join(f.Start(c.Ctx()), f.Close(c.Ctx()))
+			}
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
 		}
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want an error with %q", err, want)
-		}
-	}
+	})
 }

@@ -26,7 +26,7 @@ func (s *tally) Error(string)                      { s.errors.Add(1) }
 // removedPool returns a cluster that had two executors until its failover timeout expired.
 func removedPool(t *testing.T, told *tally, frameworkID string) *cluster {
 	t.Helper()
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
+	m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
 	c := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
 		cfg.Scheduler = told
 		cfg.Context = backend.Context{AppName: "pool", SparkHome: "/opt/spark", DriverURL: "spark://pool@127.0.0.1:7078", Conf: map[string]string{
@@ -55,49 +55,51 @@ func removedPool(t *testing.T, told *tally, frameworkID string) *cluster {
 }
 
 func TestARemovedApplicationStartsAgainWhileItsLeaderDies(t *testing.T) {
-	t.Parallel()
-	var told tally
-	c := removedPool(t, &told, "")
-	old := c.Leader()
-	before := old.Inside().ApplicationID()
-	var calls sync.WaitGroup
-	for _, n := range c.Others(old) {
-		calls.Go(func() {
-			if err := n.Inside().StartAgain(c.Ctx()); err != nil {
-				t.Errorf("StartAgain on %s: %v", n.ID, err)
-			}
-		})
-	}
-	old.Crash()
-	calls.Wait()
-	after := c.Leader().Inside().ApplicationID()
-
-	old.Start() // it replays the removal
-	app := old.Inside()
-	c.Try("a needless StartAgain", app.StartAgain)
-	c.Until("new executors", func() bool { return app.Status().Running == 2 })
-	if got := app.ApplicationID(); got != after || got == before {
-		t.Errorf("the framework was %s, then %s, then %s; want one change", before, after, got)
-	}
-	for _, e := range app.Executors() {
-		if e.State == fsm.ExecutorRunning && e.Number < 2 {
-			t.Errorf("executor %d runs, want only new numbers", e.Number)
+	inVirtualTime(t, func(t *testing.T) {
+		var told tally
+		c := removedPool(t, &told, "")
+		old := c.Leader()
+		before := old.Inside().ApplicationID()
+		var calls sync.WaitGroup
+		for _, n := range c.Others(old) {
+			calls.Go(func() {
+				if err := n.Inside().StartAgain(c.Ctx()); err != nil {
+					t.Errorf("StartAgain on %s: %v", n.ID, err)
+				}
+			})
 		}
-	}
-	c.Try("the end of the application", func(ctx context.Context) error { return app.Stop(ctx) })
-	if got := told.errors.Load(); got != 3 {
-		t.Errorf("the removal was reported %d times, want once on each node", got)
-	}
-	if err := app.StartAgain(c.Ctx()); !errors.Is(err, backend.ErrStopped) {
-		t.Errorf("StartAgain after Stop = %v, want ErrStopped", err)
-	}
+		old.Crash()
+		calls.Wait()
+		after := c.Leader().Inside().ApplicationID()
+
+		old.Start() // it replays the removal
+		app := old.Inside()
+		c.Try("a needless StartAgain", app.StartAgain)
+		c.Until("new executors", func() bool { return app.Status().Running == 2 })
+		if got := app.ApplicationID(); got != after || got == before {
+			t.Errorf("the framework was %s, then %s, then %s; want one change", before, after, got)
+		}
+		for _, e := range app.Executors() {
+			if e.State == fsm.ExecutorRunning && e.Number < 2 {
+				t.Errorf("executor %d runs, want only new numbers", e.Number)
+			}
+		}
+		c.Try("the end of the application", func(ctx context.Context) error { return app.Stop(ctx) })
+		if got := told.errors.Load(); got != 3 {
+			t.Errorf("the removal was reported %d times, want once on each node", got)
+		}
+		if err := app.StartAgain(c.Ctx()); !errors.Is(err, backend.ErrStopped) {
+			t.Errorf("StartAgain after Stop = %v, want ErrStopped", err)
+		}
+	})
 }
 
 func TestAPrescribedFrameworkIDCannotStartAgain(t *testing.T) {
-	t.Parallel()
-	c := removedPool(t, new(tally), "mine")
-	err := c.Leader().Inside().StartAgain(c.Ctx())
-	if e, ok := errors.AsType[*backend.InvalidError](err); !ok || e.Value != "mine" {
-		t.Errorf("StartAgain = %v, want an InvalidError about the id", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := removedPool(t, new(tally), "mine")
+		err := c.Leader().Inside().StartAgain(c.Ctx())
+		if e, ok := errors.AsType[*backend.InvalidError](err); !ok || e.Value != "mine" {
+			t.Errorf("StartAgain = %v, want an InvalidError about the id", err)
+		}
+	})
 }

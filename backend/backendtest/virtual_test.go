@@ -1,7 +1,6 @@
 package backendtest_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,19 +12,19 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
-	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
+func inVirtualTime(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
 func TestTasksOfSimulatedExecutorsSurviveTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
-		m.SimulateExecutors(func(ctx context.Context, cfg agent.Config) error {
-			return executor.Run(ctx, executor.Config{Mesos: cfg}, sizer{})
-		})
-		c := backendtest.Replicate(t, m, ledgerConfig(), ledgerProgram, storetest.Options{})
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := startLedger(t, ledgerConfig(), storetest.Options{})
 		enter(t, c, entry{Add: []string{"1", "2", "3", "4", "5", "6"}})
 		c.Until("a task", func() bool { return len(m.Tasks()) > 0 })
 		c.Leader().Crash()

@@ -124,31 +124,32 @@ func TestAFetchedWorkerIsReplacedOnceAllNodesHaveANewRelease(t *testing.T) {
 }
 
 func TestAPoolBacksOffAndHearsWhenItsWorkersRun(t *testing.T) {
-	t.Parallel()
-	cfg := backend.Config{Context: backend.Context{AppName: "pool"}, Worker: &backend.Worker{Args: []string{"/w"}, MaxBackoff: time.Second}}
-	p := backend.Program[ledger, entry, bool]{Apply: ledgerProgram.Apply, OnTask: ledgerProgram.OnTask, ReportRunning: true}
-	m := mesostest.Start(t, mesostest.Options{Simulated: true})
-	c := backendtest.Replicate(t, m, cfg, p, storetest.Options{})
-	if err := c.Leader().Inside().Coarse.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 4}); err != nil {
-		t.Fatal(err)
-	}
-	awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) == 8 })
-	for _, task := range m.Tasks() {
-		m.EndTask(task, 1)
-	}
-	c.Leader().Crash()
-	states := map[int64]string{}
-	for _, e := range awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) >= 20 }).Events {
-		states[e.ID] += string(e.State) + " "
-	}
-	for id := range int64(8) {
-		want := "LAUNCHING RUNNING "
-		if id < 4 {
-			want += "FAILED "
+	inVirtualTime(t, func(t *testing.T) {
+		cfg := backend.Config{Context: backend.Context{AppName: "pool"}, Worker: &backend.Worker{Args: []string{"/w"}, MaxBackoff: time.Second}}
+		p := backend.Program[ledger, entry, bool]{Apply: ledgerProgram.Apply, OnTask: ledgerProgram.OnTask, ReportRunning: true}
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := backendtest.Replicate(t, m, cfg, p, storetest.Options{})
+		if err := c.Leader().Inside().Coarse.RequestTotalExecutors(c.Ctx(), backend.Totals{Executors: 4}); err != nil {
+			t.Fatal(err)
 		}
-		if states[id] != want {
-			t.Errorf("worker %d had the events %q, want %q", id, states[id], want)
+		awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) == 8 })
+		for _, task := range m.Tasks() {
+			m.EndTask(task, 1)
 		}
-	}
-	c.Same()
+		c.Leader().Crash()
+		states := map[int64]string{}
+		for _, e := range awaitLedger(t, c, func(l *ledger) bool { return len(l.Events) >= 20 }).Events {
+			states[e.ID] += string(e.State) + " "
+		}
+		for id := range int64(8) {
+			want := "LAUNCHING RUNNING "
+			if id < 4 {
+				want += "FAILED "
+			}
+			if states[id] != want {
+				t.Errorf("worker %d had the events %q, want %q", id, states[id], want)
+			}
+		}
+		c.Same()
+	})
 }

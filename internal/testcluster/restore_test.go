@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -34,7 +36,7 @@ func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 		var backup bytes.Buffer
 		c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
 		restore := func() {
-			c.Until("the restore", func() bool { return cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) == nil })
+			c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 		}
 		restore()
 		pause(false)
@@ -84,10 +86,9 @@ func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
 		c.In(launched, fsm.DriverRunning)
 		passed.Store(int64(2 * time.Hour))
 		trap := c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
-		c.Until("the restore", func() bool {
-			_ = cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())) // the crash may cut off the response
-			return c.Ready().State().Framework().Restored
-		})
+		if err := cl.RestoreSnapshot(c.Ctx(), &backup); !errors.Is(err, client.ErrOutcomeUnknown) { // the crash may cut off the response
+			c.Do(err)
+		}
 		c.Snap(trap)
 
 		c.In(waiting, fsm.DriverKilled)

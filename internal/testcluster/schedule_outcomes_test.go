@@ -60,7 +60,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 		c.End("mended", 0)
 		await("unknown succeeded failed succeeded succeeded")
 		leader := leaderClient(t, c)
-		c.Try("the restore", func(ctx context.Context) error { return leader.RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+		c.Do(leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 		await("unknown uncertain failed uncertain uncertain")
 
 		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere) // a crash could lose the response

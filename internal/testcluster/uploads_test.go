@@ -46,7 +46,7 @@ func (f userFile) send(ctx context.Context, n *testcluster.Node, r io.Reader) er
 }
 
 func (f userFile) upload(c *testcluster.Cluster) {
-	c.Try("the upload", func(ctx context.Context) error { return f.send(ctx, c.Running()[0], strings.NewReader(string(f))) })
+	c.Do(f.send(c.Ctx(), c.Running()[0], strings.NewReader(string(f))))
 }
 
 func (f userFile) read(ctx context.Context, n *testcluster.Node) error {
@@ -281,7 +281,7 @@ func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 		}
 		cl := leaderClient(t, c)
 		restore := func(b []byte) {
-			c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(b)) })
+			c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(b)))
 		}
 		lost := func() bool { return query.LostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != "" }
 		restore(without.Bytes())
@@ -433,6 +433,6 @@ func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
 			t.Fatalf("an upload: %v, want no room", err)
 		}
 		cl := leaderClient(t, c)
-		c.Try("the restore", func(ctx context.Context) error { return cl.RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+		c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 	})
 }

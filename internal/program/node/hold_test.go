@@ -6,15 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -46,31 +50,32 @@ func TestAHoldMustBeACommandSetThatThisReleaseCanKeep(t *testing.T) {
 // heldCluster has nodes without a Mesos.
 type heldCluster struct {
 	*storetest.Cluster[*node.Node]
-	t     *testing.T
-	holds map[string]string // by node; read when it starts
+	t       *testing.T
+	network *simnet.Process
+	holds   map[string]string // by node; read when it starts
 }
 
 func startHeld(t *testing.T, nodes int, holds map[string]string) *heldCluster {
-	t.Parallel()
-	c := &heldCluster{t: t, holds: holds}
+	c := &heldCluster{t: t, holds: holds, network: simnet.Loopback(t)}
 	c.Cluster = storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*node.Node], error) {
 		n, err := node.Start(ctx, c.config(cfg))
 		if err != nil {
 			return storetest.Process[*node.Node]{}, err
 		}
 		return storetest.Process[*node.Node]{Inside: n, Store: n.Store(), Close: n.Close, Crash: n.Crash}, nil
-	}, storetest.Options{Nodes: nodes})
+	}, storetest.Options{Nodes: nodes, Loopback: c.network})
 	c.Leader()
 	return c
 }
 
 func (c *heldCluster) config(cfg raftstore.Config) node.Config {
-	cfg.Profile = raftstore.Profile{Name: "steady", Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 3 * time.Second}
-	return withHold(single(c.t), c.holds[cfg.NodeID]).WithRaft(cfg)
+	held := withHold(single(c.t), c.holds[cfg.NodeID])
+	held.Network = c.network
+	return held.WithRaft(cfg)
 }
 
 func (c *heldCluster) client(n *storetest.Node[*node.Node]) *client.Client {
-	cl, err := client.New(client.Config{Servers: []string{n.Inside().RESTURL()}})
+	cl, err := client.New(client.Config{Servers: []string{n.Inside().RESTURL()}, Dialer: c.network})
 	must(c.t, err)
 	c.t.Cleanup(cl.Close)
 	return cl
@@ -111,40 +116,49 @@ func (c *heldCluster) awaitNewestSet() {
 }
 
 func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
-	c := startHeld(t, 3, map[string]string{"n2": fmt.Sprint(fsm.CommandVersion), "n3": "8"})
-	holder := c.Nodes[2]
-	c.awaitHolders("n3")
-	if _, page := get(t, c.Nodes[0].Inside().WebURL()+"/cluster"); !strings.Contains(page, "holds the cluster") {
-		t.Errorf("the web UI does not show the hold:\n%s", page)
-	}
-	c.Until("all states to be compared", func() bool {
-		v, err := c.Leader().Store().Verify(c.Ctx())
-		return err == nil && v.Members[2].Checksum != "" && v.Members[2].Checksum == v.Members[0].Checksum
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startHeld(t, 3, map[string]string{"n2": fmt.Sprint(fsm.CommandVersion), "n3": "8"})
+		holder := c.Nodes[2]
+		c.awaitHolders("n3")
+		browser := http.Client{Transport: &http.Transport{DialContext: dial.Over(c.network, net.Dialer{})}}
+		resp, err := browser.Get(c.Nodes[0].Inside().WebURL() + "/cluster")
+		must(t, err)
+		defer resp.Body.Close()
+		if page, _ := io.ReadAll(resp.Body); !bytes.Contains(page, []byte("holds the cluster")) {
+			t.Errorf("the web UI does not show the hold:\n%s", page)
+		}
+		c.Until("all states to be compared", func() bool {
+			v, err := c.Leader().Store().Verify(c.Ctx())
+			return err == nil && v.Members[2].Checksum != "" && v.Members[2].Checksum == v.Members[0].Checksum
+		})
+
+		holder.Crash()
+		c.Nodes[1].Crash()
+		c.Nodes[1].Start()
+		c.Try("a backup without the holder", func(ctx context.Context) error { return c.Leader().Inside().WriteBackup(ctx, io.Discard, false) })
+		c.awaitHolders("n3")
+		must(t, os.RemoveAll(holder.Dir))
+		holder.Start()
+		c.Same()
+		c.Nodes[0].Lead()
+		backup := c.backup(8)
+		wantEqual(t, "the command set of the state", c.Leader().Inside().State().CommandSet(), 8)
+		wantHoldNamed(t, "a restore by a leader without the hold", c.client(c.Nodes[0]).RestoreSnapshot(c.Ctx(), bytes.NewReader(backup)))
+
+		must(t, c.Leader().Store().Remove(c.Ctx(), holder.ID))
+		holder.Crash()
+		c.awaitNewestSet()
+		c.awaitHolders("")
 	})
-
-	holder.Crash()
-	c.Nodes[1].Crash()
-	c.Nodes[1].Start()
-	c.Try("a backup without the holder", func(ctx context.Context) error { return c.Leader().Inside().WriteBackup(ctx, io.Discard, false) })
-	c.awaitHolders("n3")
-	must(t, os.RemoveAll(holder.Dir))
-	holder.Start()
-	c.Same()
-	c.Nodes[0].Lead()
-	backup := c.backup(8)
-	wantEqual(t, "the command set of the state", c.Leader().Inside().State().CommandSet(), 8)
-	wantHoldNamed(t, "a restore by a leader without the hold", c.client(c.Nodes[0]).RestoreSnapshot(c.Ctx(), bytes.NewReader(backup)))
-
-	must(t, c.Leader().Store().Remove(c.Ctx(), holder.ID))
-	holder.Crash()
-	c.awaitNewestSet()
-	c.awaitHolders("")
 }
 
 func TestAHoldLastsThroughARestoreAndARecovery(t *testing.T) {
 	t.Parallel()
 	for set := uint32(8); set < fsm.CommandVersion; set++ {
-		t.Run(fmt.Sprint(set), func(t *testing.T) { restoreAndRecoverWithHold(t, set) })
+		t.Run(fmt.Sprint(set), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { restoreAndRecoverWithHold(t, set) })
+		})
 	}
 }
 
@@ -169,28 +183,31 @@ func restoreAndRecoverWithHold(t *testing.T, set uint32) {
 }
 
 func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {
-	c := startHeld(t, 3, map[string]string{"n4": "8"})
-	c.awaitNewestSet()
-	joiner := c.Add()
-	_, err := c.client(c.Leader()).Join(c.Ctx(), joiner.ID, joiner.Addr, true)
-	wantHoldNamed(t, "joining", err)
-	joiner.Stop()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startHeld(t, 3, map[string]string{"n4": "8"})
+		c.awaitNewestSet()
+		joiner := c.Add()
+		_, err := c.client(c.Leader()).Join(c.Ctx(), joiner.ID, joiner.Addr, true)
+		wantHoldNamed(t, "joining", err)
+		joiner.Stop()
 
-	late := c.Others(c.Leader())[0]
-	late.Crash()
-	c.holds[late.ID] = "8"
-	err = refused(t, c.config(late.Config()))
-	wantHoldNamed(t, "starting", err)
-	wantEqual(t, "the error is ErrTooOld", errors.Is(err, raftstore.ErrTooOld), true)
-	delete(c.holds, late.ID)
-	late.Start()
-	c.Same()
+		late := c.Others(c.Leader())[0]
+		late.Crash()
+		c.holds[late.ID] = "8"
+		err = refused(t, c.config(late.Config()))
+		wantHoldNamed(t, "starting", err)
+		wantEqual(t, "the error is ErrTooOld", errors.Is(err, raftstore.ErrTooOld), true)
+		delete(c.holds, late.ID)
+		late.Start()
+		c.Same()
 
-	late.Crash()
-	must(t, os.RemoveAll(late.Dir))
-	empty, err := node.Start(t.Context(), withHold(c.config(late.Config()), "8"))
-	must(t, err)
-	defer empty.Crash()
-	c.Until("the node with a new disk to stop", func() bool { return empty.Err() != nil })
-	wantHoldNamed(t, "starting with a new disk", empty.Err())
+		late.Crash()
+		must(t, os.RemoveAll(late.Dir))
+		empty, err := node.Start(t.Context(), withHold(c.config(late.Config()), "8"))
+		must(t, err)
+		defer empty.Crash()
+		c.Until("the node with a new disk to stop", func() bool { return empty.Err() != nil })
+		wantHoldNamed(t, "starting with a new disk", empty.Err())
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
@@ -28,6 +29,7 @@ type Config struct {
 	Wait time.Duration
 	// LookupHost resolves a server's name. The default is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	Dialer     dial.Dialer  // default TCP
 	Logger     *slog.Logger // default slog.Default()
 }
 
@@ -58,7 +60,7 @@ func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 }
 
 // race dials the targets concurrently, starting them in random order, and returns the first session.
-func race(ctx context.Context, targets []string, dial func(context.Context, string) (*Conn, error)) (*Conn, error) {
+func race(ctx context.Context, targets []string, open func(context.Context, string) (*Conn, error)) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	winner := make(chan *Conn, 1)
@@ -69,7 +71,7 @@ func race(ctx context.Context, targets []string, dial func(context.Context, stri
 			break
 		}
 		wg.Go(func() {
-			c, err := dial(ctx, targets[i])
+			c, err := open(ctx, targets[i])
 			if err != nil {
 				failures[i] = err.Error()
 				return

@@ -5,16 +5,21 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-zookeeper/zk"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // lookup stands in for DNS.
@@ -30,9 +35,9 @@ func lookup(ctx context.Context, host string) ([]string, error) {
 }
 
 // listen returns the address of a server that closes each connection after serve has returned.
-func listen(t *testing.T, serve func(net.Conn)) string {
+func listen(t *testing.T, network raftstore.Transport, serve func(net.Conn)) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +56,7 @@ func listen(t *testing.T, serve func(net.Conn)) string {
 }
 
 // brokenServers maps servers to what an error should say about them.
-func brokenServers(t *testing.T) map[string]string {
+func brokenServers(t *testing.T, network raftstore.Transport) map[string]string {
 	t.Helper()
 	hang := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	web := func(c net.Conn) {
@@ -59,41 +64,33 @@ func brokenServers(t *testing.T) map[string]string {
 		hang(c)
 	}
 	return map[string]string{
-		"gone:2181":                  "the name does not resolve",
-		"slow:2181":                  "the name does not resolve",
-		listen(t, hang):              "it accepts connections but does not respond",
-		listen(t, web):               "it grants no session",
-		listen(t, func(net.Conn) {}): "it grants no session",
+		"gone:2181":                           "the name does not resolve",
+		"slow:2181":                           "the name does not resolve",
+		listen(t, network, hang):              "it accepts connections but does not respond",
+		listen(t, network, web):               "it grants no session",
+		listen(t, network, func(net.Conn) {}): "it grants no session",
 	}
 }
 
 func TestDialSaysWhatIsWrongWithEachServer(t *testing.T) {
 	t.Parallel()
-	broken := brokenServers(t)
-	cfg := zkconn.Config{LookupHost: lookup}
-	for server := range broken {
-		cfg.Servers = append(cfg.Servers, server)
-	}
-	for cfg.Wait = 700 * time.Millisecond; ; cfg.Wait *= 2 { // a busy machine needs longer
-		_, err := zkconn.Dial(t.Context(), cfg)
-		complete := errors.Is(err, zkconn.ErrUnreachable)
+	synctest.Test(t, func(t *testing.T) {
+		network := simnet.Loopback(t)
+		broken := brokenServers(t, network)
+		_, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: slices.Collect(maps.Keys(broken)), LookupHost: lookup, Dialer: network})
 		for server, want := range broken {
-			complete = complete && strings.Contains(err.Error(), server+" ("+want)
+			if !errors.Is(err, zkconn.ErrUnreachable) || !strings.Contains(err.Error(), server+" ("+want) {
+				t.Errorf("Dial returned %v, want ErrUnreachable with %q for %s", err, want, server)
+			}
 		}
-		if complete {
-			return
-		}
-		if cfg.Wait > 10*time.Second {
-			t.Fatalf("Dial returned %v, want ErrUnreachable with %q", err, broken)
-		}
-	}
+	})
 }
 
 func TestOneRealServerAmongBrokenOnesIsEnough(t *testing.T) {
 	t.Parallel()
 	server := zkfixture.Require(t)
 	cfg := zkconn.Config{Servers: []string{strings.Replace(server.Addr(), "127.0.0.1", "moved", 1)}}
-	for broken := range brokenServers(t) {
+	for broken := range brokenServers(t, raftstore.TCP{}) {
 		cfg.Servers = append(cfg.Servers, broken)
 	}
 	// The working server's name is unknown at first, then has a wrong address, and then the right one as well.
@@ -148,7 +145,7 @@ func TestReadStartsOverWhenARealServerCrashes(t *testing.T) {
 
 func TestDialRefusesAFollowerThatCannotCatchUp(t *testing.T) {
 	t.Parallel()
-	follower := listen(t, func(c net.Conn) {
+	follower := listen(t, raftstore.TCP{}, func(c net.Conn) {
 		// Length, protocol version, timeout, session ID and an empty password.
 		_ = binary.Write(c, binary.BigEndian, []int32{20, 0, 10_000, 0, 1, 0})
 		_, _ = io.Copy(io.Discard, c)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 )
 
 const (
@@ -26,7 +28,7 @@ var (
 
 // open opens and authenticates a session at one address. The session outlives ctx.
 func (cfg Config) open(ctx context.Context, address string) (*Conn, error) {
-	socket, err := (&net.Dialer{Timeout: connectWait}).DialContext(ctx, "tcp", address)
+	socket, err := dial.Over(cfg.Dialer, net.Dialer{Timeout: connectWait})(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -75,7 +74,6 @@ func TestNodeFollowsTheElectionInARealZooKeeper(t *testing.T) {
 		Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.ReconcileAgain, d.ReviveEvery = 50*time.Millisecond, 10*time.Millisecond
 		},
-		TuneMesos: func(d *scheduler.Config) { d.BackoffMin, d.BackoffMax = 5*time.Millisecond, 100*time.Millisecond },
 	})
 	if err != nil {
 		t.Fatal(err)

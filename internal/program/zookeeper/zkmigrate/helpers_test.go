@@ -133,7 +133,6 @@ func startNode(t testing.TB, master string, conf map[string]string) (*node.Node,
 		Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.ReconcileAgain, d.Resubscribe, d.ReviveEvery = 50*time.Millisecond, 500*time.Millisecond, 10*time.Millisecond
 		},
-		TuneMesos: func(d *scheduler.Config) { d.BackoffMin, d.BackoffMax = 5*time.Millisecond, 200*time.Millisecond },
 	})
 	must(t, err)
 	c, err := client.New(client.Config{Servers: []string{n.RESTURL()}})
