@@ -25,7 +25,7 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: c.TLS, DisableKeepAlives: true,
+		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: c.TLS, DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
 	}}
 	at := masters{scheme: scheme}
 	var failures []error

@@ -29,6 +29,7 @@ func (n *Node) sandboxes() (*sandbox.Reader, error) {
 		Client: &http.Client{Transport: &http.Transport{
 			DialContext:     dial.Over(n.cfg.Network, net.Dialer{}),
 			TLSClientConfig: mesostls.Compatible(secure), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
+			ForceAttemptHTTP2: secure == nil,
 		}},
 	}, nil
 }

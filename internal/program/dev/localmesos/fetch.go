@@ -135,7 +135,10 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 		return nil, errors.New("not a valid URL") // err contains the URL with its secrets
 	}
 	// A separate transport leaves no idle connection open.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, DialContext: dial.Over(opts.Network, net.Dialer{})}
+	transport := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
+		DialContext: dial.Over(opts.Network, net.Dialer{}),
+	}
 	if opts.FetchCAFile != "" {
 		pem, err := os.ReadFile(opts.FetchCAFile)
 		if err != nil {
