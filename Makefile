@@ -36,7 +36,7 @@ IN_EXAMPLES := cd examples/library && go list -deps -test ./... >/dev/null && ex
 
 # Go compiles every dependency again for each set of flags. So all targets, and the programs that tests build, use those
 # of a release. Tools are started with `go run`, because `go tool` ignores them. GOGC makes the compiler and the linker
-# faster; it goes through -toolexec, so that it doesn't reach the tests.
+# faster; it goes through -toolexec, so that it reaches no other program.
 USERFLAGS   := $(shell go env GOFLAGS)
 RACE        := $(filter -race,$(USERFLAGS) $(GOTESTFLAGS))
 export GOFLAGS     := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400' $(if $(RACE),-race,'-pgo=$(PGO)') $(USERFLAGS)
@@ -104,9 +104,11 @@ ALL_TESTS  = $(SLOW)$(RUN)
 SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
 QUICK      = $$(go list ./... | grep -v /internal/test/) ./internal/test/lint/...
 PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
+# The slow tests start real nodes, which choose their own GOGC.
+LESS_GC    = $(if $(ALL_TESTS),,GOGC=400)
 test: PARALLEL = 4
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
-	$(call run_tests,$(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
+	$(call run_tests,$(LESS_GC) $(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
 	$(if $(and $(ALL_TESTS),$(filter ./...,$(PKG))),$(IN_EXAMPLES) && $(GOTEST) $(SELECTION) ./...)
 
 test-release: SLOW = 1

@@ -96,6 +96,6 @@ func (in *incoming) write(f *os.File, r io.Reader) error {
 		if left == 0 {
 			return errors.Join(w.Close(), durable.Sync(f))
 		}
-		syncing.Go(f.Sync)
+		syncing.Go(func() error { return durable.Sync(f) })
 	}
 }

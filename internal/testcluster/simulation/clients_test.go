@@ -69,7 +69,7 @@ func (p *program) submit(j *job, key string) request {
 			if err != nil {
 				return
 			}
-			if j.id != "" && j.id != answer.SubmissionID && j.era == p.ledger.era.Load() {
+			if j.id != "" && j.id != answer.SubmissionID && p.ledger.unbrokenSince(j.era) {
 				p.Failf("%s was acknowledged as both %s and %s", j.name, j.id, answer.SubmissionID)
 			}
 			j.id = answer.SubmissionID
@@ -82,7 +82,7 @@ func (p *program) submit(j *job, key string) request {
 func (p *program) read(j *job) request {
 	return func(ctx context.Context, c *client.Client) error {
 		_, err := c.Get(ctx, j.id)
-		if errors.Is(err, client.ErrNotFound) && j.era == p.ledger.era.Load() {
+		if errors.Is(err, client.ErrNotFound) && p.ledger.unbrokenSince(j.era) {
 			p.Failf("%s was acknowledged as %s, but a node denies it", j.name, j.id)
 		}
 		return err
@@ -106,8 +106,7 @@ func (p *program) Work(ctx context.Context) {
 	d := p.Dice("clients")
 	p.setUp(d)
 	for range 2 {
-		stream := p.ledger.add(&job{supervised: true})
-		p.insist(d, "a stream's submission", p.submit(stream, stream.name))
+		p.startStream(d)
 	}
 	for retry.Sleep(ctx, d.Between(100*time.Millisecond, 4*time.Second)) {
 		own := d.Fork()
@@ -130,6 +129,13 @@ func (p *program) setUp(d sim.Dice) {
 		return err
 	})
 	p.scale(d, notebook, 2)
+}
+
+// startStream submits a supervised job that never ends by itself.
+func (p *program) startStream(d sim.Dice) *job {
+	j := p.ledger.add(&job{supervised: true})
+	p.insist(d, "a stream's submission", p.submit(j, j.name))
+	return j
 }
 
 func (p *program) newJob(d sim.Dice) *job {

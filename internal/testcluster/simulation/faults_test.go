@@ -37,6 +37,9 @@ func (p *program) Faults() []sim.Fault {
 	return append(slices.Repeat(faults, 3), // about as many as those of the log
 		sim.Fault{Name: "unanswered", Procedure: true, Inject: p.unanswered},
 		sim.Fault{Name: "forgetful-recovery", Procedure: true, Inject: p.forgetfulRecovery},
+		sim.Fault{Name: "restore", Procedure: true, Inject: p.restore},
+		sim.Fault{Name: "upload", Procedure: true, Inject: p.upload},
+		sim.Fault{Name: "unhealthy", Procedure: true, Inject: p.unhealthy},
 	)
 }
 
@@ -102,42 +105,6 @@ func (p *program) cutFromMesos(h *sim.Host) (heal func()) {
 	}
 	add(1)
 	return func() { add(-1) }
-}
-
-// handover checks that a leader that cannot reach Mesos makes way for another.
-func (p *program) handover(sim.Strike) {
-	h := p.LeadingHost()
-	p.mesos.CutStreams() // or it would wait for several heartbeats first
-	defer p.cutFromMesos(h)()
-	p.Until(5*time.Minute, h.ID+" to hand over", func() error {
-		if leader := p.Leader(); leader == nil || leader.Host == h {
-			return errors.New("no other node leads")
-		}
-		return nil
-	})
-	p.Net.Reset(h.ID) // or its connections would stay stalled for as long again
-}
-
-// unanswered keeps a leader from learning that a submission was committed, for longer than a request may wait.
-func (p *program) unanswered(s sim.Strike) {
-	h, j := p.LeadingHost(), p.newJob(s.Dice)
-	var user sync.WaitGroup
-	defer user.Wait()
-	user.Go(func() { _ = p.ask(context.Background(), h, p.submit(j, "")) }) // the ledger has the outcome
-	p.AwaitOn(h, "write append", time.Second)
-	p.Inject("deaf", h, 12*time.Second)
-}
-
-// forgetfulRecovery starts a stream while the node that will survive is cut off.
-func (p *program) forgetfulRecovery(s sim.Strike) {
-	other, j := p.Others(s.Victim)[0], p.ledger.add(&job{supervised: true})
-	var user sync.WaitGroup
-	defer user.Wait()
-	user.Go(func() {
-		p.Sleep(time.Second)
-		_ = p.ask(context.Background(), other, p.submit(j, "")) // the ledger has the outcome
-	})
-	p.Inject("recovery", s.Victim, 3*time.Second)
 }
 
 // flakiness decides what happens to the messages between Mesos and its frameworks.

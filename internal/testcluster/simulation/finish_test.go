@@ -173,7 +173,7 @@ func (p *program) checkJobs(v *fsm.View) {
 	}
 	p.ledger.locked(func() {
 		for name, j := range p.ledger.jobs {
-			if problem := p.ledger.contradiction(j, drivers[name]); problem != "" && j.era == p.ledger.era.Load() {
+			if problem := p.ledger.contradiction(j, drivers[name]); problem != "" && p.ledger.unbrokenSince(j.era) {
 				p.Failf("%s %s: %+v", name, problem, *j)
 			}
 		}

@@ -36,7 +36,7 @@ type job struct {
 // ledger knows what the clients were told and what has really run. It checks each event as it happens.
 type ledger struct {
 	*sim.World
-	// era grows with each recovery, which may lose or repeat the work of earlier eras.
+	// era is odd during a restore or a recovery, which may lose or repeat the work of earlier eras.
 	era         atomic.Int64
 	scheduled   atomic.Int64 // how many runs have started
 	updates     sync.Map     // the mesos.TaskState of each update, by its UUID
@@ -44,7 +44,7 @@ type ledger struct {
 	mu          sync.Mutex
 	jobs        map[string]*job
 	states      []*fsm.State                   // of all processes so far; whatever one of them has applied is committed
-	earlier     int                            // how many of those are from earlier eras
+	earlier     []*fsm.View                    // what those had in earlier eras
 	started     map[string]int64               // the era in which each task or scheduled time last started
 	alive       map[*localmesos.Process]string // the job or application of each
 }
@@ -59,10 +59,25 @@ func (l *ledger) locked(f func()) {
 	f()
 }
 
-func (l *ledger) goBack() {
+func (l *ledger) nextEra() {
 	l.era.Add(1)
-	l.locked(func() { l.earlier = len(l.states) })
+	l.keepStates()
 }
+
+// keepStates remembers the states while a restore may replace them.
+func (l *ledger) keepStates() {
+	if l.unbrokenSince(l.era.Load()) {
+		return
+	}
+	l.locked(func() {
+		for _, s := range l.states {
+			l.earlier = append(l.earlier, s.View())
+		}
+	})
+}
+
+// unbrokenSince reports whether the cluster has surely not gone back in time since an era began.
+func (l *ledger) unbrokenSince(era int64) bool { return era%2 == 0 && era == l.era.Load() }
 
 func (l *ledger) watch(s *fsm.State) { l.locked(func() { l.states = append(l.states, s) }) }
 
@@ -77,7 +92,7 @@ func (l *ledger) add(j *job) *job {
 // once fails the simulation if something has started before, in this era.
 func (l *ledger) once(what string) {
 	l.locked(func() {
-		if era, started := l.started[what]; started && era == l.era.Load() {
+		if era, started := l.started[what]; started && l.unbrokenSince(era) {
 			l.Failf("%s has started twice", what)
 		}
 		l.started[what] = l.era.Load()
@@ -148,7 +163,7 @@ func (l *ledger) checkCall(call *scheduler.Call) {
 	framework := call.GetFrameworkID().GetValue()
 	for _, op := range call.GetAccept().GetOperations() {
 		for _, task := range op.GetLaunch().GetTaskInfos() {
-			if l.committed(framework, task.TaskID.Value) == unknown {
+			if l.committed(framework, task.TaskID.Value) == unknown && !l.forgotten(framework, task.TaskID.Value) {
 				l.Failf("task %s was launched before its intent was committed", task.TaskID.Value)
 			}
 		}
@@ -165,10 +180,10 @@ func (l *ledger) checkCall(call *scheduler.Call) {
 	}
 }
 
-// forgotten reports whether a recovery may have lost a task. Its updates are then acknowledged without a record.
+// forgotten reports whether a restore or a recovery may have lost a task. Its updates are then acknowledged without a record.
 func (l *ledger) forgotten(framework, task string) (lost bool) {
-	knows := func(s *fsm.State) bool { return progressIn(s.View(), framework, task) != unknown }
-	l.locked(func() { lost = slices.ContainsFunc(l.states[:l.earlier], knows) })
+	knows := func(v *fsm.View) bool { return progressIn(v, framework, task) != unknown }
+	l.locked(func() { lost = slices.ContainsFunc(l.earlier, knows) })
 	return lost
 }
 

@@ -34,7 +34,9 @@ func TestSimulation(t *testing.T) { sim.Campaigns(t, 2, newProgram) }
 
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
-	for _, faults := range []string{"lost-agent flaky-mesos new-master handover", "unanswered failpoints", "forgetful-recovery"} {
+	for _, faults := range []string{
+		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "restore",
+	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.Usual, newProgram, func(w *sim.World) {
 				for _, fault := range slices.Repeat(strings.Fields(faults), 2) {
@@ -63,7 +65,8 @@ type program struct {
 	mesos   *localmesos.Mesos
 	clients *simnet.Process
 	ledger  *ledger
-	// orphans are the frameworks from before the latest recovery. Those that it has lost stay until their failover timeout.
+	// orphans are the frameworks from before the latest restore or recovery. Those that it has lost stay until their
+	// failover timeout.
 	orphans []localmesos.FrameworkView
 	flaky   flakiness
 	busy    sync.Map // the parts of Mesos that have a fault
@@ -99,6 +102,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 		cfg.TrailingLogs = 10
 	}
 	failpoint := func(ctx context.Context, name string) error {
+		p.ledger.keepStates()
 		p.Happened(h, "failpoint "+name)
 		retry.Sleep(ctx, time.Microsecond) // so that a fault strikes before the next step
 		return nil
@@ -128,7 +132,8 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 }
 
 func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
-	p.ledger.goBack()
+	p.ledger.nextEra()
+	defer p.ledger.nextEra()
 	p.orphans = p.mesos.Frameworks()
 	return raftstore.RecoverPeers(h.DataDir(), "", node.EmptyMachine(), peers)
 }
