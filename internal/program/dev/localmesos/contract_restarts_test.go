@@ -60,6 +60,55 @@ func TestTasksSurviveAMasterRestartOnEachMesos(t *testing.T) {
 	})
 }
 
+// updateFromMaster is like update, but ignores the agent, which repeats an update if it has missed the acknowledgement.
+func (f *framework) updateFromMaster(task string) *mesos.TaskStatus {
+	f.t.Helper()
+	for {
+		if s := f.update(task); s.GetSource() == mesos.SOURCE_MASTER {
+			return s
+		}
+	}
+}
+
+// A new master knows that an agent is unreachable, and does not wait for it. Only a framework that has subscribed by then
+// hears of the agent's return.
+func TestALostAgentRegistersWithANewMasterOnEachMesos(t *testing.T) {
+	onEachMesos(t, setting{info: checkpointing, lossy: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+		f.run(shell("t", forever))
+
+		// The agent returns after the framework has subscribed again.
+		m.loseAgent(t, 0)
+		agent := f.reaches("t", mesos.TASK_UNREACHABLE).AgentID.Value
+		m.restartMaster(t)
+		f.ended()
+		f = f.successor()
+		wantAgent(t, m, agent, operator.Unreachable)
+		f.wantAnswer(agent, mesos.TASK_UNREACHABLE, "Reconciliation: Task is unreachable")
+		f.wantAnswer("", mesos.TASK_UNKNOWN, "Reconciliation: Task is unknown")
+		m.returnAgent(t, 0)
+		if s := f.updateFromMaster("t"); s.GetState() != mesos.TASK_RUNNING || s.GetReason() != mesos.REASON_AGENT_REREGISTERED {
+			t.Errorf("update after the agent's return = %v, want TASK_RUNNING with REASON_AGENT_REREGISTERED", s)
+		}
+
+		// The agent returns while there is no master.
+		m.loseAgent(t, 0)
+		f.reaches("t", mesos.TASK_UNREACHABLE)
+		m.stopMaster()
+		m.returnAgent(t, 0)
+		m.restartMaster(t)
+		wantAgent(t, m, agent, operator.Active)
+		f.ended()
+		f = f.successor()
+		f.reconcile("t", agent)
+		if s := f.updateFromMaster("t"); s.GetState() != mesos.TASK_RUNNING || s.GetReason() != mesos.REASON_RECONCILIATION {
+			t.Errorf("the master's first update = %v, want TASK_RUNNING with REASON_RECONCILIATION", s)
+		}
+		if o := f.offer(); cpusOf(o) > 3.91 {
+			t.Errorf("the running task is not counted: %v", o)
+		}
+	})
+}
+
 // The failover timeout only counts for frameworks that the new master has seen. So whoever wants to
 // end tasks has to subscribe again, however late.
 func TestARestartedMasterKeepsAFrameworkForGoodOnEachMesos(t *testing.T) {

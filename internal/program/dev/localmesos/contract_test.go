@@ -36,6 +36,8 @@ type eachMesos struct {
 	stopAgent, startAgent func(t *testing.T, i int)
 	// loseAgent cuts the connection of an agent until the master gives up on it.
 	loseAgent, returnAgent func(t *testing.T, i int)
+	// stopMaster leaves Mesos without a master until restartMaster.
+	stopMaster func()
 	// restartMaster restarts the master while these agents are stopped.
 	restartMaster func(t *testing.T, stopped ...int)
 }
@@ -72,6 +74,7 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 		run(t, eachMesos{
 			addr: m.Addr(), stopAgent: onAgent(m.StopAgent), startAgent: onAgent(m.StartAgent),
 			loseAgent: onAgent(m.LoseAgent), returnAgent: onAgent(m.ReturnAgent),
+			stopMaster: m.StopMaster,
 			restartMaster: func(t *testing.T, stopped ...int) {
 				for _, i := range stopped {
 					must(t, m.StopAgent(m.Agents()[i].ID))
@@ -95,6 +98,7 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 			stopAgent:  func(t *testing.T, i int) { must(t, m.KillAgent(i)) },
 			startAgent: func(t *testing.T, i int) { must(t, m.RestartAgent(context.Background(), i)) },
 			loseAgent:  func(t *testing.T, i int) { must(t, m.PauseAgent(i)) }, returnAgent: func(t *testing.T, i int) { must(t, m.ResumeAgent(i)) },
+			stopMaster: m.KillMaster,
 			restartMaster: func(t *testing.T, stopped ...int) {
 				m.KillMaster()
 				for _, i := range stopped {
