@@ -387,7 +387,6 @@ func TestDriversFromABackupWaitUntilMesosKnowsAllTasks(t *testing.T) {
 			t.Errorf("it waits because %s", p.Reason)
 		}
 		s.launch(m, nil) // a new one does not wait
-		m.Update("ha-dispatcher-first-task", "", mesos.TASK_UNKNOWN)
 		m.Update("ha-dispatcher-last-task", "", mesos.TASK_UNKNOWN)
 		offers(m, "o2")
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != old {

@@ -17,8 +17,9 @@ const (
 	unknownTries = 8
 	// firstTask and lastTask are sentinel IDs of tasks that do not exist. A new Mesos master does not answer for
 	// an unknown task until every agent has re-registered or been marked unreachable, so an answer for firstTask
-	// means that Mesos knows every task. The session then reconciles all tasks, followed by lastTask, whose answer
-	// marks the end of the list.
+	// means that Mesos knows every task. Until then, a returning agent may bring a task that must not run, and Mesos
+	// does not announce it. So an implicit reconciliation follows each question about firstTask. After a restore, one more
+	// follows its answer, and then lastTask, whose answer marks the end of the list.
 	firstTask = "ha-dispatcher-first-task"
 	lastTask  = "ha-dispatcher-last-task"
 )
@@ -53,9 +54,8 @@ func (p *pendingCalls) begin() {
 	now := p.session.engine.cfg.Clock()
 	p.due.moveAll(now, func(e *pendingCall) { e.wait = p.first(e.kill) })
 	p.startRound(now)
-	if p.complete = false; !p.reported && p.session.engine.cfg.Record.Framework().Restored {
-		p.put(Task{ID: firstTask, State: TaskLive}, now)
-	}
+	p.complete = false
+	p.put(Task{ID: firstTask, State: TaskLive}, now)
 }
 
 // onSentinelStatus handles the status of a sentinel task, and reports whether task is a sentinel.
@@ -63,13 +63,19 @@ func (p *pendingCalls) onSentinelStatus(task string) bool {
 	switch task {
 	case firstTask:
 		p.due.drop(firstTask)
-		p.implicit, p.complete = !p.reported, true
+		p.complete = true
+		p.implicit = p.implicit || p.awaitsList()
 	case lastTask:
 		p.reported = true
 	default:
 		return false
 	}
 	return true
+}
+
+// awaitsList reports whether the state is from a backup, and Mesos has yet to report all its tasks.
+func (p *pendingCalls) awaitsList() bool {
+	return !p.reported && p.session.engine.cfg.Record.Framework().Restored
 }
 
 // startRound starts a round of reconciliation.
@@ -151,6 +157,8 @@ func (p *pendingCalls) run(ctx context.Context) error {
 		switch t := cfg.Record.Task(d.task); {
 		case e.unknown && e.tries == unknownTries, !e.unknown && t.State == TaskOver && d.task != firstTask:
 			continue
+		case d.task == firstTask:
+			p.implicit = true
 		case e.kill:
 			kills = append(kills, task)
 		default:
@@ -214,8 +222,14 @@ func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task
 	if !p.implicit {
 		return
 	}
-	err := m.Reconcile(ctx, nil)
-	if err == nil && p.complete && !p.reported {
+	var err error
+	if !p.complete {
+		err = m.Reconcile(ctx, []scheduler.Task{{TaskID: firstTask}})
+	}
+	if err == nil {
+		err = m.Reconcile(ctx, nil)
+	}
+	if err == nil && p.complete && p.awaitsList() {
 		err = m.Reconcile(ctx, []scheduler.Task{{TaskID: lastTask}})
 	}
 	if p.implicit = err != nil; p.implicit {

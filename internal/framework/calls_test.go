@@ -167,14 +167,16 @@ func TestARestoredStateIsCompleteOnceMesosKnowsAllAgents(t *testing.T) {
 		r.cfg.NewPolicy = func(session *framework.Session) framework.Policy { s = session; return idle{} }
 	}, func(r *rig) {
 		const first, last = "ha-dispatcher-first-task", "ha-dispatcher-last-task"
-		m := r.subscribe()
+		m := <-r.sessions
+		m.AwaitsAgents = true
+		m.Subscribe()
 		pass(30 * time.Second)
 		r.want("asked for the first task", r.seconds("RECONCILE", first), "[0 1 3 7 15]")
-		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[0]")
+		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[0 1 3 7 15]")
 		r.want("asked for the last task", r.seconds("RECONCILE", last), "[]")
 		m.Update(first, "", mesos.TASK_UNKNOWN)
 		pass(time.Minute)
-		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[0 30]")
+		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[0 1 3 7 15 30]")
 		r.want("asked for the last task", r.seconds("RECONCILE", last), "[30]")
 		if s.Reported() {
 			t.Error("complete before Mesos has reported all tasks")

@@ -277,7 +277,9 @@ func (s *Session) finish(ctx context.Context) {
 		s.log.Warn("tearing the framework down before all of its tasks have ended; they may leave files on their agents", "tasks", live)
 	}
 	s.tornDown = true
-	if err := s.mesos.Teardown(ctx); err != nil && ctx.Err() == nil {
+	if err := s.mesos.Teardown(ctx); err == nil {
+		s.subscribed = false // the client is ending, and would refuse any further call
+	} else if ctx.Err() == nil {
 		s.log.Warn("the framework was not torn down; retrying", "error", err)
 		s.WakeIn(time.Second)
 	}
@@ -303,7 +305,7 @@ func (s *Session) Writer() *Writer { return s.lead.writer }
 // Reported reports whether the state contains every running task. That is always so, except in a state restored
 // from a backup, until Mesos has reported its tasks.
 func (s *Session) Reported() bool {
-	return s.calls.reported || !s.engine.cfg.Record.Framework().Restored
+	return !s.calls.awaitsList()
 }
 
 // Shutdown stops an executor and all its tasks.

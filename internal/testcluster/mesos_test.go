@@ -1,10 +1,12 @@
 package testcluster_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
@@ -228,5 +230,29 @@ func TestTheTaskOfAForgottenDriverIsKilledWhenItsAgentReturns(t *testing.T) {
 		leader.WaitState("the driver to be forgotten", func(s *fsm.State) bool { return s.View().Len() == 0 })
 		c.Do(c.Mesos.ReturnAgent(agent))
 		c.Until("its process to be killed", func() bool { return c.Runs("d", 1)[0].Killed })
+	})
+}
+
+// The update about the returning attempt is lost with the old master. The new one learns of it only after the leader has
+// subscribed, and still waits for another agent then.
+func TestAReplacedAttemptIsKilledWhenItsAgentIsLateAtANewMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.unreachable": "relaunch"}})
+		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Supervise: true})
+		late := c.In(id, fsm.DriverRunning).Current().AgentID
+		c.Acknowledged()
+		c.Do(c.Mesos.LoseAgent(late))
+		c.Runs("d", 2)
+		absent := c.In(id, fsm.DriverRunning).Current().AgentID
+
+		c.Mesos.CutStreams()
+		c.Do(errors.Join(c.Mesos.ReturnAgent(late), c.Mesos.DisconnectAgent(late), c.Mesos.DisconnectAgent(absent)))
+		c.Do(c.Mesos.FailoverMaster(t.Context()))
+		time.Sleep(5 * time.Second)
+		c.Do(c.Mesos.ReturnAgent(late))
+		time.Sleep(10 * time.Second)
+		if runs := c.Runs("d", 2); !runs[0].Killed || runs[1].Killed {
+			t.Errorf("the processes are %+v, want only the first one killed", runs)
+		}
 	})
 }

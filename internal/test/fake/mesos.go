@@ -19,11 +19,13 @@ type Mesos struct {
 	Stream    chan scheduler.Event // the events of Mesos
 	End       chan error           // ends the subscription
 	Ended     chan struct{}        // closed when it has ended
-
-	mu    sync.Mutex
-	react func(Call) error
-	calls []Call
-	read  int // by Next
+	// AwaitsAgents makes it a new master that does not know all tasks yet. Otherwise, it answers the engine's question
+	// about that by itself, and does not record it.
+	AwaitsAgents bool
+	mu           sync.Mutex
+	react        func(Call) error
+	calls        []Call
+	read         int // by Next
 }
 
 // Call is a call to Mesos.
@@ -151,6 +153,10 @@ func (m *Mesos) Acknowledge(_ context.Context, agent, task string, _ []byte) err
 }
 
 func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {
+	if len(tasks) == 1 && tasks[0].TaskID == "ha-dispatcher-first-task" && !m.AwaitsAgents {
+		m.Update(tasks[0].TaskID, "", mesos.TASK_UNKNOWN)
+		return nil
+	}
 	c := Call{Name: "RECONCILE"}
 	for _, t := range tasks {
 		c.IDs = append(c.IDs, t.TaskID)
