@@ -1,9 +1,11 @@
 package storetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +18,7 @@ import (
 //
 // A cut drops bytes silently, like a firewall that drops packets: reads block,
 // writes seem to succeed, and dials hang until the cut is healed or their context
-// ends.
+// ends. Only the closing of a connection by the node that has opened it gets through.
 type Network struct {
 	base raftstore.Transport
 
@@ -137,9 +139,10 @@ func (v *view) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 type conn struct {
 	net.Conn
-	net  *Network
-	out  link        // the direction of writes
-	lost atomic.Bool // bytes were dropped, so the stream is unusable
+	net          *Network
+	out          link         // the direction of writes
+	lost         atomic.Bool  // bytes were dropped, so the stream is unusable
+	readDeadline atomic.Value // time.Time
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -152,7 +155,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		if err != nil && c.silenced(err) {
 			// The other end was closed, but that can't get through the cut.
 			c.lost.Store(true)
-			c.waitHealed()
+			err = cmp.Or(c.waitHealed(), err)
 		}
 		return n, err
 	}
@@ -166,10 +169,24 @@ func (c *conn) silenced(err error) bool {
 	return (!ok || !ne.Timeout()) && !c.gone() && c.net.blocked(c.out, c.out.back())
 }
 
-func (c *conn) waitHealed() {
+func (c *conn) waitHealed() error {
 	for c.net.blocked(c.out, c.out.back()) && !c.gone() {
+		if deadline, _ := c.readDeadline.Load().(time.Time); !deadline.IsZero() && time.Now().After(deadline) {
+			return os.ErrDeadlineExceeded
+		}
 		time.Sleep(5 * time.Millisecond)
 	}
+	return nil
+}
+
+func (c *conn) SetDeadline(t time.Time) error {
+	c.readDeadline.Store(t)
+	return c.Conn.SetDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.readDeadline.Store(t)
+	return c.Conn.SetReadDeadline(t)
 }
 
 func (c *conn) gone() bool {

@@ -234,6 +234,12 @@ func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskSt
 		delete(m.master.lost, a.id)
 	}
 	for _, f := range m.master.frameworks {
+		for id, t := range f.unreachable {
+			if t.agent == a && state != mesos.TASK_UNREACHABLE {
+				delete(f.unreachable, id)
+				m.loseTask(f, t, state, reason, message, now)
+			}
+		}
 		for _, t := range m.sortedTasks(f) {
 			if t.agent == a {
 				m.loseTask(f, t, state, reason, message, now)

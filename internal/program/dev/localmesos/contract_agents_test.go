@@ -209,3 +209,13 @@ func TestAMaintenanceWindowMatchesByHostNameOrAddressAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestMarkingALostAgentAsGoneEndsItsTasksOnEachMesos(t *testing.T) {
+	onEachMesos(t, setting{info: checkpointing, lossy: true, waits: true}, func(t *testing.T, m eachMesos, f *framework) {
+		f.run(shell("t", forever))
+		m.loseAgent(t, 0)
+		agent := f.reaches("t", mesos.TASK_UNREACHABLE).AgentID.Value
+		must(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, agent))
+		f.reaches("t", mesos.TASK_GONE_BY_OPERATOR)
+	})
+}

@@ -15,6 +15,10 @@ const (
 	packetSize = 16 << 10
 	packetTime = 200 * time.Microsecond
 
+	// window is how many unread bytes make a writer wait. It is far more than in a kernel, because virtual time stands
+	// still if a second writer then waits for a mutex, as in net/rpc.
+	window = 64 << 20
+
 	// Linux's limits for the pause before a lost packet is sent again.
 	firstRetransmission = 201 * time.Millisecond
 	lastRetransmission  = 2 * time.Minute
@@ -40,6 +44,7 @@ type conn struct {
 	peer  *conn
 
 	unsent  [][]byte
+	unread  int           // bytes that the peer has yet to read
 	waiting bool          // a timer will call transmit
 	backoff time.Duration // before the latest retransmission
 
@@ -69,8 +74,8 @@ func (c *conn) after(d time.Duration, f func()) {
 	})
 }
 
-func (c *conn) LocalAddr() net.Addr  { return c.addr }
-func (c *conn) RemoteAddr() net.Addr { return c.peer.addr }
+func (c *conn) LocalAddr() net.Addr  { return c.addr.typed() }
+func (c *conn) RemoteAddr() net.Addr { return c.peer.addr.typed() }
 
 func (c *conn) Read(p []byte) (int, error) {
 	c.net.mu.Lock()
@@ -100,6 +105,10 @@ func (c *conn) take(p []byte) (int, error) {
 	}
 	n := copy(p, next.data)
 	next.data = next.data[n:]
+	if c.peer.unread >= window {
+		c.peer.wake()
+	}
+	c.peer.unread -= n
 	if len(next.data) == 0 {
 		c.incoming = c.incoming[1:]
 	}
@@ -122,9 +131,13 @@ func (c *conn) check(op string, deadline time.Time) error {
 func (c *conn) Write(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
+	for c.unread >= window && c.check("write", c.writeDeadline) == nil {
+		c.wait(&c.net.mu, c.writeDeadline)
+	}
 	if err := c.check("write", c.writeDeadline); err != nil {
 		return 0, err
 	}
+	c.unread += len(p)
 	c.unsent = slices.AppendSeq(c.unsent, slices.Chunk(slices.Clone(p), packetSize))
 	c.transmit()
 	return len(p), nil
@@ -186,6 +199,8 @@ func (c *conn) keepAlive() {
 	idle := time.Since(c.heard)
 	reachable := c.net.connects(c.owner.host, c.peer.owner.host)
 	switch {
+	case c.unread >= window && reachable && !c.net.conns[c.peer]:
+		c.abort(syscall.ECONNRESET)
 	case idle < keepAliveIdle || len(c.unsent) > 0 || len(c.incoming) > 0:
 	case reachable && c.net.conns[c.peer]:
 		c.heard = time.Now()
@@ -237,5 +252,6 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	c.writeDeadline = t
+	c.wake()
 	return nil
 }

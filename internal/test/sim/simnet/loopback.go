@@ -1,6 +1,8 @@
 package simnet
 
 import (
+	"fmt"
+	"strings"
 	"testing/synctest"
 	"time"
 )
@@ -18,7 +20,9 @@ func Loopback(t interface{ Cleanup(func()) }) *Process {
 
 // InVirtualTime reports whether its caller runs within synctest.Test.
 func InVirtualTime() (inside bool) {
-	defer func() { inside = recover() == nil }()
+	defer func() { // Wait also panics if another goroutine is calling it
+		inside = !strings.Contains(fmt.Sprint(recover()), "not in a bubble")
+	}()
 	synctest.Wait()
 	return true
 }

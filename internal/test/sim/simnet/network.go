@@ -6,8 +6,10 @@ package simnet
 import (
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -32,11 +34,15 @@ type Network struct {
 	opened    int            // and to listeners
 }
 
+// networks gives each network other ports, so that a test which mixes up two of them gets no connection.
+var networks atomic.Int32
+
 // New returns a network in which a packet takes between latency and twice that.
 func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
 		latency: latency, dice: rand.New(rand.NewPCG(seed, 0)), links: make(map[[2]string]Link),
 		off: make(map[string]bool), listeners: make(map[string]*listener), conns: make(map[*conn]bool),
+		opened: 64 * int(networks.Add(1)),
 	}
 }
 
@@ -84,15 +90,23 @@ func (n *Network) delay(from, to string) time.Duration {
 }
 
 // nextAddress returns the next of 16,384 ports. Listeners have a range of their own, so that no connection takes their ports.
-func nextAddress(host string, first int, assigned *int) address {
+func nextAddress(host string, first, count int, assigned *int) address {
 	*assigned++
-	return address(net.JoinHostPort(host, strconv.Itoa(first+*assigned%16384)))
+	return address(net.JoinHostPort(host, strconv.Itoa(first+*assigned%count)))
 }
 
 type address string
 
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
+
+// typed returns a *net.TCPAddr, unless the host is a name.
+func (a address) typed() net.Addr {
+	if parsed, err := netip.ParseAddrPort(string(a)); err == nil {
+		return net.TCPAddrFromAddrPort(parsed)
+	}
+	return a
+}
 
 // signal wakes the goroutines that wait for a change. Network.mu guards it.
 type signal struct{ changed chan struct{} }

@@ -83,8 +83,9 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
 	l := &listener{owner: p, addr: address(net.JoinHostPort(p.host, port))}
-	if port == "0" {
-		l.addr = nextAddress(p.host, 32768, &p.net.opened)
+	if port == "0" || port == "" {
+		// Linux assigns none of these, so a client that uses the real network by mistake reaches no other test.
+		l.addr = nextAddress(p.host, 61000, 4535, &p.net.opened)
 	}
 	switch {
 	case p.dead:
@@ -98,9 +99,12 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 
 // Dial connects to a port. If its first packet is lost, it is sent again after 1, 3, 7 seconds and so on.
 func (p *Process) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	host, _, err := net.SplitHostPort(addr)
+	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
+	}
+	if host == "localhost" {
+		host, addr = p.host, net.JoinHostPort(p.host, port)
 	}
 	p.net.mu.Lock()
 	pause := p.net.delay(p.host, host) + p.net.delay(host, p.host)
@@ -131,7 +135,7 @@ func (p *Process) connect(host, addr string) (*conn, error) {
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	here, there := newConn(p, nextAddress(p.host, 49152, &n.dialed)), newConn(l.owner, l.addr)
+	here, there := newConn(p, nextAddress(p.host, 32768, 16384, &n.dialed)), newConn(l.owner, l.addr)
 	here.peer, there.peer = there, here
 	l.backlog = append(l.backlog, there)
 	l.wake()
@@ -146,7 +150,7 @@ type listener struct {
 	closed  bool
 }
 
-func (l *listener) Addr() net.Addr { return l.addr }
+func (l *listener) Addr() net.Addr { return l.addr.typed() }
 
 func (l *listener) Accept() (net.Conn, error) {
 	l.owner.net.mu.Lock()
