@@ -157,22 +157,21 @@ func TestACallToAnUnresponsiveLeaderEndsWithItsContext(t *testing.T) {
 	f.Propose([]byte("y"))
 }
 
+// In virtual time, no call would give up.
 func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{})
-		leader := c.Leader()
-		follower := c.Others(leader)[0]
-		follower.Propose([]byte("good"))
-		for i := range 1000 {
-			data := []byte("good")
-			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Microsecond)
-			_, _ = follower.Store().Propose(ctx, data)
-			copy(data, "evil")
-			cancel()
-		}
-		follower.Propose([]byte("good"))
-		if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
-			t.Error("the leader applied a command that nobody proposed")
-		}
-	})
+	c := newCluster(t, storetest.Options{})
+	leader := c.Leader()
+	follower := c.Others(leader)[0]
+	follower.Propose([]byte("good"))
+	for i := range 1000 {
+		data := []byte("good")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Microsecond)
+		_, _ = follower.Store().Propose(ctx, data)
+		copy(data, "evil")
+		cancel()
+	}
+	follower.Propose([]byte("good"))
+	if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
+		t.Error("the leader applied a command that nobody proposed")
+	}
 }

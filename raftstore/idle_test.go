@@ -1,7 +1,6 @@
 package raftstore_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -23,7 +22,7 @@ func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
 				}
 				return leader.Store().HeartbeatTimeout() > raftstore.LAN.Heartbeat
 			})
-			c.Try("a handover", func(ctx context.Context) error { return c.Leader().Store().HandOver(ctx) })
+			wantError(t, "a handover", c.Leader().Store().HandOver(c.Ctx()), nil)
 		}
 	})
 }

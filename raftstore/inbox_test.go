@@ -114,27 +114,25 @@ func TestASnapshotReplacesALongerLog(t *testing.T) {
 	for name, crash := range map[string]bool{"running": false, "crashed after it": true} {
 		t.Run(name, func(t *testing.T) {
 			eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
-				inVirtualTime(t, func(t *testing.T) {
-					c := virtualCluster(t, storetest.Options{Tune: tune})
-					old := c.Leader()
-					c.Applied()
-					c.Network.Isolate(old.Addr)
-					end := old.Store().Status().LastIndex + 50
-					old.Store().AppendBarriers(50)
-					c.Until("the log to grow", func() bool { return old.Store().Status().LastIndex >= end })
-					next := c.NextLeader(old)
-					compactAfter(t, c, next, c.Others(old)...)
-					for _, n := range c.Others(old) {
-						c.Network.Reset(old.Addr, n.Addr) // drops the entries that are under way
-					}
-					c.Network.Heal()
-					c.Until("the snapshot", func() bool { return old.Store().Status().Restores > 0 })
-					if crash {
-						old.Crash()
-						old.Start()
-					}
-					follows(t, c, old, 1)
-				})
+				c := virtualCluster(t, storetest.Options{Tune: tune})
+				old := c.Leader()
+				c.Applied()
+				c.Network.Isolate(old.Addr)
+				end := old.Store().Status().LastIndex + 50
+				old.Store().AppendBarriers(50)
+				c.Until("the log to grow", func() bool { return old.Store().Status().LastIndex >= end })
+				next := c.NextLeader(old)
+				compactAfter(t, c, next, c.Others(old)...)
+				for _, n := range c.Others(old) {
+					c.Network.Reset(old.Addr, n.Addr) // drops the entries that are under way
+				}
+				c.Network.Heal()
+				c.Until("the snapshot", func() bool { return old.Store().Status().Restores > 0 })
+				if crash {
+					old.Crash()
+					old.Start()
+				}
+				follows(t, c, old, 1)
 			})
 		})
 	}

@@ -1,9 +1,6 @@
 package raftstore_test
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -43,19 +40,9 @@ func TestAMemberThatIsRemovedWhileItJoinsStaysAway(t *testing.T) {
 			}()
 			c.Until(n.ID+" to be a member", func() bool {
 				_, in := member(leader, n.ID)
-				select {
-				case <-joined: // or the leader has changed
-					return true
-				default:
-					return in
-				}
+				return in
 			})
-			c.Try("its removal", func(ctx context.Context) error {
-				if err := leader.Store().Remove(ctx, n.ID); !errors.Is(err, raftstore.ErrUnknownMember) {
-					return err
-				}
-				return nil
-			})
+			wantError(t, "its removal", leader.Store().Remove(c.Ctx(), n.ID), nil)
 			<-joined
 			for range 20 {
 				if m, in := member(leader, n.ID); in {
@@ -78,12 +65,15 @@ func TestConcurrentChangesOfVotesAllTakeEffect(t *testing.T) {
 			var all sync.WaitGroup
 			for _, n := range added {
 				all.Go(func() {
-					c.Try(fmt.Sprintf("%s, voter %t", n.ID, voter), func(ctx context.Context) error {
-						return leader.Store().Join(ctx, raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter)
-					})
+					wantError(t, "the change", leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter), nil)
 				})
 			}
 			all.Wait()
+			for _, n := range added {
+				if m, in := member(leader, n.ID); !in || m.Voter != voter {
+					t.Fatalf("%s is %+v, want Voter to be %t", n.ID, m, voter)
+				}
+			}
 		}
 	})
 }

@@ -2,7 +2,6 @@ package raftstore_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"strings"
 	"sync"
@@ -19,11 +18,10 @@ func corrupt(n *node) { n.Inside().Apply(raftstore.Entry{Data: []byte("only on "
 
 // verified runs Verify on a node, and returns the result for each member.
 func verified(c *cluster, n *node) string {
-	var v raftstore.Verification
-	c.Try("a comparison", func(ctx context.Context) (err error) {
-		v, err = n.Store().Verify(ctx)
-		return err
-	})
+	v, err := n.Store().Verify(c.Ctx())
+	if err != nil {
+		return err.Error()
+	}
 	var results []string
 	for _, m := range v.Members {
 		switch {
@@ -59,7 +57,10 @@ func differing(n *node) string {
 func TestANodeThatDiffersIsNamedUntilItIsRepaired(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		metrics := meters{}
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { metrics.attach(cfg); cfg.VerifyInterval = 10 * time.Millisecond }})
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			metrics.attach(cfg)
+			cfg.VerifyInterval = 10 * time.Millisecond
+		}})
 		bad := c.Nodes[0]
 		bad.Lead()
 		connected(t, c)
@@ -128,21 +129,23 @@ func TestVerifyFindsACommonIndexDuringCommandsAndRestores(t *testing.T) {
 		if err := leader.Store().SaveSnapshot(c.Ctx(), &archive); err != nil {
 			t.Fatal(err)
 		}
-		var writers sync.WaitGroup
-		defer writers.Wait()
-		ctx, cancel := context.WithCancel(c.Ctx())
-		defer cancel()
-		for _, n := range c.Nodes {
-			writers.Go(func() {
-				for i := 0; ctx.Err() == nil; i++ {
-					if _, _ = n.Store().Propose(ctx, []byte("x")); n == leader && i%20 == 0 {
-						_ = n.Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
+		for round := range 15 {
+			var writers sync.WaitGroup
+			for _, n := range c.Nodes {
+				writers.Go(func() {
+					for range 10 {
+						_, _ = n.Store().Propose(c.Ctx(), []byte("x")) // a restore aborts some
 					}
-				}
+				})
+			}
+			writers.Go(func() {
+				wantError(t, "the restore", leader.Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())), nil)
 			})
-		}
-		for i := range 15 {
-			wantVerified(t, c, c.Nodes[i%3], "ok, ok, ok")
+			got := verified(c, c.Nodes[round%3])
+			writers.Wait()
+			if got != "ok, ok, ok" {
+				t.Fatalf("round %d found %q, want equal states", round, got)
+			}
 		}
 	})
 }

@@ -116,9 +116,9 @@ func TestOneBackupHoldsTheProgramAndItsTasks(t *testing.T) {
 		}
 		enter(t, c, entry{Add: []string{"after"}})
 		c.Until("the second task", func() bool { return len(m.Tasks(mesos.TASK_RUNNING)) == 2 })
-		c.Try("the restore", func(ctx context.Context) error {
-			return c.Leader().Store().RestoreSnapshot(ctx, bytes.NewReader(archive.Bytes()))
-		})
+		if err := c.Leader().Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())); err != nil {
+			t.Fatal(err)
+		}
 		for _, n := range c.Nodes {
 			n.Crash()
 		}

@@ -29,7 +29,9 @@ func TestTheNextLeaderUsesAnAdmittedAgentAndStillCheckpoints(t *testing.T) {
 		m.RestartMaster()
 		app = c.Leader().Inside()
 		c.Until("a declined offer", func() bool { return len(app.Status().HeldBack) > 0 })
-		c.Try("the admission", func(ctx context.Context) error { return app.AdmitHost(ctx, host) })
+		if err := app.AdmitHost(c.Ctx(), host); err != nil {
+			t.Fatal(err)
+		}
 		c.Until("an executor on the admitted agent", running)
 
 		task := m.Tasks(mesos.TASK_RUNNING)[0]

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -74,7 +75,10 @@ func TestARemovedApplicationStartsAgainWhileItsLeaderDies(t *testing.T) {
 
 		old.Start() // it replays the removal
 		app := old.Inside()
-		c.Try("a needless StartAgain", app.StartAgain)
+		synctest.Wait()                                 // for its backend's Start
+		if err := app.StartAgain(c.Ctx()); err != nil { // it is needless
+			t.Fatal(err)
+		}
 		c.Until("new executors", func() bool { return app.Status().Running == 2 })
 		if got := app.ApplicationID(); got != after || got == before {
 			t.Errorf("the framework was %s, then %s, then %s; want one change", before, after, got)

@@ -84,3 +84,25 @@ func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
 		c.Consistent()
 	})
 }
+
+func TestStoppingTheLeaderFailsNoRequestAtTheOtherNodes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		others := c.Others(leader)
+		var clients sync.WaitGroup
+		for i := range 40 {
+			clients.Go(func() {
+				time.Sleep(time.Duration(i) * 200 * time.Microsecond)
+				key := fmt.Sprint("d", i)
+				a := others[i%2].Submit(t.Context(), testcluster.Submission{Key: key, Command: c.Journal.Until(key)})
+				if a.Outcome != testcluster.Acked {
+					t.Errorf("submission %d: %+v, want it acknowledged", i, a)
+				}
+			})
+		}
+		time.Sleep(2 * time.Millisecond)
+		leader.Stop()
+		clients.Wait()
+	})
+}

@@ -110,7 +110,7 @@ func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
 		if err := jobFile.read(c.Ctx(), leader); !errors.Is(err, upload.ErrMismatch) {
 			t.Errorf("reading a damaged copy: %v, want a mismatch", err)
 		}
-		c.Try("reading another copy", func(ctx context.Context) error { return jobFile.read(ctx, leader) })
+		c.Do(jobFile.read(c.Ctx(), leader)) // another copy
 		awaitStored(c, jobFile.hash(), 1)
 	})
 }

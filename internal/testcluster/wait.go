@@ -33,8 +33,7 @@ func (c *Cluster) Ready() (leader *Node) {
 	return leader
 }
 
-// Submit submits to n repeatedly until the driver is acknowledged, like a
-// client with an idempotency key. It returns the driver's id.
+// Submit submits a driver to n, with an idempotency key, and returns its id. It waits while the node refuses.
 func (c *Cluster) Submit(n *Node, s Submission) string {
 	c.t.Helper()
 	if s.Command == "" {
@@ -43,7 +42,11 @@ func (c *Cluster) Submit(n *Node, s Submission) string {
 	s.Idempotency = s.Key
 	var a Answer
 	c.Try("an acknowledgement of "+s.Key, func(ctx context.Context) error {
-		if a = n.Submit(ctx, s); a.Outcome != Acked {
+		a = n.Submit(ctx, s)
+		if a.Outcome == Unknown && c.Mesos != nil { // in virtual time
+			c.t.Fatal(fmt.Sprintf("the outcome of %s on %s is unknown: %+v", s.Key, n.ID, a))
+		}
+		if a.Outcome != Acked {
 			return fmt.Errorf("%s: %+v", n.ID, a)
 		}
 		return nil

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,15 +37,9 @@ func TestTheRunbookCreatesAndRevokesATokenOnAllNodes(t *testing.T) {
 			}
 		}
 	}
-	// These commands try only once, and fail if the leader changes meanwhile.
 	snapshot := func(args string) {
 		t.Helper()
-		eventually(t, "snapshot "+args+" to succeed", func() string {
-			if out, err := c.operate(t.Context(), binary(t), "ha-dispatcher cluster snapshot "+args+" --token-file "+file); err != nil {
-				return fmt.Sprint(out, err)
-			}
-			return ""
-		})
+		c.shell(t, "ha-dispatcher cluster snapshot "+args+" --token-file "+file, true)
 	}
 	steps := commands(t, "Create a token")
 	if len(steps) != 2 {

@@ -25,6 +25,7 @@ func (p *program) Faults() []sim.Fault {
 	faults := []sim.Fault{
 		{Name: "failpoint", Inject: p.strikeAtFailpoint},
 		{Name: "new-master", Inject: p.newMaster},
+		{Name: "late-agent", Inject: p.lateAgent},
 		{Name: "lost-agent", Inject: p.onAgent(p.mesos.LoseAgent, p.mesos.ReturnAgent)},
 		{Name: "silent-agent", Inject: p.onAgent(p.mesos.DisconnectAgent, p.mesos.ReturnAgent)},
 		{Name: "stopped-agent", Inject: p.onAgent(p.mesos.StopAgent, p.mesos.StartAgent)},
@@ -89,6 +90,17 @@ func (p *program) newMaster(s sim.Strike) {
 		return nil
 	}
 	p.outage(s, "the master", stop, func() error { return p.mesos.FailoverMaster(context.Background()) })
+}
+
+// lateAgent has a lost agent return to a master that is about to fail, and reach the next one after the leader does.
+func (p *program) lateAgent(s sim.Strike) {
+	p.onAgent(p.mesos.LoseAgent, func(id string) error {
+		p.mesos.CutStreams()
+		err := errors.Join(p.mesos.ReturnAgent(id), p.mesos.DisconnectAgent(id))
+		p.newMaster(s)
+		p.Sleep(5 * time.Second)
+		return errors.Join(err, p.mesos.ReturnAgent(id))
+	})(s)
 }
 
 func (p *program) onAgent(begin, end func(id string) error) func(sim.Strike) {

@@ -45,7 +45,7 @@ func (p *program) Finish() {
 	}
 	p.stop(d, notebook)
 	p.await("Mesos to be empty", p.nothingIsLeft)
-	p.checkJobs(p.view())
+	p.checkJobs(p.view(), true)
 	p.insist(d, "a comparison of the nodes", func(ctx context.Context, c *client.Client) error {
 		v, err := c.Verify(ctx)
 		if err == nil && slices.ContainsFunc(v.Nodes, func(n api.NodeChecksum) bool { return n.Differs || n.Skipped != "" }) {
@@ -165,14 +165,18 @@ func (p *program) nothingIsLeft(v *fsm.View) error {
 	return nil
 }
 
-// checkJobs compares each job's record with what its user was told, and with its processes.
-func (p *program) checkJobs(v *fsm.View) {
+// checkJobs compares each job's record with what its user was told, and with its processes. Unless all work
+// has ended, it leaves out the jobs that have not.
+func (p *program) checkJobs(v *fsm.View, allEnded bool) {
 	drivers := make(map[string][]*fsm.Driver)
 	for d := range v.Finished {
 		drivers[d.Name] = append(drivers[d.Name], d)
 	}
 	p.ledger.locked(func() {
 		for name, j := range p.ledger.jobs {
+			if len(drivers[name]) == 0 && !allEnded {
+				continue
+			}
 			if problem := p.ledger.contradiction(j, drivers[name]); problem != "" && p.ledger.unbrokenSince(j.era) {
 				p.Failf("%s %s: %+v", name, problem, *j)
 			}

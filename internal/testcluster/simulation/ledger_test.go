@@ -89,6 +89,18 @@ func (l *ledger) add(j *job) *job {
 	return j
 }
 
+// acknowledged returns the ids that users have got in this era.
+func (l *ledger) acknowledged() (ids []string) {
+	l.locked(func() {
+		for _, j := range l.jobs {
+			if j.id != "" && l.unbrokenSince(j.era) {
+				ids = append(ids, j.id)
+			}
+		}
+	})
+	return ids
+}
+
 // once fails the simulation if something has started before, in this era.
 func (l *ledger) once(what string) {
 	l.locked(func() {

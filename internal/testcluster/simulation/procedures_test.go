@@ -16,10 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 )
 
-// restore takes the cluster back to a backup. A stream from before the backup must remain. Finish checks that one from
-// after it is killed.
+// restore takes the cluster back to a backup. What was acknowledged before it must remain. Finish checks that a
+// later stream is killed.
 func (p *program) restore(s sim.Strike) {
-	kept := p.startStream(s.Dice)
+	p.startStream(s.Dice)
+	kept := p.ledger.acknowledged()
 	var backup bytes.Buffer
 	p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) error {
 		backup.Reset()
@@ -27,6 +28,7 @@ func (p *program) restore(s sim.Strike) {
 	})
 	dropped := p.startStream(s.Dice)
 	p.Sleep(s.Lasts)
+	p.checkJobs(p.view(), false)
 
 	p.ledger.nextEra()
 	ctx, cancel := p.Within(5 * time.Minute)
@@ -38,8 +40,10 @@ func (p *program) restore(s sim.Strike) {
 	p.orphans = p.mesos.Frameworks()
 	p.ledger.nextEra()
 
-	if _, found := v.Driver(kept.id); !found {
-		p.Failf("%s was acknowledged before the backup, but is lost", kept.name)
+	for _, id := range kept {
+		if _, found := v.Driver(id); !found {
+			p.Failf("%s was acknowledged before the backup, but is lost", id)
+		}
 	}
 	if _, found := v.Driver(dropped.id); found == (err == nil) && !errors.Is(err, client.ErrOutcomeUnknown) {
 		p.Failf("the restore returned %v, but whether it took effect is %v", err, !found)

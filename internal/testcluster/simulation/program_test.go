@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
@@ -69,6 +70,7 @@ type program struct {
 	// failover timeout.
 	orphans []localmesos.FrameworkView
 	flaky   flakiness
+	states  sync.Map // the latest *fsm.State of each *sim.Host
 	busy    sync.Map // the parts of Mesos that have a fault
 }
 
@@ -128,10 +130,14 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 		return sim.Node{}, err
 	}
 	p.ledger.watch(n.State())
+	p.states.Store(h, n.State())
 	return sim.Node{Store: n.Store(), Close: n.Close, Crash: n.Crash, Value: n}, nil
 }
 
 func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
+	if state, started := p.states.Load(h); started {
+		p.checkJobs(state.(*fsm.State).View(), false)
+	}
 	p.ledger.nextEra()
 	defer p.ledger.nextEra()
 	p.orphans = p.mesos.Frameworks()

@@ -102,7 +102,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 		tries, ctx := 0, c.Ctx()
 		for err := errLost; err != nil; tries++ {
 			if !errors.Is(err, errLost) {
-				t.Logf("try %d: %v", tries, err)
+				t.Fatalf("try %d: %v", tries, err)
 			}
 			c.Do(ctx.Err())
 			r = &Report{}
@@ -116,10 +116,11 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 		t.Logf("leaders that crashed: %v; %d tries; the last imported %d and found %d", k.died, tries, len(r.Imported), len(r.Known))
 
 		k.kills, k.at = 1, 0
-		for recordLeftOut(ctx, k, p.FrameworkID, []Quarantined{{ID: "bad"}}) != nil {
-			c.Do(ctx.Err())
+		leftOut := []Quarantined{{ID: "bad"}}
+		if err := recordLeftOut(ctx, k, p.FrameworkID, leftOut); !errors.Is(err, errLost) {
+			t.Fatalf("recording while the leader dies: %v, want %v", err, errLost)
 		}
-
+		c.Do(recordLeftOut(ctx, k, p.FrameworkID, leftOut))
 		// Everything has arrived, once and in order, on every node.
 		c.Applied()
 		c.Same()
