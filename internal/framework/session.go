@@ -43,7 +43,7 @@ type Session struct {
 
 	next     uint64    // next change to read from the feed
 	wakeAt   time.Time // when the next step is due, even without an event
-	tornDown bool      // TEARDOWN was sent
+	tornDown bool      // Mesos has accepted TEARDOWN, so the client is ending
 }
 
 func newSession(l *leadership, m Mesos) *Session {
@@ -259,7 +259,7 @@ func (s *Session) late(ctx context.Context) {
 // finish tears down a stopped framework once its tasks have ended or have taken too
 // long.
 func (s *Session) finish(ctx context.Context) {
-	if !s.engine.stopped() {
+	if s.tornDown || !s.engine.stopped() {
 		return
 	}
 	now := s.engine.cfg.Clock()
@@ -273,13 +273,12 @@ func (s *Session) finish(ctx context.Context) {
 		s.WakeIn(left)
 		return
 	}
-	if live > 0 && !s.tornDown {
+	err := s.mesos.Teardown(ctx)
+	s.tornDown = err == nil
+	if live > 0 && s.tornDown {
 		s.log.Warn("tearing the framework down before all of its tasks have ended; they may leave files on their agents", "tasks", live)
 	}
-	s.tornDown = true
-	if err := s.mesos.Teardown(ctx); err == nil {
-		s.subscribed = false // the client is ending, and would refuse any further call
-	} else if ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil {
 		s.log.Warn("the framework was not torn down; retrying", "error", err)
 		s.WakeIn(time.Second)
 	}
