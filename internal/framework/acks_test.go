@@ -1,6 +1,7 @@
 package framework_test
 
 import (
+	"fmt"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // slowAcks makes each acknowledgment take a second and return err.
@@ -71,5 +73,27 @@ func TestAnUpdateThatIsRepeatedAfterAnOutageIsAcknowledged(t *testing.T) {
 		m.Update("40", "agent", mesos.TASK_FINISHED)
 		pass(time.Second)
 		r.want("acknowledged", r.seconds("ACKNOWLEDGE", "40"), "[10]")
+	})
+}
+
+// Mesos rejects the first calls, and loses those that were queued behind them.
+func TestAQueuedAcknowledgmentIsSentDespiteRejectionsAndCanBeRepeated(t *testing.T) {
+	run(t, func(r *rig) {
+		r.refuse = func(c fake.Call) error {
+			if c.Name != "ACKNOWLEDGE" || c.IDs[0] == "19" {
+				return nil
+			}
+			time.Sleep(time.Second)
+			return mesosutil.ErrCallRejected
+		}
+	}, func(r *rig) {
+		m := r.subscribe()
+		for i := range 20 {
+			m.Update(fmt.Sprint(i), "agent", mesos.TASK_FINISHED)
+		}
+		pass(10 * time.Second)
+		m.Update("19", "agent", mesos.TASK_FINISHED)
+		pass(time.Second)
+		r.want("acknowledged", r.seconds("ACKNOWLEDGE", "19"), "[1 10]")
 	})
 }

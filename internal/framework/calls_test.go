@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -186,5 +187,75 @@ func TestARestoredStateIsCompleteOnceMesosKnowsAllAgents(t *testing.T) {
 		if !s.Reported() {
 			t.Error("not complete")
 		}
+	})
+}
+
+func TestAKillIsRepeatedAlthoughItsTaskReportsAndOthersAreRejected(t *testing.T) {
+	run(t, func(r *rig) {
+		r.kill(r.launch(0))
+		r.kill(r.launch(1))
+		r.failUntil(time.Hour, mesosutil.ErrCallRejected, "KILL", "0")
+	}, func(r *rig) {
+		m := r.subscribe()
+		for range 2 {
+			m.Update("1", "agent", mesos.TASK_RUNNING)
+			pass(2 * time.Second)
+		}
+		r.want("killed", r.seconds("KILL", "1"), "[0 1 3]")
+	})
+}
+
+func TestATaskThatReturnsRightAfterItsEndIsKilledUntilItStops(t *testing.T) {
+	t.Run("in the same log entry", func(t *testing.T) {
+		run(t, func(r *rig) { r.launch(0) }, func(r *rig) {
+			r.slowLog()
+			m := r.subscribe()
+			m.Update("0", "agent", mesos.TASK_UNREACHABLE)
+			m.Update("0", "agent", mesos.TASK_RUNNING)
+			pass(5 * time.Second)
+			r.want("killed", r.seconds("KILL", "0"), "[0 1 3]")
+		})
+	})
+	t.Run("while a question about it is open", func(t *testing.T) {
+		run(t, func(r *rig) {
+			r.cfg.Feed = fake.Overrun{Feed: r.state.Feed()}
+			r.launch(0)
+		}, func(r *rig) {
+			m := r.subscribe()
+			r.write(r.cfg.Record.Statuses([]*fsm.Status{{TaskId: "0", State: int32(fsm.TaskUnreachable)}}))
+			m.Update("0", "agent", mesos.TASK_RUNNING)
+			pass(5 * time.Second)
+			r.want("killed", r.seconds("KILL", "0"), "[0 1 3]")
+		})
+	})
+}
+
+// What the previous master has said about tasks and agents no longer holds.
+func TestANewMasterIsAskedEverythingAgain(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.Record = restored{appRecord{r.state}}
+		r.launch(0)
+	}, func(r *rig) {
+		m := r.subscribe()
+		m.Update("0", "agent", mesos.TASK_RUNNING)
+		pass(time.Minute)
+		m.AwaitsAgents = true
+		m.Stream <- scheduler.EventDisconnected{Err: errGone}
+		m.Subscribe()
+		pass(2 * time.Second)
+		r.want("asked about the task", r.seconds("RECONCILE", "0"), "[0 60 61]")
+		r.want("asked for the end of the list", r.seconds("RECONCILE", "ha-dispatcher-last-task"), "[0]")
+	})
+}
+
+func TestTheListOfTasksDoesNotEndBeforeMesosHasTakenTheQuestion(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.Record = restored{appRecord{r.state}}
+		r.failUntil(5*time.Second, errGone, "RECONCILE")
+	}, func(r *rig) {
+		r.subscribe()
+		pass(time.Minute)
+		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[5]")
+		r.want("asked for the end of the list", r.seconds("RECONCILE", "ha-dispatcher-last-task"), "[5]")
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // rig is an engine for one application whose tasks the test creates. Its clock
@@ -200,4 +201,52 @@ func task(e *fsm.Executor) framework.Task {
 		t.State = framework.TaskEnding
 	}
 	return t
+}
+
+// scripted is a policy whose Place is a function.
+type scripted struct {
+	idle
+	place func(context.Context) (framework.Demand, error)
+}
+
+func (p scripted) Place(ctx context.Context) (framework.Demand, error) { return p.place(ctx) }
+
+// onOffers sets a policy that always has demand, and calls use whenever it holds offers.
+func (r *rig) onOffers(use func(ctx context.Context, s *framework.Session, ids []string) error) {
+	r.cfg.NewPolicy = func(s *framework.Session) framework.Policy {
+		return scripted{place: func(ctx context.Context) (framework.Demand, error) {
+			if len(s.Offers()) == 0 {
+				return framework.DemandNow, nil
+			}
+			return framework.DemandNow, use(ctx, s, framework.OfferIDs(s.Offers()))
+		}}
+	}
+}
+
+func anOffer() mesos.Offer { return mesos.Offer{ID: mesos.OfferID{Value: "o"}} }
+
+// failUntil makes the calls with this name and these IDs fail until some time after the start.
+func (r *rig) failUntil(d time.Duration, err error, name string, ids ...string) {
+	r.refuse = func(c fake.Call) error {
+		if c.Name == name && slices.Equal(c.IDs, ids) && time.Since(r.began) < d {
+			return err
+		}
+		return nil
+	}
+}
+
+// slowLog makes each commit take a millisecond, so that the events that arrive meanwhile are handled in one step.
+func (r *rig) slowLog() {
+	r.log.Intercept(nil, func() error {
+		time.Sleep(time.Millisecond)
+		return nil
+	})
+}
+
+// loseNextWrite makes the log refuse one command.
+func (r *rig) loseNextWrite() {
+	r.log.Intercept(func(context.Context) error {
+		r.log.Intercept(nil, nil)
+		return raftstore.ErrNoLeader
+	}, nil)
 }

@@ -1,19 +1,20 @@
 package framework_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // A Mesos master that was restarted meanwhile keeps the tasks of a framework that does not come
 // back, whatever its failover timeout.
 func TestAStoppedFrameworkIsTornDownHoweverLateMesosReturns(t *testing.T) {
-	stoppable := func(r *rig) {
-		r.cfg.Stopped = func() bool { a, _ := r.state.App(app); return a.Stopped }
-	}
 	run(t, stoppable, func(r *rig) {
 		r.launch(0)
 		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
@@ -24,4 +25,72 @@ func TestAStoppedFrameworkIsTornDownHoweverLateMesosReturns(t *testing.T) {
 		r.subscribe()
 		r.want("teardown", r.seconds("TEARDOWN", ""), "[86400]")
 	})
+}
+
+// stoppable makes the engine end with its application.
+func stoppable(r *rig) {
+	r.log.Clocked.Store(true)
+	r.cfg.Stopped = func() bool { return r.app().Stopped }
+	r.cfg.Ready = func(context.Context, *framework.Writer) error {
+		if r.app().Over() {
+			return framework.ErrOver
+		}
+		return nil
+	}
+}
+
+func (r *rig) app() *fsm.App {
+	a, _ := r.state.App(app)
+	return a
+}
+
+func TestATeardownWaitsForTasksAndIsRepeatedUntilMesosTakesIt(t *testing.T) {
+	for failing, want := range map[time.Duration]string{0: "[10]", 12 * time.Second: "[12]"} {
+		run(t, func(r *rig) {
+			stoppable(r)
+			r.cfg.StopWithin = 10 * time.Second
+			r.failUntil(failing, errGone, "TEARDOWN")
+		}, func(r *rig) {
+			r.subscribe()
+			r.launch(0)
+			r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+			pass(time.Minute)
+			r.want("teardown", r.seconds("TEARDOWN", ""), want)
+			if !r.app().Over() {
+				t.Error("the application has not ended")
+			}
+		})
+	}
+}
+
+func TestOnlyARefusedAndVacantFrameworkEndsWithoutATeardown(t *testing.T) {
+	for _, err := range []error{scheduler.ErrRefused, errGone} {
+		for _, vacant := range []bool{true, false} {
+			run(t, func(r *rig) {
+				stoppable(r)
+				r.cfg.Vacant = func() bool { return vacant }
+			}, func(r *rig) {
+				m := <-r.sessions
+				m.End <- err
+				r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+				pass(time.Second)
+				if over := r.app().Over(); over != (vacant && errors.Is(err, scheduler.ErrRefused)) {
+					t.Errorf("%v, vacant: %t, over: %t", err, vacant, over)
+				}
+			})
+		}
+	}
+}
+
+func TestAForcedEndTearsDownOnlyIfMesosRespondsInTime(t *testing.T) {
+	for delay, want := range map[time.Duration]string{time.Second: "[1]", time.Minute: "[]"} {
+		run(t, stoppable, func(r *rig) {
+			m := <-r.sessions
+			r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
+			pass(delay)
+			m.Subscribe()
+			<-m.Ended
+			r.want("teardown", r.seconds("TEARDOWN", ""), want)
+		})
+	}
 }

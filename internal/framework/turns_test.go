@@ -3,6 +3,8 @@ package framework_test
 import (
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // An engine releases its turn when it is subscribed, or if Mesos does not respond.
@@ -28,6 +30,17 @@ func TestEnginesSubscribeInTurn(t *testing.T) {
 		r.subscribe()
 		if len(turns) != 0 {
 			t.Error("kept its turn although it is subscribed")
+		}
+	})
+}
+
+func TestARefusedEngineGivesUpItsTurn(t *testing.T) {
+	run(t, func(r *rig) { r.cfg.Turns = make(chan struct{}, 1) }, func(r *rig) {
+		m := <-r.sessions
+		m.End <- scheduler.ErrRefused
+		pass(time.Second)
+		if len(r.cfg.Turns) != 0 {
+			t.Error("no other engine can subscribe")
 		}
 	})
 }

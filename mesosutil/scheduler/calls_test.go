@@ -319,3 +319,39 @@ func TestTeardownDoesNotWaitForAReader(t *testing.T) {
 	must(t, d.Teardown(bg))
 	must(t, receive(t, d.done, "the end of Run"))
 }
+
+func TestAnOfferIsStaleDuringAndAfterItsAccept(t *testing.T) {
+	m := startMaster(t)
+	d, s := subscribed(t, m, nil)
+	s.send(offersEvent("o"))
+	expect[EventOffers](d)
+	again := func(when string) {
+		if err := d.Accept(bg, []string{"o"}, taskNamed("second"), 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
+			t.Errorf("%s the first ACCEPT: got %v, want ErrStaleOffer", when, err)
+		}
+	}
+	m.script(nil, func(http.ResponseWriter, *scheduler.Call) bool {
+		m.script(nil, nil)
+		again("during")
+		return false
+	})
+	must(t, d.Accept(bg, []string{"o"}, taskNamed("first"), 0))
+	again("after")
+}
+
+// The caller repeats only what it knows to have failed.
+func TestCallsWithListsReportTheirFailures(t *testing.T) {
+	m := startMaster(t)
+	d, s := subscribed(t, m, nil)
+	s.send(offersEvent("o"))
+	expect[EventOffers](d)
+	m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
+	for name, err := range map[string]error{"DECLINE": d.Decline(bg, []string{"o"}, 0), "RECONCILE": d.Reconcile(bg, nil)} {
+		if !errors.Is(err, mesosutil.ErrMasterGone) {
+			t.Errorf("%s: got %v, want ErrMasterGone", name, err)
+		}
+	}
+}

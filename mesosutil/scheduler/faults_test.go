@@ -12,6 +12,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"github.com/mesos/mesos-go/api/v1/lib/encoding"
+	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -151,5 +153,36 @@ func TestLargeEventsArriveWhole(t *testing.T) {
 	s.send(big)
 	if got := len(expect[EventOffers](d).Offers[0].Hostname); got != 6<<20 {
 		t.Fatalf("the offer's host name has %d bytes, want 6 MiB", got)
+	}
+}
+
+// Without it, the master cannot tell this client's calls from those of its successor.
+func TestAStreamWithoutAnIDIsNotUsed(t *testing.T) {
+	m := startMaster(t)
+	m.script(func(w http.ResponseWriter, r *http.Request) bool {
+		m.script(nil, nil)
+		kind := r.Header.Get("Content-Type")
+		w.Header().Set("Content-Type", kind)
+		fmt.Fprint(w, record(t, codecs.ByMediaType[encoding.MediaType(kind)], subscribedEvent("fw", time.Minute)))
+		return true
+	}, nil)
+	d := startDriver(t, m.host(), nil)
+	m.next(t).send(subscribedEvent("fw", time.Hour))
+	if got := expect[EventSubscribed](d); got.HeartbeatInterval != time.Hour {
+		t.Errorf("got %+v, want the second subscription", got)
+	}
+}
+
+func TestNoOtherMasterIsTriedAfterARefusal(t *testing.T) {
+	first, second := startMaster(t), startMaster(t)
+	for _, m := range []*fakeMaster{first, second} {
+		m.script(func(w http.ResponseWriter, _ *http.Request) bool {
+			w.WriteHeader(http.StatusUnauthorized)
+			return true
+		}, nil)
+	}
+	err := startDriver(t, first.host()+","+second.host(), nil).end()
+	if n := second.subscribeCount(); !errors.Is(err, mesosutil.ErrUnauthorized) || n != 0 {
+		t.Errorf("got %v and %d calls to the second master, want ErrUnauthorized and none", err, n)
 	}
 }

@@ -1,0 +1,101 @@
+package framework_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+)
+
+func withResult(size int) func(*mesos.TaskStatus) {
+	return func(st *mesos.TaskStatus) { st.Data = make([]byte, size) }
+}
+
+// The master's answer has no result, and the agent may die before it resends its own update.
+func TestATaskStaysLiveAndIsReconciledUntilItsResultArrives(t *testing.T) {
+	for _, end := range []mesos.TaskState{mesos.TASK_FINISHED, mesos.TASK_FAILED, mesos.TASK_KILLED} {
+		run(t, func(r *rig) { r.cfg.MaxResult = 10 }, func(r *rig) {
+			m, task := r.subscribe(), r.launch(0)
+			m.Update(task, "agent", end, func(st *mesos.TaskStatus) { st.UUID = nil })
+			pass(5 * time.Second)
+			if r.cfg.Record.Task(task).State != framework.TaskLive {
+				t.Errorf("%s: the task has ended without its result", end)
+			}
+			m.Update(task, "agent", end, withResult(10))
+			pass(time.Minute)
+			r.want("asked", r.seconds("RECONCILE", task), "[0 1 3]")
+		})
+	}
+}
+
+func TestResultsStayWithinTheLimitOfALogEntry(t *testing.T) {
+	const limit = 300 << 10
+	run(t, func(r *rig) {
+		r.cfg.MaxResult = limit
+		r.cfg.Log = fake.Limited{Log: r.log, MaxBytes: 1 << 20}
+	}, func(r *rig) {
+		sizes := []int{limit, limit, limit, limit, limit + 1}
+		for i := range sizes {
+			r.launch(uint64(i))
+		}
+		r.slowLog()
+		m := r.subscribe()
+		for i, size := range sizes {
+			m.Update(fmt.Sprint(i), "agent", mesos.TASK_FINISHED, withResult(size))
+		}
+		pass(time.Second)
+		for i, size := range sizes {
+			want := fsm.ExecutorFinished
+			if size > limit {
+				want = fsm.ExecutorFailed
+			}
+			if e, _ := r.state.Executor(app, fmt.Sprint(i)); e.State != want {
+				t.Errorf("a task with a result of %d bytes is %s, want %s", size, e.State, want)
+			}
+		}
+	})
+}
+
+func TestAllStatusesBehindASlowCheckAreRecordedWhenItEnds(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.Vet = func(st *fsm.Status) func(context.Context) {
+			if string(st.Uuid) != "0" {
+				return nil
+			}
+			return func(context.Context) { time.Sleep(time.Second) }
+		}
+	}, func(r *rig) {
+		const n = 300 // more than one step commits
+		m := r.subscribe()
+		for i := range n {
+			m.Update("7", "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) { st.UUID = fmt.Append(nil, i) })
+		}
+		pass(2 * time.Second)
+		if got := len(m.Calls("ACKNOWLEDGE")); got != n {
+			t.Errorf("%d statuses were acknowledged, want %d", got, n)
+		}
+	})
+}
+
+// refusedStatuses is a record whose statuses the state refuses.
+type refusedStatuses struct{ appRecord }
+
+func (refusedStatuses) Statuses([]*fsm.Status) (fsm.Number, proto.Message) {
+	return fsm.NumberStopApp, &fsmpb.StopApp{AppId: "none"}
+}
+
+func TestARefusedStatusIsNotAcknowledged(t *testing.T) {
+	run(t, func(r *rig) { r.cfg.Record = refusedStatuses{appRecord{r.state}} }, func(r *rig) {
+		r.subscribe().Update("0", "agent", mesos.TASK_FINISHED)
+		pass(time.Second)
+		r.want("acknowledged", r.seconds("ACKNOWLEDGE", "0"), "[]")
+	})
+}
