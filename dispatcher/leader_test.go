@@ -1,7 +1,6 @@
 package dispatcher_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -16,7 +15,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -366,17 +367,7 @@ func TestDriversFromABackupWaitUntilMesosKnowsAllTasks(t *testing.T) {
 		before := newStage(t, nil)
 		before.subscribed()
 		old := before.submit(nil)
-		var archive, state bytes.Buffer
-		_, err := before.state.View().WriteTo(&archive)
-		must(t, err)
-		view, err := fsm.PrepareRestore(&archive)
-		must(t, err)
-		_, err = view.WriteTo(&state)
-		must(t, err)
-		restored := fsm.New()
-		must(t, restored.Restore(&state))
-
-		s := newStageWith(t, restored, nil)
+		s := before.restored(nil)
 		m := s.subscribed()
 		offers(m, "o1")
 		time.Sleep(time.Hour)
@@ -387,7 +378,9 @@ func TestDriversFromABackupWaitUntilMesosKnowsAllTasks(t *testing.T) {
 			t.Errorf("it waits because %s", p.Reason)
 		}
 		s.launch(m, nil) // a new one does not wait
+		s.quiet(m, "ACCEPT")
 		m.Update("ha-dispatcher-last-task", "", mesos.TASK_UNKNOWN)
+		s.revived(m)
 		offers(m, "o2")
 		if c := s.want(m, "ACCEPT"); c.IDs[0] != old {
 			t.Errorf("launched %q, want the restored driver %s", c.IDs, old)
@@ -416,5 +409,122 @@ func TestADrainedAgentCountsAsLost(t *testing.T) {
 		s.in(restarts, fsm.DriverRetrying)
 		s.in(killed, fsm.DriverKilled)
 		s.in(ends, fsm.DriverLost)
+	})
+}
+
+func TestALeaderSubscribesOnlyAsALiveAndCommittedFramework(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.launch(m, nil)
+		m.End <- scheduler.ErrFrameworkRemoved
+		time.Sleep(time.Second)
+		if len(s.sessions) > 0 {
+			t.Fatal("it subscribes as the removed framework")
+		}
+		s.log.BeforeNext(func() error { // the reset succeeds, but the commit of the new ID does not
+			s.log.RefuseNext()
+			return nil
+		})
+		must(t, s.svc.ResetFramework(t.Context()))
+		if id := s.session().Framework.ID; id == "" || id != s.state.Framework().ID {
+			t.Errorf("it subscribes as %q, but the state has %q", id, s.state.Framework().ID)
+		}
+	})
+}
+
+func TestALeaderThatCannotCommitStaysAwayFromMesos(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.depose()
+		s.log.RefuseNext()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.leader.Lead(ctx, 1); err == nil || len(s.sessions) > 0 {
+			t.Errorf("Lead = %v after %d subscriptions, want an error and none", err, len(s.sessions))
+		}
+	})
+}
+
+func TestALeaderActsOnChangesThatItsFeedHasLost(t *testing.T) {
+	t.Run("a submission", staged(nil, func(_ *testing.T, s *stage, m *fake.Mesos) {
+		s.submit(props{"spark.driver.cores": "100"})
+		s.quiet(m, "ACCEPT")
+		s.log.Unnoticed(func() {
+			s.submit(nil)
+			s.quiet(m, "ACCEPT")
+			offers(m, "too small for the first")
+			s.want(m, "DECLINE")
+		})
+		s.revived(m)
+		offers(m, "o")
+		s.want(m, "ACCEPT")
+	}))
+	t.Run("a time limit", staged(nil, func(_ *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		var id string
+		s.log.Unnoticed(func() { id = s.submit(props{sparkconf.MaxQueueTime.Name: "10s"}) })
+		time.Sleep(10 * time.Second)
+		s.in(id, fsm.DriverKilled)
+	}))
+	t.Run("a schedule", staged(declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.log.Unnoticed(func() { s.everyMinute() })
+		time.Sleep(time.Minute)
+		if s.state.View().Len() == 0 {
+			t.Error("it has no run")
+		}
+	}))
+}
+
+func TestResumingAQueueRevivesOffers(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(true)}, dispatcher.Request{}))
+		s.submit(nil)
+		s.quiet(m, "ACCEPT")
+		offers(m, "o")
+		s.quiet(m, "ACCEPT")
+		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(false)}, dispatcher.Request{}))
+		s.want(m, "REVIVE")
+	})
+}
+
+func TestARejectedDriverKeepsItsSecretsAndReturnsItsOffer(t *testing.T) {
+	spec, err := dispatcher.EncodeSpec(&launch.Description{
+		Name: "d", Command: "true", Cores: 1, MemoryMiB: 100, Queue: "default",
+		Properties: []launch.KV{{Key: launch.KeyLabels, Value: "hush-hush-42"}, {Key: "spark.password", Value: "hush-hush-42"}},
+	})
+	must(t, err)
+	onStage(t, configured(t, nil), func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Spec: spec}).DriverId
+		s.submit(props{"spark.driver.cores": "100"})
+		s.quiet(m, "DECLINE")
+		offers(m, "o")
+		synctest.Wait()
+		if d := s.in(id, fsm.DriverError); strings.Contains(d.Reason, "hush") {
+			t.Errorf("the reason %q has the secret", d.Reason)
+		}
+		if len(m.Calls("DECLINE")) == 0 {
+			t.Error("no other framework can have the offer")
+		}
+	})
+}
+
+func TestTwoDriversDoNotGetTheSamePartOfAnOffer(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.submit(nil)
+		s.submit(nil)
+		m.Offer(offer("o", "agent", append(scalars(1, 8192), mesosutil.NewScalarResource("cpus", 1, "reserved", nil))...))
+		tasks := s.want(m, "ACCEPT").Tasks
+		if len(tasks) != 2 || mesos.Resources(tasks[0].Resources).String() == mesos.Resources(tasks[1].Resources).String() {
+			t.Errorf("got %+v, want two tasks, of which one has the reserved core", tasks)
+		}
+	})
+}
+
+func TestARetiredLeaderLeavesMesosAndStaysAway(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		s.apply(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+		time.Sleep(time.Second)
+		if st := s.leader.Status(); st.Leading || len(s.sessions) > 0 {
+			t.Errorf("it has the status %+v and %d new sessions", st, len(s.sessions))
+		}
 	})
 }

@@ -21,6 +21,9 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 	drained := func(st *mesos.TaskStatus) {
 		st.State, st.Reason = mesos.TASK_KILLED.Enum(), mesos.REASON_AGENT_DRAINING.Enum()
 	}
+	killed := func(st *mesos.TaskStatus) {
+		st.State, st.Reason = mesos.TASK_KILLED.Enum(), mesos.REASON_EXECUTOR_TERMINATED.Enum()
+	}
 	long := props{"spark.mesos.dispatcher.command": "", "spark.x": strings.Repeat("x", 100_000)} // so it fetches the plug-in from a node
 	for rule, tc := range map[string]struct {
 		conf     props
@@ -34,6 +37,7 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 		"it had started":   {nil, true, ended, 1, fsm.DriverFailed},
 		"a file is absent": {nil, false, unfetched, 1, fsm.DriverFailed},
 		"a node is away":   {long, false, unfetched, 5, fsm.DriverQueued},
+		"it was killed":    {nil, false, killed, 1, fsm.DriverKilled},
 		"drained":          {nil, false, drained, 7, fsm.DriverQueued},
 	} {
 		t.Run(rule, staged(configured(t, props{launch.KeyDriverMaster: launch.PluginScheme}), func(t *testing.T, s *stage, m *fake.Mesos) {
@@ -54,4 +58,14 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 			s.in(id, tc.end)
 		}))
 	}
+}
+
+func TestASecretThatMesosQuotesIsNotStored(t *testing.T) {
+	onStage(t, configured(t, nil), func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.launch(m, props{"spark.password": "hush-hush-42"})
+		m.Update(id, "agent", mesos.TASK_FAILED, func(st *mesos.TaskStatus) { st.Message = new("cannot use hush-hush-42") })
+		if got := s.in(id, fsm.DriverFailed).LastStatus().Message; strings.Contains(got, "hush") {
+			t.Errorf("the status %q has the secret", got)
+		}
+	})
 }

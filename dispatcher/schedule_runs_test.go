@@ -1,6 +1,8 @@
 package dispatcher_test
 
 import (
+	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // everyMinute sets a schedule in the queue etl, and returns it after its first time.
@@ -55,6 +58,44 @@ func TestThePrioritiesOfQueuesReachTheLogAfterAnUpgrade(t *testing.T) {
 		s.everyMinute()
 		if all := s.state.Policy().QueuePriorities; len(all) != 1 || all[0].Queue != "etl" || all[0].Priority != 3 {
 			t.Errorf("queue priorities = %v, want only etl with 3", all)
+		}
+	})
+}
+
+func TestTheOverlapRuleWaitsForMesosButNotForALostAgent(t *testing.T) {
+	for name, answers := range map[string]bool{"the run goes on": true, "its agent is silent": false} {
+		t.Run(name, staged(declaringETL, func(t *testing.T, s *stage, m *fake.Mesos) {
+			schedule := s.everyMinute()
+			offers(m, "o")
+			first := s.want(m, "ACCEPT").IDs[0]
+			m.Stream <- scheduler.EventDisconnected{Err: errBroken}
+			time.Sleep(61 * time.Second)
+			if got := schedule(); got.Skipped != 0 {
+				t.Fatalf("without a subscription: %+v", got)
+			}
+			m.Subscribe()
+			if answers {
+				m.Update(first, "agent", mesos.TASK_RUNNING)
+			} else {
+				time.Sleep(30 * time.Second)
+			}
+			time.Sleep(time.Second)
+			if got := schedule(); got.Skipped != 1 {
+				t.Errorf("got %+v, want one time skipped", got)
+			}
+		}))
+	}
+}
+
+func TestTheNoteOfAPauseIsStoredWithoutTheSchedulesSecrets(t *testing.T) {
+	onStage(t, configured(t, nil), func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		sub := launch.Submission{Properties: maps.Clone(command.Properties)}
+		sub.Properties["spark.password"] = "hush-hush-42"
+		must(t, errorOnly(s.svc.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@daily"}, sub, 0, dispatcher.Request{})))
+		must(t, s.svc.PauseSchedule(t.Context(), "s", "hush-hush-42 has leaked", dispatcher.Request{}))
+		if got, _ := s.state.View().Schedule("s"); strings.Contains(got.Note, "hush") {
+			t.Errorf("the note is %q", got.Note)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"strings"
 	"testing"
@@ -342,4 +343,95 @@ func TestNoCommandIsWrittenThatAMemberDoesNotKnow(t *testing.T) {
 	if _, err = s.svc.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: string(fsm.RoleRead)}, 0); err != nil {
 		t.Error(err)
 	}
+}
+
+// serviceOn returns the service of a node that does not lead.
+func serviceOn(log dispatcher.Log, state *fsm.State) *dispatcher.Service {
+	cfg := dispatcher.Config{Launch: launch.DispatcherConf{Master: "127.0.0.1:5050"}, Logger: slog.New(slog.DiscardHandler)}
+	return dispatcher.NewService(cfg, log, state)
+}
+
+func errorOnly[T any](_ T, err error) error { return err }
+
+func TestALaggingNodeCatchesUpOrFails(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		ctx, id := t.Context(), s.submit(nil)
+		for name, call := range map[string]func(*dispatcher.Service) error{
+			"View":           func(n *dispatcher.Service) error { return errorOnly(n.View(ctx, dispatcher.Linearizable)) },
+			"Driver":         func(n *dispatcher.Service) error { return errorOnly(n.Driver(ctx, id, dispatcher.Linearizable)) },
+			"Submit":         func(n *dispatcher.Service) error { return errorOnly(n.Submit(ctx, command, dispatcher.Request{})) },
+			"Resubmit":       func(n *dispatcher.Service) error { return errorOnly(n.Resubmit(ctx, id, dispatcher.Request{})) },
+			"Kill":           func(n *dispatcher.Service) error { return errorOnly(n.Kill(ctx, id, dispatcher.Request{})) },
+			"CompleteImport": func(n *dispatcher.Service) error { return n.CompleteImport(ctx, m.Framework.ID) },
+		} {
+			log := s.log.Follow()
+			node := serviceOn(log, log.State)
+			log.CutOff = true
+			if err := call(node); !errors.Is(err, raftstore.ErrNoLeader) {
+				t.Errorf("%s without a leader = %v, want ErrNoLeader", name, err)
+			}
+			log.CutOff = false
+			if err := call(node); err != nil || log.State.View().Len() == 0 {
+				t.Errorf("%s = %v on a state with %d drivers, want success on the current one", name, err, log.State.View().Len())
+			}
+		}
+	})
+}
+
+// All requests have the same key. They are repeated after the last one, as if the network had delayed a retry.
+func TestEachRequestWithAKeyTakesEffectOnce(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		ctx, key := t.Context(), dispatcher.Request{Key: "k"}
+		var requests []func() error
+		for _, name := range []string{"a", "b"} {
+			id := s.submit(nil)
+			requests = append(requests,
+				func() error {
+					r, err := s.svc.Kill(ctx, id, key)
+					if err == nil && !r.Success {
+						return errors.New(r.Message)
+					}
+					return err
+				},
+				func() error { return errorOnly(s.svc.Resubmit(ctx, id, dispatcher.Request{Key: name})) },
+				func() error {
+					return errorOnly(s.svc.SetSchedule(ctx, name, dispatcher.ScheduleTimes{Cron: "@daily"}, command, 0, key))
+				},
+				func() error { return errorOnly(s.svc.RunSchedule(ctx, name, nil, key)) },
+				func() error { return s.svc.PauseSchedule(ctx, name, "", key) },
+				func() error { return s.svc.ResumeSchedule(ctx, name, key) },
+				func() error { return s.svc.DeleteSchedule(ctx, name, 0, key) },
+			)
+		}
+		s.depose()
+		for _, first := range []bool{true, false} {
+			for i, request := range requests {
+				s.log.BeforeNext(func() error { return errBroken })
+				if err := request(); !errors.Is(err, errBroken) {
+					t.Errorf("request %d on a broken log = %v, want the log's error", i, err)
+				}
+				before := s.state.Feed().Next()
+				err := request()
+				if changed := s.state.Feed().Next() != before; err != nil || changed != first {
+					t.Errorf("request %d, first time: %t, changed the state: %t, error: %v", i, first, changed, err)
+				}
+			}
+		}
+	})
+}
+
+func TestARefusalIsNotReportedAsASuccess(t *testing.T) {
+	onStage(t, declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		ctx, revision := t.Context(), s.everyMinute()().Revision
+		for what, err := range map[string]error{
+			"resetting a live framework":  s.svc.ResetFramework(ctx),
+			"deleting another revision":   s.svc.DeleteSchedule(ctx, "s", revision+1, dispatcher.Request{}),
+			"running an unknown schedule": errorOnly(s.svc.RunSchedule(ctx, "none", nil, dispatcher.Request{})),
+		} {
+			if !errors.As(err, new(*fsm.RefusedError)) {
+				t.Errorf("%s = %v, want a refusal", what, err)
+			}
+		}
+	})
 }

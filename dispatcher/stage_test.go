@@ -127,6 +127,15 @@ func (s *stage) want(m *fake.Mesos, name string) (c fake.Call) {
 	return c
 }
 
+// revived checks that offers are revived without a delay.
+func (s *stage) revived(m *fake.Mesos) {
+	s.t.Helper()
+	synctest.Wait()
+	if _, found := m.Next("REVIVE"); !found {
+		s.t.Fatal("offers were not revived")
+	}
+}
+
 // quiet checks that none of these calls is made for a while.
 func (s *stage) quiet(m *fake.Mesos, names ...string) {
 	s.t.Helper()

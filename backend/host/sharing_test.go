@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // sharing runs applications of the user ann on one agent, in the virtual time of synctest. Its allocator is as
@@ -307,5 +308,35 @@ func TestABusySessionLeavesRoomForADriverWhoseTurnItIs(t *testing.T) {
 		s.write(fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: "d"})
 		s.run(2 * time.Second)
 		s.wantLive("busy", 9)
+	})
+}
+
+func TestExecutorsStayOutOfTheRoomThatIsKeptForANewcomer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSharing(t, 8, 64000)
+		s.coarse("greedy", 1, "1")
+		s.fine("busy", 1e6)
+		s.run(2 * step)
+		s.coarse("new", 1, "4")
+		s.run(4 * step)
+		s.do(s.SetTotals(t.Context(), "greedy", executors(8), api.Request{}))
+		s.run(10 * time.Second)
+		s.wantLive("new", 1)
+	})
+}
+
+func TestNoRoomIsKeptForASessionThatMesosRefuses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSharing(t, 8, 64000)
+		synctest.Wait()
+		s.cfg.Tune = nil // for the default pause after a refusal
+		s.fine("busy", 1e6)
+		s.run(2 * step)
+		s.fine("new", 1)
+		s.apps = s.apps[:1] // it gets no offers
+		s.run(2 * step)
+		s.mesosOf("new").End <- scheduler.ErrRefused
+		s.run(5 * time.Second)
+		s.wantLive("busy", 7)
 	})
 }

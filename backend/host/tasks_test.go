@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // taskDriver is the driver of an application in fine-grained mode.
@@ -219,5 +221,55 @@ func TestADriverThatDoesNotAnswerHoldsNoMoreOffers(t *testing.T) {
 		time.Sleep(2 * TaskHeartbeat)
 		d.offer("a", "o3")
 		wait.Until(t, "tasks, now that it is back", func() bool { return d.status("a").Running > 0 })
+	})
+}
+
+func TestOnlyCurrentAnswersOfADriverCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := connected(t, 1)
+		d.offer("a", "o1")
+		synctest.Wait()
+		answer := api.TaskAnswer{Session: "of the previous leader", Offers: 99, Kill: []int64{0}}
+		if _, err := d.AnswerTasks(t.Context(), "a", &answer); code(err) != fsm.CodeConflict {
+			t.Errorf("an answer in another session: got %v, want CodeConflict", err)
+		}
+		d.sync(func() { answer.Session = d.session })
+		if receipt, err := d.AnswerTasks(t.Context(), "a", &answer); err != nil || !receipt.Expired {
+			t.Errorf("an answer to offers that are gone: got %+v and %v, want it expired", receipt, err)
+		}
+		d.ended(map[int64]string{0: "KILLED"})
+	})
+}
+
+func TestADriverLeavesADeposedLeaderAndGetsItsResultFromTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, func(c *Config) { c.TaskExecutor = []byte("jar") })
+		f.register(app("a", "spark.mesos.coarse", "false"))
+		d := &taskDriver{fixture: f, app: "a", todo: 1, ends: make(map[int64]string)}
+		stop, cut := f.lead(), d.connect()
+		time.Sleep(time.Second)
+		f.offer("a", "o1")
+		synctest.Wait()
+		cut()
+		finish := func() {
+			synctest.Wait()
+			f.mesos["a"].Update("0", "a", mesos.TASK_FINISHED, func(st *mesos.TaskStatus) { st.Data = []byte(" result") })
+		}
+		finish()
+
+		time.AfterFunc(time.Second, stop)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		stream := f.Tasks(ctx, "a", &api.TaskConnection{}, func(...api.TaskMessage) error { return nil })
+		_, answer := f.AnswerTasks(t.Context(), "a", &api.TaskAnswer{Session: d.session})
+		if !errors.Is(stream, raftstore.ErrNotLeader) || !errors.Is(answer, raftstore.ErrNotLeader) {
+			t.Errorf("the stream ended with %v, and an answer got %v, want ErrNotLeader", stream, answer)
+		}
+
+		synctest.Wait()
+		defer f.lead()()
+		defer d.connect()()
+		finish()
+		d.ended(map[int64]string{0: "FINISHED result"})
 	})
 }

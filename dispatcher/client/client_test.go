@@ -323,3 +323,32 @@ func TestRemoteServersDefaultToHTTPSWithAToken(t *testing.T) {
 		t.Errorf("got %q, want %v", c.servers, want)
 	}
 }
+
+func TestAnUnreadableSuccessHasAnUnknownOutcome(t *testing.T) {
+	c := connect(t, Config{Servers: []string{serve(t, truncatedOK).URL}})
+	_, resubmit := c.Resubmit(t.Context(), "d-1", "")
+	_, _, register := c.RegisterApp(t.Context(), api.Application{}, "", 0)
+	if !errors.Is(resubmit, ErrOutcomeUnknown) || !errors.Is(register, ErrOutcomeUnknown) {
+		t.Errorf("Resubmit = %v, RegisterApp = %v, want ErrOutcomeUnknown", resubmit, register)
+	}
+}
+
+func TestEveryKindOfChangeIsRetriedUnderItsKey(t *testing.T) {
+	ctx := t.Context()
+	errorOf := func(_ any, err error) error { return err }
+	for name, change := range map[string]func(*Client) error{
+		"Replace":      func(c *Client) error { return errorOf(c.Replace(ctx, api.CreateRequest{}, "k")) },
+		"Resubmit":     func(c *Client) error { return errorOf(c.Resubmit(ctx, "d-1", "k")) },
+		"ResubmitOnce": func(c *Client) error { return errorOf(c.ResubmitOnce(ctx, "d-1", "k")) },
+		"SetQuota":     func(c *Client) error { return errorOf(c.SetQuota(ctx, api.QuotaChange{})) },
+		"RunSchedule":  func(c *Client) error { return errorOf(c.RunSchedule(ctx, "s")) },
+	} {
+		first, second := serve(t, unknown), serve(t, accepted)
+		if err := change(connect(t, Config{Servers: []string{first.URL, second.URL}})); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if a, b := first.requests()[0], second.requests()[0]; a.key == "" || a != b {
+			t.Errorf("%s sent %+v and then %+v, want the same request with a key", name, a, b)
+		}
+	}
+}

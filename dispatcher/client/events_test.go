@@ -1,13 +1,18 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
@@ -126,4 +131,24 @@ func Example() {
 	}, NewKey())
 	fmt.Println(reply.SubmissionID, err)
 	// Output: driver-20261122112319-0001 <nil>
+}
+
+func TestAStreamLastsUntilItsHeartbeatsStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := piped(t, func(server net.Conn) {
+			defer server.Close()
+			_, _ = http.ReadRequest(bufio.NewReader(server))
+			fmt.Fprint(server, "HTTP/1.1 200 OK\r\n\r\n:\n\n")
+			for range 8 {
+				time.Sleep(15 * time.Second)
+				fmt.Fprint(server, ":\n\n")
+			}
+			_, _ = io.Copy(io.Discard, server)
+		})
+		began := time.Now()
+		err := (&eventReader[api.Event]{c: c, path: "/v1/events"}).follow(t.Context(), c.servers[0])
+		if got, want := time.Since(began), 2*time.Minute+idleTimeout; got != want {
+			t.Errorf("it ended after %v with %v, want %v", got, err, want)
+		}
+	})
 }

@@ -2,9 +2,11 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -120,5 +122,39 @@ func TestARestoreFromMemoryStatesItsLength(t *testing.T) {
 	c := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}})
 	if err := c.RestoreSnapshot(t.Context(), strings.NewReader(archive.body)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestARestoreThroughAProxyIsRepeatedOnlyWholeAndAfterARefusal(t *testing.T) {
+	for name, c := range map[string]struct {
+		first   reply
+		archive io.Reader
+		sent    int
+		unknown bool
+	}{
+		"a follower refuses a file":   {noLeader, strings.NewReader("archive"), 2, false},
+		"a follower refuses a stream": {noLeader, io.MultiReader(strings.NewReader("archive")), 1, false},
+		"the proxy loses the node":    {gateway, strings.NewReader("archive"), 1, true},
+		"the node does not know":      {unknown, strings.NewReader("archive"), 1, true},
+	} {
+		cluster := ledBy(serve(t, badRequest).URL)
+		proxy := serve(t, cluster, cluster, c.first, cluster)
+		err := connect(t, Config{Servers: []string{proxy.URL + "/prefix"}}).RestoreSnapshot(t.Context(), c.archive)
+		sent := slices.DeleteFunc(proxy.requests(), func(r heard) bool { return r.body != "archive" })
+		if len(sent) != c.sent || (err == nil) != (c.sent == 2) || errors.Is(err, ErrOutcomeUnknown) != c.unknown {
+			t.Errorf("%s: sent %d times with the error %v, want %d times (unknown: %t)", name, len(sent), err, c.sent, c.unknown)
+		}
+	}
+}
+
+func TestASnapshotThatBreaksOffIsAnError(t *testing.T) {
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "100")
+		fmt.Fprint(w, "the beginning")
+	}))
+	defer leader.Close()
+	c := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}})
+	if err := c.SaveSnapshot(t.Context(), io.Discard); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got %v, want io.ErrUnexpectedEOF", err)
 	}
 }

@@ -151,3 +151,15 @@ func TestABusyNodeReportsTheClusterChangesThatItHasMade(t *testing.T) {
 		}
 	}
 }
+
+// unverifiable is a node that cannot compare the states.
+type unverifiable struct{ *node }
+
+func (unverifiable) Verify(context.Context) (api.Verification, error) {
+	return api.Verification{}, raftstore.ErrNoLeader
+}
+
+func TestAFailedComparisonDoesNotLookLikeAgreement(t *testing.T) {
+	w := do(newServer(t, testConfig(), unverifiable{newNode()}), "POST", "/v1/cluster/verify", "")
+	wantEqual(t, "status", w.Code, http.StatusServiceUnavailable)
+}

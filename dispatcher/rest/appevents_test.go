@@ -261,3 +261,32 @@ func TestAStalledReaderIsDisconnectedWithoutBlockingOthers(t *testing.T) {
 		})
 	})
 }
+
+func TestOnlyItsOwnStreamDecidesWhetherADriverIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		secret := h.app(t, "a", 1)
+		cfg := hostConfig(h)
+		cfg.Limits.WriteTimeout = time.Second
+		addr := listenPipe(t, newServer(t, cfg, h.node))
+		wantAway := func(when string, after time.Duration, want bool) {
+			time.Sleep(after)
+			st, err := h.apps.App(h.state.View(), "a")
+			must(t, err)
+			if st.DriverAway() != want {
+				t.Fatalf("%s, DriverAway is %t", when, !want)
+			}
+		}
+		followPath(t, addr, "/v1/apps/a/events").want("app snapshot RUNNING")
+		wantAway("after an observer was cut off", time.Minute, false)
+
+		followPath(t, addr, "/v1/apps/a/events").want("app snapshot RUNNING")
+		must(t, h.apps.Away(t.Context(), "a"))
+		wantAway("with an observer", time.Minute, true)
+
+		followPath(t, addr, "/v1/apps/a/events", secret...).want("app snapshot RUNNING", "app admit RUNNING")
+		synctest.Wait()
+		must(t, h.apps.Away(t.Context(), "a"))
+		wantAway("after its previous node has noticed its move", 100*time.Millisecond, false)
+	})
+}

@@ -34,6 +34,7 @@ func TestFailedWritesSayWhetherTheyWereExecuted(t *testing.T) {
 		"not handed over":   {raftstore.ErrNotTransferred, 503, api.OutcomeNotExecuted, true, ""},
 		"outcome unknown":   {raftstore.ErrOutcomeUnknown, 503, api.OutcomeUnknown, true, ""},
 		"unknown wins":      {fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, raftstore.ErrClosed), 503, api.OutcomeUnknown, true, drivers},
+		"removed later":     {errors.Join(raftstore.ErrOutcomeUnknown, raftstore.ErrRemoved), 503, api.OutcomeUnknown, true, drivers},
 		"client went away":  {context.Canceled, 503, api.OutcomeUnknown, true, ""},
 		"too late":          {context.DeadlineExceeded, 503, api.OutcomeUnknown, true, ""},
 		"too large":         {raftstore.ErrTooLarge, 413, api.OutcomeNotExecuted, false, apps},

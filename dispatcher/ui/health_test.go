@@ -46,3 +46,14 @@ func TestWarningsAreBannersOnEveryPage(t *testing.T) {
 		})
 	}
 }
+
+func TestTheGradeFallsWithoutANodeOrALeader(t *testing.T) {
+	for grade, prepare := range map[string]func(*api.Cluster){
+		"poor": func(c *api.Cluster) { c.Nodes[1].Healthy = false },
+		"bad":  func(c *api.Cluster) { c.Leader = "" },
+	} {
+		b := newBackend(t)
+		prepare(&b.members)
+		wantAll(t, getOK(t, b.pages(testConfig()), "/cluster"), `class="health `+grade)
+	}
+}

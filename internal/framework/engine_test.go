@@ -19,7 +19,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // rig is an engine for one application whose tasks the test creates. Its clock
@@ -241,12 +240,4 @@ func (r *rig) slowLog() {
 		time.Sleep(time.Millisecond)
 		return nil
 	})
-}
-
-// loseNextWrite makes the log refuse one command.
-func (r *rig) loseNextWrite() {
-	r.log.Intercept(func(context.Context) error {
-		r.log.Intercept(nil, nil)
-		return raftstore.ErrNoLeader
-	}, nil)
 }

@@ -112,7 +112,7 @@ func TestALaunchInDoubtIsLeftToTheNextSession(t *testing.T) {
 		}, func(r *rig) {
 			m := r.subscribe()
 			if c.logFails {
-				r.loseNextWrite()
+				r.log.RefuseNext()
 			}
 			m.Offer(anOffer())
 			pass(time.Second)

@@ -7,16 +7,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestASubscriptionThatIsNotCommittedIsNotUsed(t *testing.T) {
 	for name, fault := range map[string]func(*rig, *fake.Mesos){
-		"the write fails":      func(r *rig, _ *fake.Mesos) { r.loseNextWrite() },
+		"the write fails":      func(r *rig, _ *fake.Mesos) { r.log.RefuseNext() },
 		"the term has ended":   func(r *rig, _ *fake.Mesos) { r.log.Term.Store(2) },
 		"the state refuses it": func(_ *rig, m *fake.Mesos) { m.Framework.ID = "other" },
 	} {
@@ -108,6 +111,114 @@ func TestALeaderRestsWhileItsClusterIsRetired(t *testing.T) {
 			if working.Load() == retired {
 				t.Errorf("retired: %t, working: %t", retired, working.Load())
 			}
+		}
+	})
+}
+
+// failing is a policy that cannot write to the log in the method with this name.
+type failing struct {
+	idle
+	method string
+}
+
+func (p failing) in(method string) error {
+	if method == p.method {
+		return raftstore.ErrOutcomeUnknown
+	}
+	return nil
+}
+
+func (p failing) Subscribed(context.Context) error           { return p.in("Subscribed") }
+func (p failing) Changed(context.Context, *fsm.Change) error { return p.in("Changed") }
+
+func (p failing) Leave(context.Context, map[string]time.Time) (bool, error) {
+	return true, p.in("Leave")
+}
+
+func TestAnErrorOfThePolicyStartsANewSession(t *testing.T) {
+	for _, method := range []string{"Subscribed", "Changed", "Leave"} {
+		for _, late := range []bool{true, false} { // whether the session already waits when the events arrive
+			run(t, func(r *rig) {
+				r.cfg.NewPolicy = func(*framework.Session) framework.Policy {
+					time.Sleep(time.Millisecond)
+					return failing{method: method}
+				}
+			}, func(r *rig) {
+				m := <-r.sessions
+				if late {
+					pass(time.Second)
+				}
+				m.Subscribe()
+				soon := mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()}}
+				m.Stream <- scheduler.EventInverseOffers{Offers: []mesos.InverseOffer{{Unavailability: soon}}}
+				pass(time.Second)
+				r.launch(0)
+				pass(time.Second)
+				if len(r.sessions) == 0 {
+					t.Errorf("the session goes on after %s has failed", method)
+				}
+			})
+		}
+	}
+}
+
+func TestASessionEndsOnlyAfterItsBackgroundWork(t *testing.T) {
+	for name, slow := range map[string]func(*rig){
+		"an acknowledgment": func(r *rig) {
+			r.refuse = func(c fake.Call) error {
+				if c.Name == "ACKNOWLEDGE" {
+					time.Sleep(time.Second)
+				}
+				return nil
+			}
+		},
+		"a check": func(r *rig) {
+			r.cfg.Vet = func(*fsm.Status) func(context.Context) { return func(context.Context) { time.Sleep(time.Second) } }
+		},
+	} {
+		run(t, slow, func(r *rig) {
+			m := r.subscribe()
+			m.Update("0", "agent", mesos.TASK_FAILED)
+			synctest.Wait()
+			m.End <- framework.ErrSubscribeAgain
+			r.subscribe()
+			r.want("with "+name+", subscribed", r.seconds("RECONCILE", ""), "[0 1]")
+		})
+	}
+}
+
+// unused is the record of a framework that has never run anything.
+type unused struct{ appRecord }
+
+func (unused) Unused() bool { return true }
+
+func TestAnUnusedFrameworkStartsOverOnlyAfterARemoval(t *testing.T) {
+	for stopped, want := range map[bool]fsm.FrameworkState{false: fsm.FrameworkNew, true: fsm.FrameworkTornDown} {
+		run(t, func(r *rig) {
+			stoppable(r)
+			r.cfg.Record = unused{appRecord{r.state}}
+		}, func(r *rig) {
+			if m := r.subscribe(); stopped {
+				r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app})
+			} else {
+				m.End <- scheduler.ErrFrameworkRemoved
+			}
+			synctest.Wait()
+			if got := r.app().Framework.State; got != want {
+				t.Errorf("stopped: %t, the framework is %s, want %s", stopped, got, want)
+			}
+		})
+	}
+}
+
+func TestRunReturnsWhenTheFrameworkIsOver(t *testing.T) {
+	run(t, stoppable, func(r *rig) {
+		r.write(fsm.NumberStopApp, &fsmpb.StopApp{AppId: app, Force: true})
+		ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+		defer cancel()
+		framework.New(r.cfg).Run(ctx, 1)
+		if ctx.Err() != nil {
+			t.Error("it keeps running")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"context"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -122,5 +124,18 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 		}
 		h.Ready().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
 		h.Same()
+	})
+}
+
+func TestTheNodesSettingsLimitApplications(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{Conf: map[string]string{sparkconf.MaxApps.Name: "1", sparkconf.AppFailoverTimeout.Name: "77s"}})
+		leader := h.Ready()
+		if st := h.register(application("a")); st.FailoverTimeoutMs != 77_000 {
+			t.Errorf("the failover timeout is %d ms, want 77 s", st.FailoverTimeoutMs)
+		}
+		if status := h.ask(leader.Inside().RESTURL(), "POST", "/v1/apps", application("b"), nil); status != http.StatusServiceUnavailable {
+			t.Errorf("a second application got status %d, want 503", status)
+		}
 	})
 }

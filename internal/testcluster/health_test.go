@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -54,6 +55,10 @@ func TestANodeThatIsCutOffIsNotReady(t *testing.T) {
 		follower.Isolate()
 		if ready(t, follower) {
 			t.Error("it is ready")
+		}
+		time.Sleep(5 * time.Second)
+		if _, checks := follower.Inside().Ready(t.Context()); checks[0].OK {
+			t.Errorf("it still reports a leader: %+v", checks)
 		}
 		c.Heal()
 		c.Until("it to be ready again", func() bool { return ready(t, follower) })

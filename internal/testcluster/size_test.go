@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Drivers that fit on one agent, but not into one ACCEPT, wait for its next offer without an
@@ -48,4 +49,16 @@ func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADriverAboveTheLibrarysLimitOnCommandsIsImported(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) { d.AwaitImport = true }})
+		const id = "driver-20260101000000-0001"
+		large := dispatcher.ImportedDriver{ID: id, TaskID: id, AgentID: "a", State: fsm.DriverRunning}
+		large.Submission.Args = []string{strings.Repeat("x", 1<<20)}
+		out, err := c.Leader().Inside().Service().Import(c.Ctx(), "fw", []dispatcher.ImportedDriver{large}, false)
+		c.Do(err)
+		c.Do(out[0].Err)
+	})
 }

@@ -3,6 +3,7 @@ package apps
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,5 +26,30 @@ func TestHeartbeatsOfApplicationsThatAreGoneAreForgotten(t *testing.T) {
 	g.wait()
 	if len(g.byApp) != 1 || g.lastCommitted("a").IsZero() {
 		t.Errorf("got %d entries, want only that of a", len(g.byApp))
+	}
+}
+
+// hangingHost is a Host whose log does not respond.
+type hangingHost struct {
+	Host
+	waiting atomic.Int32
+}
+
+func (h *hangingHost) Heard(ctx context.Context, _ string) error {
+	h.waiting.Add(1)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestHeartbeatsDoNotPileUpWhileTheLogHangs(t *testing.T) {
+	h := new(hangingHost)
+	g := newHeartbeats(h)
+	for range 10 {
+		g.record(&api.AppStatus{ID: "a"})
+	}
+	g.stop()
+	g.wait()
+	if n := h.waiting.Load(); n != 1 {
+		t.Errorf("%d commits waited at once, want 1", n)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -135,4 +136,27 @@ func TestARouterThatIsStoppedStartsNothing(t *testing.T) {
 	r.stop()
 	r.subscribe("a").close()
 	r.wait()
+}
+
+func TestAStreamSkipsNoChangeWithoutKnowing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		state := newState(t)
+		r := newRouter(state.Feed)
+		defer r.stop()
+		sub, next := r.subscribe("a"), state.Feed().Next()
+		stays := func(when string, at uint64) {
+			time.Sleep(time.Second)
+			if got := sub.position(at); got != at {
+				t.Errorf("%s, the position moves from %d to %d", when, at, got)
+			}
+		}
+		stays("before the subscription", next-1)
+		state.setTotal("a", 1)
+		stays("with an unread change", next)
+		r.route(nil, true, next+100)
+		stays("after a gap in the feed", next)
+		if _, lost, _ := sub.Since(next, 1); !lost {
+			t.Error("the stream is not told of the gap")
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -209,5 +210,10 @@ func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {
 		defer empty.Crash()
 		c.Until("the node with a new disk to stop", func() bool { return empty.Err() != nil })
 		wantHoldNamed(t, "starting with a new disk", empty.Err())
+		select {
+		case <-empty.Done():
+		case <-time.After(time.Minute):
+			t.Error("the node keeps serving without its log")
+		}
 	})
 }

@@ -1,7 +1,6 @@
 package fake
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -23,9 +22,11 @@ func (f *Follower) Linearize(context.Context) (uint64, error) {
 	if f.CutOff {
 		return 0, raftstore.ErrNoLeader
 	}
-	var snapshot bytes.Buffer
-	if _, err := f.Log.State.View().WriteTo(&snapshot); err != nil {
-		return 0, err
-	}
-	return f.Entries(), f.State.Restore(&snapshot)
+	copyState(f.State, f.Log.State)
+	return f.Entries(), nil
+}
+
+func (*Follower) RunWhileLeader(ctx context.Context, _ func(context.Context, uint64) error) error {
+	<-ctx.Done()
+	return ctx.Err()
 }

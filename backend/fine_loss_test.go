@@ -1,0 +1,97 @@
+package backend
+
+import (
+	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+)
+
+func (s *fineSuite) executorExits() {
+	s.mesos.Stream <- scheduler.EventFailure{AgentID: "s1", ExecutorID: "s1"}
+}
+
+func TestAWorkingExecutorIsNotGivenUp(t *testing.T) {
+	because := func(r mesos.TaskStatus_Reason) func(*mesos.TaskStatus) {
+		return func(st *mesos.TaskStatus) { st.Reason = &r }
+	}
+	for name, event := range map[string]func(*fineSuite){
+		"an offer from before its launch": func(s *fineSuite) { s.offer(offerOf("1", execMem, 8)) },
+		"the end of another executor": func(s *fineSuite) {
+			s.mesos.Stream <- scheduler.EventFailure{AgentID: "s1", ExecutorID: "other"}
+		},
+		"an invalid task": func(s *fineSuite) {
+			s.status(1, "1", mesos.TASK_RUNNING)
+			s.run(2, "1")
+			s.status(2, "1", mesos.TASK_ERROR, because(mesos.REASON_TASK_INVALID))
+		},
+		"a late status from its predecessor": func(s *fineSuite) {
+			s.executorExits()
+			pass(time.Minute)
+			s.run(2, "1")
+			s.status(1, "1", mesos.TASK_FAILED, because(mesos.REASON_EXECUTOR_TERMINATED))
+		},
+	} {
+		withTask(t, name, func(s *fineSuite) {
+			event(s)
+			pass(time.Minute)
+			wantEqual(s.t, "the number of live tasks", s.Fine.Status().Live, 1)
+		})
+	}
+}
+
+func TestTheLossOfAnExecutorIsReportedBeforeItsAgentIsUsedAgain(t *testing.T) {
+	withTask(t, "an offer arrives with the loss", func(s *fineSuite) {
+		s.status(1, "1", mesos.TASK_RUNNING)
+		pass(time.Second)
+		s.give(TaskDescription{ID: 2, ExecutorID: "s1"})
+		s.cfg.Log.(*fake.Log).BeforeNext(func() error {
+			s.executorExits()
+			s.offer(offerOf("1", 2*execMem, 8))
+			return nil
+		})
+		s.status(1, "1", mesos.TASK_FINISHED)
+		s.told("executors lost", lostTo, "s1: executor lost")
+	})
+}
+
+func TestATaskThatTheLogHasEndedIsReportedWhenMesosLosesIt(t *testing.T) {
+	withTask(t, "it reports to the next leader", func(s *fineSuite) {
+		s.restarted(func() { s.commitStatus(1, mesos.TASK_FINISHED) })
+		s.mesosAnswers(mesos.TASK_UNKNOWN)
+		s.status(1, "1", mesos.TASK_RUNNING)
+		s.wantUpdates("[1:RUNNING() 1:FINISHED()]")
+	})
+	withTask(t, "only the scheduler remembers it", func(s *fineSuite) {
+		s.mesosAnswers(mesos.TASK_UNKNOWN)
+		s.Running([]int64{0})
+		s.wantUpdates("[0:LOST()]")
+	})
+}
+
+func TestNoTaskStartsWhereItMayNotRun(t *testing.T) {
+	for name, exclusion := range map[string]*fsmpb.ExcludeHost{
+		"no driver":   {AppId: "app", AgentId: AnyHost},
+		"excluded":    {AppId: "app", Host: "hosts2"},
+		"maintenance": nil,
+	} {
+		withTask(t, name, func(s *fineSuite) {
+			o := s.offerAgain("2", "o2")
+			if exclusion == nil {
+				o.Unavailability = &mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()}}
+			} else {
+				_, err := s.resolve(s.t.Context(), fsm.NumberExcludeHost, exclusion)
+				s.do(err)
+			}
+			s.give(TaskDescription{ID: 2, ExecutorID: "s2"})
+			s.offer(o)
+			s.refused("o2")
+			wantEqual(s.t, "how often the task was lost", len(s.tasks.ends()[2]), 0)
+		})
+	}
+}

@@ -1,0 +1,56 @@
+package dispatcher_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+)
+
+func toImport(n int, sub launch.Submission) (all []dispatcher.ImportedDriver) {
+	for i := range n {
+		id := fmt.Sprintf("driver-20260101000000-%04d", i+1)
+		all = append(all, dispatcher.ImportedDriver{ID: id, Submission: sub, State: fsm.DriverQueued})
+	}
+	return all
+}
+
+func TestALargeImportIsSplitAndFailsWithAnyOfItsEntries(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	svc := serviceOn(fake.Limited{Log: log, MaxBytes: 1100 << 10}, log.State)
+	large := command
+	large.Environment = map[string]string{"A": strings.Repeat("x", 50_000)}
+	drivers := toImport(25, large)
+	for _, part := range [][]dispatcher.ImportedDriver{drivers[:1], drivers} {
+		log.BeforeNext(func() error { return errBroken })
+		if _, err := svc.Import(t.Context(), "fw", part, false); !errors.Is(err, errBroken) {
+			t.Errorf("Import of %d drivers = %v, want the log's error", len(part), err)
+		}
+	}
+	if _, err := svc.Import(t.Context(), "fw", drivers, false); err != nil || log.State.View().Len() != len(drivers) {
+		t.Errorf("%d of %d drivers were imported: %v", log.State.View().Len(), len(drivers), err)
+	}
+}
+
+func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	svc, drivers := serviceOn(log, log.State), toImport(2, command)
+	must(t, errorOnly(svc.Import(t.Context(), "fw", drivers[:1], false)))
+	if svc.AwaitsImport() == nil {
+		t.Error("the leader may subscribe before all drivers are imported")
+	}
+	for _, dryRun := range []bool{true, false} {
+		if out, err := svc.Import(t.Context(), "other", drivers[1:], dryRun); err != nil || out[0].Err == nil {
+			t.Errorf("dry run: %t, got %+v and %v, want the driver refused", dryRun, out, err)
+		}
+	}
+	must(t, svc.CompleteImport(t.Context(), "fw"))
+	if svc.CompleteImport(t.Context(), "other") == nil {
+		t.Error("the import of the other framework was completed")
+	}
+}

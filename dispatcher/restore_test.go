@@ -1,0 +1,90 @@
+package dispatcher_test
+
+import (
+	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+)
+
+// restored ends a stage, and returns a new one that leads with a backup of its state.
+func (s *stage) restored(tune func(*dispatcher.Config)) *stage {
+	s.depose()
+	state := fsm.New()
+	fake.Restore(state, s.state)
+	next := newStageWith(s.t, state, tune)
+	next.log.Clocked.Store(s.log.Clocked.Load())
+	return next
+}
+
+// reportAll ends Mesos' list of tasks.
+func reportAll(m *fake.Mesos) { m.Update("ha-dispatcher-last-task", "", mesos.TASK_UNKNOWN) }
+
+// Since the backup, one driver may have started and the other may have finished, both in time.
+func TestTimeLimitsInABackupApplyOnceMesosHasReportedItsTasks(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		s.members("n1")
+		running := s.launch(m, props{sparkconf.MaxRunTime.Name: "10s"})
+		m.Update(running, "agent", mesos.TASK_RUNNING)
+		s.in(running, fsm.DriverRunning)
+		waiting := s.submit(props{sparkconf.MaxQueueTime.Name: "10s"})
+		s = s.restored(nil)
+		m = s.subscribed()
+		time.Sleep(time.Minute)
+		s.in(running, fsm.DriverRunning)
+		s.in(waiting, fsm.DriverQueued)
+
+		s.log.RefuseNext()
+		reportAll(m)
+		m = s.subscribed()
+		reportAll(m)
+		offers(m, "o")
+		s.quiet(m, "ACCEPT")
+		s.in(running, fsm.DriverKilling)
+		s.in(waiting, fsm.DriverKilled)
+	})
+}
+
+func TestARunInABackupHoldsItsScheduleUntilMesosHasReportedItsTasks(t *testing.T) {
+	onStage(t, declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		first := s.everyMinute()().Runs[0]
+		s = s.restored(declaringETL)
+		m := s.subscribed()
+		time.Sleep(90 * time.Second)
+		s.in(first, fsm.DriverQueued)
+		if got, _ := s.state.View().Schedule("s"); len(got.Runs) != 1 || got.Skipped != 0 {
+			t.Errorf("before Mesos has answered: %+v", got)
+		}
+		reportAll(m)
+		time.Sleep(5 * time.Second)
+		if got, _ := s.state.View().Schedule("s"); len(got.Runs) != 2 {
+			t.Errorf("got %+v, want a run for the time after the restore", got)
+		}
+	})
+}
+
+func TestTheFrameworkThatABackupReplacesIsTornDown(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, former *fake.Mesos) {
+		other := newStage(t, nil)
+		other.subscribed()
+		s.depose()
+		fake.Restore(s.state, other.state)
+		s = newStageWith(t, s.state, nil)
+		m := s.session()
+		defer close(m.Stream)
+		if m.Framework.ID != former.Framework.ID {
+			t.Fatalf("it subscribes as %s, and leaves the tasks of %s running", m.Framework.ID, former.Framework.ID)
+		}
+		m.Subscribe()
+		s.want(m, "TEARDOWN")
+		s.log.Depose()
+		if m.Gate(t.Context()) == nil {
+			t.Error("a deposed leader could do the same")
+		}
+	})
+}
