@@ -83,16 +83,19 @@ func registrationOf(a *fsm.App) *fsmpb.RegisterApp {
 func (c *application) vacant() bool {
 	v := c.cfg.State.View()
 	a, found := v.App(c.cfg.AppID)
-	if !found || a.Framework.Restored || len(a.AgentExecutors) > 0 {
+	if !found || len(a.AgentExecutors) > 0 {
 		return false
 	}
 	vacant, forgotten := true, a.NextEnd-1
+	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
 		vacant = e.State.Terminal() && !mayReturn(e)
 		forgotten--
+		next = max(next, e.Number+1)
 		return vacant
 	})
-	return vacant && forgotten == 0
+	// A restore skips numbers, which executors may have got since the backup.
+	return vacant && forgotten == 0 && next == a.NextNumber
 }
 
 // mayReturn reports whether an ended executor may still be running on an agent that Mesos cannot reach.

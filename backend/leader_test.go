@@ -137,6 +137,7 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 			s.commitState("app", 1, fsm.TaskRunning)
 			s.commitState("app", 1, fsm.TaskUnreachable)
 		},
+		"launched after the backup": func(s *suite) { fake.Restore(s.cfg.State, s.cfg.State) },
 		"forgotten": func(s *suite) {
 			for n := uint64(1); n < 210; n++ {
 				s.commitLaunch("app", n)
