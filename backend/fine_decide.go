@@ -98,6 +98,7 @@ func sortOffers(a *fsm.App, set *Settings, offers []mesos.Offer, now time.Time, 
 		notBefore := a.NotBeforeMs(g.agentID)
 		switch {
 		case a.Stopped:
+			// Apply would refuse its launches too.
 			p.decline(g, ReasonStopping, nil)
 		case a.Excluded(AnyHost, AnyHost, now.UnixMilli()) != nil:
 			p.decline(g, ReasonPaused, nil)

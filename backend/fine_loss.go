@@ -154,6 +154,7 @@ func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
 	// A late status does not apply to an executor that was started since.
 	e, found := f.fine.cfg.State.Executor(f.fine.cfg.AppID, st.TaskID.Value)
 	if a, known := f.fine.app(); found && known {
+		// The check of code covers this too, because tasks end in the log with their executor.
 		if x := a.OnAgent(e.AgentID); x != nil && x.First == e.First {
 			f.lose(e.AgentID, reason, f.fine.cfg.LossWait)
 		}
@@ -192,6 +193,7 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 	}
 	f.endUnresponsive(ctx, a)
 	for agent, l := range f.losses {
+		// Apply compares First too.
 		if x := a.OnAgent(agent); x == nil || x.First != l.first {
 			delete(f.losses, agent)
 			continue

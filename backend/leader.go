@@ -89,6 +89,7 @@ func (c *application) vacant() bool {
 	vacant, forgotten := true, a.NextEnd-1
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
+		// A live executor also upsets the count of forgotten ones.
 		vacant = e.State.Terminal() && !mayReturn(e)
 		forgotten--
 		next = max(next, e.Number+1)

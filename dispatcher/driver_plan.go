@@ -47,6 +47,7 @@ func (p *driverPolicy) awaitsPlan() bool {
 		return true
 	}
 	p.planning = nil
+	// stillOffered would drop its launches too.
 	if next.obsolete {
 		p.leader.board.Launched()
 	} else {

@@ -87,6 +87,7 @@ func (p *driverPolicy) Close() {
 
 // Subscribed discards the plan, because a new subscription starts without offers.
 func (p *driverPolicy) Subscribed(context.Context) error {
+	// stillOffered would drop the remaining launches too.
 	p.last = decision{Launches: planner.Launches{Hold: p.last.Hold}, stale: true}
 	p.leader.board.Launched()
 	if p.planning != nil {
@@ -132,6 +133,7 @@ func (p *driverPolicy) amend(c *fsm.Change) {
 		}
 	case d.State.Terminal():
 		p.leader.needs.forget(d.ID)
+		// Leader.claimsChanged has the same effect, once the board has noticed.
 		if slices.Contains(p.last.claimants, d.ID) { // what was kept for it is free for others
 			p.last.stale = true
 			p.revive()

@@ -98,6 +98,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 	}
 	l.hold.Store(nil)
 	end := l.board.Begin(w, false)
+	// driverPolicy.Subscribed does this again, just after the engine reports the subscription.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)
 	var work sync.WaitGroup
@@ -113,6 +114,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		work.Go(func() { l.explainFailures(ctx, w) })
 	}
 	l.engine.Run(ctx, term)
+	// Work that outlasted this could not write, because ctx is done and w checks its term.
 	work.Wait()
 	end()
 	l.needs.reset()
@@ -138,6 +140,7 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 		return &framework.BlockedError{Err: fmt.Errorf("framework %s is %s: "+
 			"to continue, run 'ha-dispatcher cluster reset-framework'", fw.ID, fw.State)}
 	}
+	// UnlessRetired ends this leadership too, a moment later.
 	if fw.Retired {
 		return &framework.BlockedError{Err: errors.New(fsm.RetiredReason)}
 	}

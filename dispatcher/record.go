@@ -76,6 +76,7 @@ func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 
 func (r record) Task(id string) framework.Task {
 	if d, found := r.svc.state.Driver(fsm.DriverOfTask(id)); found {
+		// TaskOf also ends the calls about an earlier attempt.
 		if t, ok := taskOf(d); ok && t.ID == id {
 			return t
 		}

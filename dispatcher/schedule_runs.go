@@ -79,6 +79,7 @@ func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *sch
 	if waitMs := atMs - l.svc.scheduleTime().UnixMilli(); waitMs > 0 {
 		return time.Duration(min(waitMs, scheduleCheck.Milliseconds())) * time.Millisecond
 	}
+	// Apply refuses to advance a paused schedule too.
 	if s, found := l.svc.state.View().Schedule(name); found && !s.Paused {
 		due.put(name, l.advance(ctx, w, s))
 	} else {

@@ -210,6 +210,7 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 
 // notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
 func (l *leadership) notSubscribed(ctx context.Context, why error) {
+	// Apply ignores or refuses the event in any other state.
 	if l.engine.cfg.Record.Framework().State != fsm.FrameworkSubscribed {
 		return
 	}
@@ -226,6 +227,7 @@ func (l *leadership) recordEnd(ctx context.Context, event, message string) error
 	}
 	record := l.engine.cfg.Record
 	fw, unused := record.Framework(), record.Unused()
+	// Apply would refuse a second end.
 	if fw.State == fsm.FrameworkTornDown { // its end was forced
 		return nil
 	}

@@ -160,6 +160,7 @@ func (s *Session) handle(ctx context.Context, ev scheduler.Event) error {
 	case scheduler.EventDisconnected:
 		s.log.Warn("lost the subscription to mesos", "error", e.Err)
 		s.subscribed, s.lateAt = false, s.engine.cfg.Clock().Add(subscribeLimit)
+		// No offer is used without a subscription, and onSubscribed drops them too.
 		s.offers.reset()
 		s.engine.setStatus(Status{Leading: true, Err: e.Err})
 		s.lead.notSubscribed(ctx, e.Err)
@@ -225,6 +226,7 @@ func (s *Session) step(ctx context.Context) error {
 		return err
 	}
 	s.settle(ctx, demand)
+	// Apart from failpoints, it fails only if ctx is done, which ends the loop too.
 	if err := s.calls.run(ctx); err != nil {
 		return err
 	}

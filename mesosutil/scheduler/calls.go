@@ -266,6 +266,7 @@ func (d *Client) finish(ctx context.Context, s *subscription, call *scheduler.Ca
 	for _, id := range taken {
 		switch {
 		case err == nil:
+			// This frees memory; offerInCall already prevents a second use.
 			delete(s.offers, id)
 		case s.offers[id] == offerInCall:
 			s.offers[id] = offerHeld

@@ -32,6 +32,7 @@ func (n *Node) Close(ctx context.Context) error {
 	n.stopOnce(func() {
 		ctx, cancel := context.WithTimeout(ctx, stopWait)
 		defer cancel()
+		// Store.Close hands over too, but only after the wait for clients.
 		if n.store.IsLeader() {
 			if err := n.store.Transfer(ctx, ""); err != nil {
 				n.cfg.Logger.Info("leadership was not handed over", "error", err)
