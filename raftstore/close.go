@@ -43,7 +43,7 @@ func (s *Store) Close(ctx context.Context) error {
 // node can be opened again.
 func (s *Store) Crash() {
 	s.exit.crashed.Store(true)
-	s.mux.Close()
+	s.mux.Close() // shutdown does it too, but running calls could still send their answers
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
 	s.Close(done)

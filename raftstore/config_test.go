@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,5 +15,48 @@ func TestEarlierReleasesAcceptOurTimers(t *testing.T) {
 	earlier := liveness.Timers{Name: "lan", Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 100 * time.Millisecond}
 	if lan.Announced() != earlier || wan.Announced() != wan || !earlier.Matches(lan) {
 		t.Errorf("announced %#v and %#v, want %#v and %#v", lan.Announced(), wan.Announced(), earlier, wan)
+	}
+}
+
+func TestOpenRefusesSettingsThatCannotWork(t *testing.T) {
+	for _, c := range []struct {
+		change func(*Config)
+		want   string
+	}{
+		{func(c *Config) { c.NodeID = strings.Repeat("n", 64) }, "1 to 63 characters"},
+		{func(c *Config) { c.NodeID = "n/1" }, "1 to 63 characters"},
+		{func(c *Config) { c.BindAddr = "" }, "BindAddr"},
+		{func(c *Config) { c.Profile.Lease = 0 }, "timer profile"},
+		{func(c *Config) { c.Profile.Lease *= 2 }, "timer profile"},
+		{func(c *Config) { c.Profile.Heartbeat *= 2 }, "timer profile"},
+		{func(c *Config) { c.MaxCommandBytes = -1 }, "MaxCommandBytes"},
+		{func(c *Config) { c.MaxCommandBytes = maxFrame + 1 }, "MaxCommandBytes"},
+		{func(c *Config) { c.KeyRetention = -1 }, "must not be negative"},
+		{func(c *Config) { c.MaxKeys = -1 }, "must not be negative"},
+		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n/2", "b"}} }, "peer id"},
+		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n1", "b"}} }, "peer id"},
+		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n2", "a"}} }, "peer address"},
+		{func(c *Config) { c.Peers = []Peer{{"n1", "a"}, {"n2", ""}} }, "peer address"},
+		{func(c *Config) { c.Peers = []Peer{{"n2", "b"}} }, "its own list"},
+	} {
+		cfg := Config{NodeID: "n1", BindAddr: "a", DataDir: t.TempDir(), Profile: LAN, Transport: new(MemNetwork)}
+		c.change(&cfg)
+		s, err := Open(t.Context(), cfg, new(tape))
+		if err == nil {
+			s.Crash()
+		}
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got the error %v, want one with %q", err, c.want)
+		}
+	}
+}
+
+func TestTheLargestCommandsFitIntoTheLogAndIntoMemory(t *testing.T) {
+	s := Store{cfg: Config{MaxCommandBytes: maxFrame}.withDefaults()}
+	if err := s.checkSize(make([]byte, maxStorable+1)); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("a command that leaves no room for its stamp: got %v, want ErrTooLarge", err)
+	}
+	if n := raftConfig(s.cfg, s.cfg.Logger).MaxAppendEntries; n*maxFrame > maxReadAhead {
+		t.Errorf("raft reads %d such commands for one message", n)
 	}
 }

@@ -69,7 +69,7 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 		term, err := s.tick(ep.Ctx)
 		if err == nil {
 			s.node.Background.Go(func() { s.membership.MaintainMembers(ep) })
-			if s.membership.AwaitFounders(ep.Ctx) {
+			if s.membership.AwaitFounders(ep.Ctx) { // otherwise ep has ended, and Watch would ignore it even if it were confirmed
 				s.log.Info("raftstore: leading", "term", term)
 				s.node.Leadership.Confirm(ep, term)
 			}

@@ -120,7 +120,7 @@ func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
 	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
 		err = s.node.NotLeader()
 	}
-	if err != nil {
+	if err != nil { // ConfirmLeadership would fail too, because no node leads in term 0
 		return format.Position{}, err
 	}
 	index := s.node.Raft.CommitIndex()

@@ -29,6 +29,7 @@ func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 // died handles proof that p, the leader in the given term, is dead. It never blocks, and reports whether it
 // started a takeover.
 func (m *Monitor) died(p raftnode.Peer, term uint64) bool {
+	// If a later term has begun, election.Coordinator.TakeOver does nothing either.
 	if term == 0 || m.termLedBy(p) != term || !m.node.Gate.Enter() {
 		return false
 	}

@@ -156,7 +156,7 @@ func readShort(r io.Reader) (string, error) {
 	if _, err := io.ReadFull(r, n[:]); err != nil {
 		return "", err
 	}
-	if n[0] > 63 {
+	if n[0] > 63 { // ValidID refuses it too
 		return "", errors.New("node id too long in preamble")
 	}
 	b := make([]byte, n[0])

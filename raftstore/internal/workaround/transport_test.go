@@ -1,8 +1,11 @@
 package workaround
 
 import (
+	"errors"
+	"io"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -100,4 +103,63 @@ func TestLargeAppendsAreSplit(t *testing.T) {
 	if len(q.Entries) != 2 {
 		t.Errorf("raft was told that the pipeline sent %d entries, want 2", len(q.Entries))
 	}
+}
+
+func TestRaftIsToldOnlyOfThePartsThatAFollowerHasStored(t *testing.T) {
+	large := make([]byte, appendBytes)
+	for parts := range uint64(2) {
+		trans, _ := connectTo(t, func(q *raft.AppendEntriesRequest) bool { return q.PrevLogEntry != parts })
+		var stored uint64
+		trans.cfg.Stored = func(_ string, end format.Position) { stored = end.Index }
+		q := raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Term: 1, Data: large[:1]}, {Index: 2, Term: 1, Data: large}}}
+		var r raft.AppendEntriesResponse
+		err := trans.sendInParts(follower{}, &q, &r)
+		if err != nil || stored != parts || r.Success != (parts > 0) || (r.Success && len(q.Entries) != 1) {
+			t.Errorf("%d parts were stored: success is %v for %d entries (%v), and %d are recorded", parts, r.Success, len(q.Entries), err, stored)
+		}
+	}
+}
+
+// Its log and its snapshots may already be those of its successor.
+func TestAFormerLeaderSendsNothing(t *testing.T) {
+	trans, _ := connectTo(t, func(*raft.AppendEntriesRequest) bool { return true })
+	trans.leads = func(uint64) bool { return false }
+	trans.cfg.Snapshots = snapshotAt(t, 5)
+	pipe, err := trans.AppendEntriesPipeline("follower", "follower")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	_, err = pipe.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
+	for what, err := range map[string]error{
+		"an append":   err,
+		"a heartbeat": trans.AppendEntries("follower", "follower", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}),
+		"a snapshot":  trans.sendLatestSnapshot(follower{}, raft.InstallSnapshotRequest{}, &raft.InstallSnapshotResponse{}),
+	} {
+		if !errors.Is(err, errNotLeading) {
+			t.Errorf("%s: got the error %v, want %v", what, err, errNotLeading)
+		}
+	}
+}
+
+func TestAMessageMayOutlastTheTimeoutWhileItMovesOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stream := make(loopback, 1)
+		conn, _ := chunkedStream{StreamLayer: stream}.Dial("follower", time.Second)
+		const size, steps = 64 << 10, 4
+		go func() {
+			far := <-stream
+			for range steps {
+				time.Sleep(time.Second / 2)
+				io.CopyN(io.Discard, far, size)
+			}
+		}()
+		conn.SetDeadline(time.Now().Add(time.Second))
+		if n, err := conn.Write(make([]byte, steps*size+1)); n != steps*size || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("sent %d bytes (%v), want a timeout only after the %d that the follower reads", n, err, steps*size)
+		}
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("waiting for the answer: got %v, want a timeout", err)
+		}
+	})
 }

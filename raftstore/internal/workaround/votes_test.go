@@ -35,3 +35,24 @@ func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 		t.Errorf("got term %d (%v) after %d attempts, want 7 after 3", term, err, attempts)
 	}
 }
+
+func TestRaftIsNeverToldThatAnUnsavedVoteIsSaved(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	disk, err := storage.Open(storage.Config{
+		DataDir: t.TempDir(), NodeID: "n1", Keys: new(crypt.Keyring), LogStore: storage.WAL, Logger: log,
+		Hook: func(storage.WriteOp, func() error) error { return syscall.ENOSPC },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Close(time.Minute)
+	stopped := make(chan struct{})
+	close(stopped)
+	disk.Dir.Retrier.Start(log, stopped)
+
+	var reason error
+	NewVotes(disk, func(err error) { reason = err }).Stand(7, []byte("n1"))
+	if reason == nil {
+		t.Error("raft goes on with a vote that is not on the disk")
+	}
+}

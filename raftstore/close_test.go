@@ -1,0 +1,49 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+func TestCloseWaitsForRunningCommandsAndLeaderTasks(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		var ended atomic.Bool
+		task := g.begin(func() error {
+			return g.RunWhileLeader(g.ctx(), func(ctx context.Context, _ uint64) error {
+				<-ctx.Done()
+				time.Sleep(time.Second)
+				ended.Store(true)
+				return nil
+			})
+		})
+		g.play(storesAfter(func() { time.Sleep(time.Second) }))
+		command := g.begin(func() error { return g.do("x") })
+		g.want("Close", g.Close(g.ctx()), nil)
+		g.must(ended.Load(), "the leader task has outlived Close")
+		g.want("the command", command(), nil)
+		g.want("RunWhileLeader", task(), ErrClosed)
+		g.want("Ask", errOnly(g.Ask(g.ctx(), nil)), ErrClosed)
+		g.want("Verify", errOnly(g.Verify(g.ctx())), ErrClosed)
+		g.want("Remove", g.Remove(g.ctx(), "n2"), ErrClosed)
+	})
+}
+
+func TestAClosingNodeRefusesNewCallsAndStillFinishesTheOthers(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.play(storesAfter(func() { time.Sleep(time.Second) }))
+		command := g.begin(func() error { return g.do("x") })
+		closed := g.begin(func() error { return g.Close(g.ctx()) })
+		g.want("a forwarded command", errOnly(g.n2.call("Propose", wire.Request{Data: []byte("y")})), ErrNoLeader)
+		g.want("a read", g.read(), ErrClosed)
+		g.want("VerifyLeader", g.VerifyLeader(g.ctx()), ErrClosed)
+		g.want("Verify", errOnly(g.Verify(g.ctx())), ErrClosed)
+		g.want("RunWhileLeader", g.RunWhileLeader(g.ctx(), func(context.Context, uint64) error { return nil }), ErrClosed)
+		g.want("the command and Close", errors.Join(command(), closed()), nil)
+		g.wantState("x")
+	})
+}

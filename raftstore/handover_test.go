@@ -1,0 +1,140 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// successors returns the stand-ins that were told to stand for election.
+func (g *rig) successors() (ids string) {
+	synctest.Wait()
+	for _, p := range []*standIn{g.n2, g.n3} {
+		if p.count("TimeoutNow") > 0 {
+			ids += p.ID
+		}
+	}
+	return ids
+}
+
+func TestAHandoverToAnUnfitNodeHoldsUpNoCommand(t *testing.T) {
+	eachCase(t, asLeader, map[string]func(g *rig){
+		"it lags": func(g *rig) {
+			g.n2.play(storesAfter(g.hang))
+			g.want("a command", g.do("x"), nil)
+		},
+		"it has just died": func(g *rig) { g.n2.die() },
+		"it has no vote":   func(g *rig) { g.want("taking its vote", g.Join(g.ctx(), g.n2.Peer, false), nil) },
+	}, func(g *rig, fault func(*rig)) {
+		fault(g)
+		synctest.Wait()
+		handover := g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		g.want("a command during the handover", g.do("y"), nil)
+		if g.statusOf("n2").Voter {
+			g.wantText("the handover", handover(), "does not respond or lacks log entries")
+		} else {
+			g.wantText("the handover", handover(), "has no vote")
+		}
+	})
+}
+
+func TestHandOverDoesNotDeposeTheNextLeader(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{calls: replies{"Able": repliesSlowly}})
+		handover := g.begin(func() error { return g.HandOver(g.ctx()) })
+		g.n3.lead()
+		g.want("HandOver", handover(), ErrNotLeader)
+	})
+}
+
+func TestDutiesDoNotGoToAReleaseThatIgnoresThem(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.AddDuty(Duty{Name: "work"})
+		g.want("HandOverDuties", g.HandOverDuties(g.ctx()), ErrNoneAble)
+	})
+}
+
+func TestANodeThatAppliesNothingIsNotAbleToLead(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Hooks.BeforeApply = func(Entry) { g.hang() }
+		g.open()
+		g.awaitOffice()
+		g.n2.lead()
+		g.n2.replicate(raft.Log{Data: []byte("x")})
+		g.n2.commit()
+		g.until("it to notice", func() bool { return !g.statusOf("n1").Healthy })
+		g.wantText("its answer", errOnly(g.n2.call("Able", wire.Request{})), "has applied no command")
+	})
+}
+
+func TestALeaderWhoseTaskFailsHandsOver(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		err := g.RunWhileLeader(g.within(LAN.Heartbeat), func(context.Context, uint64) error {
+			time.Sleep(time.Millisecond)
+			return errors.New("not today")
+		})
+		g.want("RunWhileLeader", err, context.DeadlineExceeded)
+		g.must(g.successors() != "", "it stays in office")
+	})
+}
+
+// raft refuses the entry that begins the new leadership while it tries to hand over.
+func TestALeaderServesAgainIfItsFirstEntryIsRefused(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		handover := g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		g.node.RenewEpoch()
+		g.want("a command during the handover", g.do("x"), ErrNotLeader)
+		g.want("the handover", handover(), ErrNotTransferred)
+		g.want("a read", g.read(), nil)
+	})
+}
+
+func TestALeaderWhoseDiskFailsNamesTheBestSuccessor(t *testing.T) {
+	eachCase(t, asLeader, map[string]func(*wire.Reply){
+		"the longer log": func(r *wire.Reply) { r.Index-- },
+		"the sound disk": func(r *wire.Reply) { r.Detail = errs.CannotWrite },
+	}, func(g *rig, worse func(*wire.Reply)) {
+		g.n2.play(reports(worse))
+		g.n3.play(script{calls: replies{"Position": repliesSlowly}})
+		g.diskFull.Store(true)
+		g.want("a command", g.do("x"), ErrOutcomeUnknown)
+		time.Sleep(LAN.Heartbeat / 2)
+		g.must(g.successors() == "n3", "it has handed over to %q, want n3", g.successors())
+	})
+}
+
+// Stand-ins don't connect to the leader, so it could serve only itself.
+func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
+	type rival struct {
+		reply                wire.Reply
+		unable, leaderUnable bool
+		want                 string
+	}
+	eachCase(t, asLeader, map[string]rival{
+		"better":           {reply: wire.Reply{Reach: 2}, want: "n3"},
+		"no better":        {reply: wire.Reply{Reach: 1}},
+		"unhealthy":        {reply: wire.Reply{Reach: 2, Detail: errs.CannotWrite}},
+		"unable":           {reply: wire.Reply{Reach: 2}, unable: true},
+		"neither one able": {reply: wire.Reply{Reach: 2}, unable: true, leaderUnable: true, want: "n3"},
+	}, func(g *rig, c rival) {
+		s := reports(func(r *wire.Reply) { *r = c.reply })
+		if c.unable {
+			s.calls["Able"] = failsWith(syscall.EHOSTUNREACH)
+		}
+		if c.leaderUnable {
+			g.AddDuty(Duty{Name: "work", Able: func(context.Context) error { return syscall.EHOSTUNREACH }})
+		}
+		g.n3.play(s)
+		time.Sleep(4 * liveness.EchoEvery)
+		g.must(g.successors() == c.want, "it has handed over to %q, want %q", g.successors(), c.want)
+	})
+}

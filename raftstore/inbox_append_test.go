@@ -1,0 +1,115 @@
+package raftstore
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+)
+
+// Leaders before release 0.3.0 send their whole commit index.
+func TestAFollowerDoesNotApplyAnEntryThatTheLeaderHasNotConfirmed(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		common := g.node.Position()
+		g.n2.replicate(raft.Log{Data: []byte("never committed")})
+		g.n3.term = g.n2.term + 1
+		q := g.n3.after(common)
+		q.LeaderCommitIndex = common.Index + 1
+		g.must(g.n3.send(q), "the node refused the message")
+		synctest.Wait()
+		g.wantState("")
+	})
+}
+
+func TestAFollowerStopsAtEntriesThatItCanNeverStore(t *testing.T) {
+	eachCase(t, asFollower, map[string]func(e *raft.Log){
+		"a gap": func(e *raft.Log) {
+			e.Index += 2
+			format.AddChecksum(e)
+		},
+		"a damaged replacement": func(e *raft.Log) { e.Data[0]++ },
+	}, func(g *rig, spoil func(*raft.Log)) {
+		common := g.node.Position()
+		g.n2.replicate(raft.Log{})
+		g.n3.term = g.n2.term + 1
+		q := g.n3.after(common, raft.Log{Data: []byte("x")})
+		spoil(q.Entries[0])
+		g.must(!g.n3.send(q), "the node has acknowledged the entry")
+		g.must(g.Err() != nil, "the node goes on")
+	})
+}
+
+func TestATruncationThatACrashInterruptsIsNotTakenForLostData(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Hooks.Disk = func(op DiskOp, write func() error) error {
+			if op.Kind == "truncate" {
+				defer g.diskFull.Store(true)
+			}
+			return g.write(op, write)
+		}
+		g.open()
+		g.awaitOffice()
+		g.n2.lead()
+		common := g.node.Position()
+		g.n2.replicate(raft.Log{})
+		seen := g.node.Position()
+		g.play(script{hello: func(h *liveness.Hello) { h.CallerLog = seen }, abstains: true})
+		g.n3.term = g.n2.term + 1
+		g.must(!g.n3.send(g.n3.after(common, raft.Log{})), "it has acknowledged an entry that it could not store")
+		g.Crash()
+		g.must(g.node.Position().Term == seen.Term, "raft was told that the entry is stored")
+		g.diskFull.Store(false)
+		g.open()
+		g.must(g.Status().LastIndex == common.Index && g.Status().Waiting == "", "its status is %+v", g.Status())
+	})
+}
+
+func TestNoEntryIsDeletedUntilTheOldEndOfTheLogIsRecorded(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		common := g.node.Position()
+		g.n2.replicate(raft.Log{})
+		g.blockNodeInfo()
+		g.n3.term = g.n2.term + 1
+		g.must(!g.n3.send(g.n3.after(common, raft.Log{})), "it has replaced the entry")
+	})
+}
+
+// The other nodes must be free to elect another leader, and this one must not run its tasks beside that.
+func TestALeaderIsOutOfOfficeWhileItCannotWriteAChangeOfMembers(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.diskFull.Store(true)
+		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, true), ErrOutcomeUnknown)
+		synctest.Wait()
+		sent := g.n2.count("AppendEntries")
+		time.Sleep(LAN.Heartbeat)
+		g.must(!g.IsLeader() && !g.Status().Ready, "its status is %+v", g.Status())
+		g.must(g.n2.count("AppendEntries") == sent, "it still sends heartbeats")
+		g.diskFull.Store(false)
+		g.awaitOffice()
+		g.open()
+		g.must(len(g.Status().Members) == 4, "the members in its log are %+v", g.Status().Members)
+	})
+}
+
+// A recovery has given this node a snapshot that the leader's log does not lead up to. If it crashed right after
+// storing the leader's snapshot, its own entries would seem to follow that.
+func TestARecoveredNodeDropsItsEntriesBeforeItStoresTheLeadersSnapshot(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.want("the snapshot", g.node.Raft.Snapshot().Error(), nil)
+		base := g.node.Position()
+		g.n2.replicate(raft.Log{})
+		g.play(script{abstains: true})
+		g.open()
+		q := raft.InstallSnapshotRequest{
+			RPCHeader: g.n3.header(), SnapshotVersion: 1, Term: base.Term + 1, LastLogTerm: base.Term - 1, LastLogIndex: base.Index + 5,
+			Configuration: membersEntry("n1", "n3").Data, Size: 1,
+		}
+		g.must(g.inbox.Install(&q, strings.NewReader("")).Error != nil, "an incomplete snapshot was installed")
+		g.must(g.node.Position() == base, "its log ends at %v, want %v", g.node.Position(), base)
+	})
+}

@@ -1,0 +1,14 @@
+package proposal
+
+import (
+	"context"
+	"testing"
+)
+
+func TestAGroupThatExceedsTheWindowEntersAnEmptyOne(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // it must not have to wait
+	if _, err := NewWindow().Enter(ctx, func() [][]byte { return make([][]byte, windowBytes/commandCost+1) }); err != nil {
+		t.Errorf("it would wait for ever: %v", err)
+	}
+}

@@ -1,0 +1,146 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// haltedMachine is the applier of a node that has met an entry that it cannot read.
+type haltedMachine struct{ raft.FSM }
+
+func (haltedMachine) Apply(*raft.Log) any { return NotApplied{} }
+
+var errRedirected = errors.New("not the leader")
+
+// withLeader runs a test in virtual time, with a node that has elected itself but has no epoch yet.
+func withLeader(t *testing.T, test func(t *testing.T, n *Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New("n1", slog.New(slog.DiscardHandler), func(Peer) error { return errRedirected })
+		cfg, store := raft.DefaultConfig(), raft.NewInmemStore()
+		cfg.LocalID, cfg.LogOutput = "n1", io.Discard
+		cfg.BatchApplyCh = true
+		addr, transport := raft.NewInmemTransport("n1")
+		var err error
+		n.Raft, err = raft.NewRaft(cfg, haltedMachine{}, store, store, raft.NewInmemSnapshotStore(), transport)
+		wantError(t, "starting raft", err, nil)
+		defer n.Raft.Shutdown()
+		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}}}
+		wantError(t, "founding", n.Raft.BootstrapCluster(members).Error(), nil)
+		<-n.Raft.LeaderCh()
+		go n.AwaitFutures()
+		defer n.CloseFutures()
+		test(t, n)
+	})
+}
+
+func wantError(t *testing.T, what string, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) || errors.Is(got, errs.ErrOutcomeUnknown) != errors.Is(want, errs.ErrOutcomeUnknown) {
+		t.Fatalf("%s: got the error %v, want %v", what, got, want)
+	}
+}
+
+// raft can lose a term and win another before the node hears of either. Another node may have led in between.
+func TestTheLeadershipOfAnEarlierTermConfirmsNothing(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		earlier := n.Raft.CurrentTerm() - 1
+		n.Leadership.Confirm(n.Leadership.Begin(), earlier)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _, err := n.WaitConfirmed(ctx)
+		wantError(t, "WaitConfirmed", err, context.DeadlineExceeded)
+		if n.LeadsIn(earlier) || !n.LeadsIn(earlier+1) {
+			t.Error("it must lead in the current term, and only in that")
+		}
+	})
+}
+
+func TestAnEpochThatHasEndedRunsNoTaskAndChangesNoMembers(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		first, second := n.Leadership.Begin(), n.Leadership.Begin()
+		if first.Ctx.Err() == nil || n.Leadership.Enter(first) {
+			t.Error("the tasks of an epoch can run beside those of the next")
+		}
+		wantError(t, "its change", n.AddNonvoter(first.Ctx, Peer{"n2", "n2"}), errRedirected)
+		n.Leadership.End()
+		if second.Ctx.Err() == nil || n.Leadership.Begin() != nil {
+			t.Error("tasks can run on a node that is closing")
+		}
+	})
+}
+
+func TestASuspendedLeaderBeginsANewEpochWhenItResumes(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		resume := n.Suspend()
+		<-n.Renewals // the store ignores this one, because the node does not lead
+		resume()
+		if !n.IsLeader() || len(n.Renewals) == 0 {
+			t.Error("it would never serve again in this term")
+		}
+	})
+}
+
+func TestAnEntryThatWasNotAppliedIsNotAcknowledged(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		_, err := n.Commit(t.Context(), raft.Log{})
+		wantError(t, "on a halted node", err, raft.ErrRaftShutdown)
+		n.Gate.Close()
+		_, err = n.Commit(t.Context(), raft.Log{})
+		wantError(t, "on a closed node", err, errs.ErrClosed)
+	})
+}
+
+func TestNoCallerWaitsForAnEntryThatRaftHasLeftInItsQueue(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		close(n.Stopped)
+		wantError(t, "the shutdown", n.Raft.Shutdown().Error(), nil)
+		for range 50 { // raft queues or refuses each at random
+			_, err := n.Commit(t.Context(), raft.Log{})
+			wantError(t, "the entry", err, raft.ErrRaftShutdown)
+		}
+	})
+}
+
+type failedFuture struct{ err error }
+
+func (f failedFuture) Error() error { return f.err }
+
+func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
+	withLeader(t, func(t *testing.T, n *Node) {
+		for cause, want := range map[error]error{
+			raft.ErrNotLeader:      errRedirected,
+			raft.ErrLeadershipLost: errs.ErrOutcomeUnknown,
+			raft.ErrRaftShutdown:   errs.ErrOutcomeUnknown,
+		} {
+			wantError(t, "a command", n.ProposeError(cause), want)
+			wantError(t, "a request", n.Await(t.Context(), func() raft.Future { return failedFuture{cause} }), want)
+		}
+		wantError(t, "a full queue", n.ProposeError(raft.ErrEnqueueTimeout), errs.ErrNoLeader)
+
+		epoch := n.Leadership.Begin()
+		wantError(t, "a change whose epoch ends", n.change(epoch.Ctx, func() raft.Future {
+			n.Leadership.Stop()
+			return failedFuture{}
+		}), errs.ErrOutcomeUnknown)
+
+		hangs := func() raft.Future {
+			<-t.Context().Done()
+			return failedFuture{}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		wantError(t, "a context that ends", n.Await(ctx, hangs), errs.ErrOutcomeUnknown)
+		wantError(t, "a context that has ended", n.Await(ctx, hangs), context.DeadlineExceeded)
+		close(n.Closing)
+		wantError(t, "a node that closes", n.Await(t.Context(), hangs), errs.ErrOutcomeUnknown)
+	})
+}

@@ -1,0 +1,261 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+func TestAVoterThatHasLostDataIsDemotedThenAdmittedThenPromoted(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		wait, release := g.barrier()
+		g.n2.play(storesAfter(wait))
+		var admission atomic.Pointer[wire.Request]
+		g.n3.play(script{
+			hello: func(h *liveness.Hello) { h.LostData, h.Applied = admission.Load() == nil, 0 },
+			calls: replies{"Admit": func(q *wire.Request, _ *wire.Reply) { admission.Store(q) }},
+		})
+		g.n3.hangUp()
+		time.Sleep(LAN.Heartbeat)
+		g.must(admission.Load() == nil, "it was admitted before its demotion was committed")
+		g.must(!g.statusOf("n3").Healthy, "it is called healthy")
+		release()
+		g.until("the admission", func() bool { return admission.Load() != nil })
+		q, st := admission.Load(), g.Status()
+		g.must(q.Cluster == st.Cluster && q.Version == rigVersion && q.Term == st.Term && q.Index == st.LastIndex, "%+v sent %+v", st, q)
+
+		for _, behind := range []script{appliesNothing, {hello: func(h *liveness.Hello) { h.Replaying = true }}} {
+			g.n3.play(behind)
+			time.Sleep(LAN.Heartbeat)
+			g.must(!g.statusOf("n3").Voter, "it got its vote before it had caught up")
+		}
+		g.n3.play(script{})
+		g.until("its vote", func() bool { return g.statusOf("n3").Voter })
+	})
+}
+
+// raft refuses all changes while it hands leadership over.
+func TestAVoterIsNotAdmittedWhileItsDemotionFails(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		before := g.n3.count("Admit")
+		handover := g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		g.n3.play(script{hello: func(h *liveness.Hello) { h.LostData = true }})
+		g.n3.hangUp()
+		time.Sleep(LAN.Heartbeat / 2)
+		g.must(g.n3.count("Admit") == before, "it was admitted as %+v", g.statusOf("n3"))
+		g.want("a handover to a node that does not stand", handover(), ErrNotTransferred)
+		g.until("the demotion", func() bool { return !g.statusOf("n3").Voter })
+	})
+}
+
+// raft shows the demotion at once. It then steps down, a moment before the epoch ends.
+func TestAVoterIsNotAdmittedIfItsDemotionMayBeUndone(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.node.Leadership.Stop()
+		go g.membership.MaintainMembers(&raftnode.Epoch{Ctx: g.t.Context()})
+		before := g.n3.count("Admit")
+		g.n2.play(script{append: func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) { g.hang() }})
+		g.n3.play(script{hello: func(h *liveness.Hello) { h.LostData = true }})
+		g.n3.hangUp()
+		g.until("the node to step down", func() bool { return !g.IsLeader() })
+		time.Sleep(LAN.Heartbeat)
+		g.must(g.n3.count("Admit") == before, "it was admitted")
+	})
+}
+
+func TestAPromotionDoesNotUndoALaterDecision(t *testing.T) {
+	eachCase(t, asLeader, map[string]func(*rig, Peer) error{
+		"a removal": func(g *rig, p Peer) error { return g.Remove(g.ctx(), p.ID) },
+		"no vote":   func(g *rig, p Peer) error { return g.Join(g.ctx(), p, false) },
+	}, func(g *rig, decide func(*rig, Peer) error) {
+		n4 := g.addStandIn("n4")
+		n4.play(appliesNothing)
+		g.want("Join", g.Join(g.within(LAN.Heartbeat), n4.Peer, true), context.DeadlineExceeded)
+		wait, release := g.barrier()
+		n4.play(script{hello: func(*liveness.Hello) { wait() }})
+		time.Sleep(LAN.Heartbeat) // the leader is about to hear that it has caught up
+		n4.play(script{})
+		g.want("the decision", decide(g, n4.Peer), nil)
+		decided := g.Status().LastIndex
+		release()
+		time.Sleep(LAN.Heartbeat)
+		g.must(g.Status().LastIndex == decided, "the members have changed again: %+v", g.Status().Members)
+	})
+}
+
+func TestJoinEndsWhenItsLeaderIsDeposed(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		n4 := g.addStandIn("n4")
+		n4.play(appliesNothing)
+		joined := g.begin(func() error { return g.Join(g.ctx(), n4.Peer, true) })
+		g.n2.lead()
+		g.want("Join", joined(), ErrNotLeader)
+	})
+}
+
+func TestJoinRefusesANodeThatDoesNotFit(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		n4 := g.addStandIn("n4")
+		for name, c := range map[string]struct {
+			hello func(*liveness.Hello)
+			want  error
+		}{
+			"an earlier protocol":      {func(h *liveness.Hello) { h.Protocol = 0 }, ErrTooOld},
+			"an earlier version":       {func(h *liveness.Hello) { h.Version-- }, ErrTooOld},
+			"another cluster":          {func(h *liveness.Hello) { h.Cluster = "other" }, ErrWrongCluster},
+			"a cluster without an id":  {func(h *liveness.Hello) { h.LostData = false }, ErrWrongCluster},
+			"another node":             {func(h *liveness.Hello) { h.ID = "n5" }, ErrWrongNode},
+			"another heartbeat":        {func(h *liveness.Hello) { h.Profile.Heartbeat /= 2 }, ErrTimersDiffer},
+			"another election timeout": {func(h *liveness.Hello) { h.Profile.Election *= 2 }, ErrTimersDiffer},
+		} {
+			n4.play(script{hello: c.hello})
+			g.want(name, g.Join(g.ctx(), n4.Peer, false), c.want)
+		}
+		n4.play(script{hello: func(h *liveness.Hello) { h.Kinds = make([]byte, 4096) }})
+		g.wantText("a long hello", g.Join(g.ctx(), n4.Peer, false), "too long")
+		g.wantText("no id", g.Join(g.ctx(), Peer{Addr: "n4"}, false), "the id must have")
+		g.wantText("no address", g.Join(g.ctx(), Peer{ID: "n1"}, true), "an address is required")
+		g.must(len(g.Status().Members) == 3, "the members are %+v", g.Status().Members)
+	})
+}
+
+func TestAVoterThatAnswersButCannotWorkMakesNoMajority(t *testing.T) {
+	eachCase(t, asLeader, map[string]script{
+		"it has lost data": {hello: func(h *liveness.Hello) { h.LostData = true }},
+		"its disk is full": reports(func(r *wire.Reply) { r.Detail = errs.CannotWrite + "no space" }),
+	}, func(g *rig, broken script) {
+		time.Sleep(LAN.Heartbeat) // until the leader has stopped probing the founders
+		g.n3.play(broken)
+		time.Sleep(liveness.EchoEvery)
+		for _, id := range []string{"n1", "n2"} {
+			g.wantText("removing "+id, g.Remove(g.ctx(), id), "first repair or remove n3")
+			g.wantText("taking the vote of "+id, g.Join(g.ctx(), Peer{id, id}, false), "first repair or remove n3")
+		}
+	})
+}
+
+func TestALeaderThatCannotHandOverStaysAVoter(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("its removal", g.Remove(g.ctx(), "n1"), ErrNotTransferred)
+		g.want("taking its vote", g.Join(g.ctx(), Peer(realNode), false), ErrNotTransferred)
+		g.want("confirming its vote", g.Join(g.ctx(), Peer(realNode), true), nil)
+		g.want("removing the others", errors.Join(g.Remove(g.ctx(), "n2"), g.Remove(g.ctx(), "n3")), nil)
+		g.wantText("removing the last voter", g.Remove(g.ctx(), "n1"), "the only voter")
+	})
+}
+
+func TestARemovedNodeCannotWriteThroughItsOpenConnection(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("a member's command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("a")})), nil)
+		g.want("Remove", g.Remove(g.ctx(), "n3"), nil)
+		synctest.Wait()
+		g.want("its next command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("b")})), ErrRemoved)
+		g.wantState("a")
+	})
+}
+
+// raft sends a removed node the log up to its removal.
+func TestARemovedNodeGetsNoLaterCommands(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("Remove", g.Remove(g.ctx(), "n3"), nil)
+		var removal raft.Log
+		g.want("reading the removal", g.storage.Log.GetLog(g.Status().LastIndex, &removal), nil)
+		g.want("a command", g.do("secret"), nil)
+		q := raft.AppendEntriesRequest{Term: removal.Term, Entries: []*raft.Log{&removal}, LeaderCommitIndex: g.Status().Commit}
+		g.want("the last append", g.transport.AppendEntries("n3", "n3", &q, new(raft.AppendEntriesResponse)), nil)
+		g.must(len(q.Entries) == 1, "it got %d entries", len(q.Entries))
+	})
+}
+
+func TestRemoveFindsOutWhatBecameOfARequestWithoutAnAnswer(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		for last, want := range map[error]error{ErrUnknownMember: nil, errors.New("refused"): ErrOutcomeUnknown} {
+			answers := []error{ErrOutcomeUnknown, ErrNoLeader, &NotLeaderError{}, ErrOutcomeUnknown, last}
+			var asked atomic.Int32
+			g.n2.play(script{calls: replies{"Remove": func(_ *wire.Request, r *wire.Reply) { fail(r, answers[asked.Add(1)-1]) }}})
+			g.want("Remove", g.Remove(g.ctx(), "n3"), want)
+		}
+	})
+}
+
+func TestTheVersionRisesOnlyWhenEveryMemberHasReportedItAndNeverFalls(t *testing.T) {
+	withRig(t, func(g *rig) {
+		old := script{hello: func(h *liveness.Hello) { h.Version = 1 }}
+		for i, step := range []struct {
+			n3   script
+			want uint32
+		}{{old, 1}, {script{connect: func() error { return ErrClosed }}, 1}, {script{}, rigVersion}, {old, rigVersion}} {
+			g.n3.play(step.n3)
+			g.open()
+			g.awaitOffice()
+			own, replicated := g.MinVersion(), g.applier.metadata.Load().Version
+			g.must(own == step.want && replicated == step.want, "step %d: the version is %d, in the log %d, want %d", i, own, replicated, step.want)
+		}
+		g.n2.lead()
+		g.n2.replicate((&format.Metadata{Cluster: g.Status().Cluster, Version: 1}).Entry()) // as when the log is applied again
+		g.n2.commit()
+		g.must(g.MinVersion() == rigVersion, "earlier metadata has lowered the version to %d", g.MinVersion())
+	})
+}
+
+// Such a release would skip metadata and shared entries.
+func TestAMemberOfAReleaseWithoutMetadataGetsOnlyEntriesThatItKnows(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.play(script{
+			hello: func(h *liveness.Hello) { *h = liveness.Hello{ID: h.ID, Version: rigVersion, Profile: h.Profile} },
+			append: func(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) {
+				time.Sleep(time.Millisecond)
+				for _, e := range q.Entries {
+					if kind := format.EntryKind(e); kind > format.EntryTick {
+						g.t.Errorf("it got an entry of kind %d", kind)
+					}
+				}
+			},
+		})
+		g.config.Version++
+		g.open()
+		g.want("founding as that release did", g.node.Raft.BootstrapCluster(configuration(g.config.Peers)).Error(), nil)
+		g.must(!g.n2.probe().Empty, "a node with a log says that it is empty")
+		g.want("becoming a member", g.storage.Dir.Update((*storage.NodeInfo).Join), nil)
+		g.open()
+		g.awaitOffice()
+		g.want("commands", g.doMany(), nil)
+		g.must(g.MinVersion() == rigVersion, "the version is %d, want that of the others", g.MinVersion())
+		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, true), ErrTooOld)
+	})
+}
+
+func TestJoinMovesAMemberToAnotherAddress(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n3.die()
+		g.want("a command that it misses", g.do("x"), nil)
+		moved, cluster := g.addStandInAt(Peer{"n3", "elsewhere"}), g.Status().Cluster
+		moved.locked(func() { moved.cluster = cluster })
+		g.want("Join", g.Join(g.ctx(), moved.Peer, true), nil)
+		g.until("it to be healthy and get the log", func() bool {
+			_, end := moved.self()
+			return g.statusOf("n3").Healthy && end == g.node.Position()
+		})
+	})
+}
+
+func TestJoinOnANewLeaderWaitsUntilThatKnowsItsCluster(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.play(storesAfter(func() { time.Sleep(LAN.Heartbeat / 4) }))
+		g.open()
+		g.until("the election", g.IsLeader)
+		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, false), nil)
+	})
+}

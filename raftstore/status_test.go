@@ -1,0 +1,38 @@
+package raftstore
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+func TestStatusNamesTheProblemOfEachMember(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.wantText("a member that has not connected", g.statusOf("n2").Problem, "cannot connect to n1")
+		g.n2.play(script{hello: func(h *liveness.Hello) { h.Profile = liveness.Timers(WAN) }})
+		g.n2.hangUp()
+		g.n2.probe()
+		synctest.Wait()
+		g.wantText("a member with other timers", g.statusOf("n2").Problem, "timer profiles differ")
+
+		g.n3.play(reports(func(r *wire.Reply) { r.Index-- }))
+		g.until("a member that lags to be unhealthy", func() bool { return !g.statusOf("n3").Healthy })
+		g.wantText("its problem", g.statusOf("n3").Problem, "1 log entries behind")
+		g.n3.play(script{})
+		g.until("it to be healthy again", func() bool { return g.statusOf("n3").Healthy })
+		g.n3.die()
+		synctest.Wait()
+		g.must(!g.statusOf("n3").Healthy, "a dead member is called healthy")
+	})
+}
+
+// After a pause of the whole process, the connection's deadline may not have been noticed yet.
+func TestASilentMemberIsNotHealthyAlthoughItsConnectionIsOpen(t *testing.T) {
+	m := liveness.Member{Up: true, Contact: time.Now().Add(-liveness.SilentAfter)}
+	if healthy, _ := m.Health(realNode, false); healthy {
+		t.Error("it is called healthy")
+	}
+}
