@@ -210,6 +210,22 @@ func TestANodeStaysOutIfAnotherRemembersALongerLog(t *testing.T) {
 	})
 }
 
+// lateContext ends a little after its deadline, as any context may.
+type lateContext struct{ context.Context }
+
+func (c lateContext) Deadline() (time.Time, bool) {
+	deadline, ok := c.Context.Deadline()
+	return deadline.Add(-time.Millisecond), ok
+}
+
+func TestOpenFailsIfItsDeadlineCutsTheCheckForLostDataShort(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.Crash()
+		g.n3.play(script{hello: func(*liveness.Hello) { g.hang() }})
+		g.want("Open", g.tryOpen(lateContext{g.within(LAN.Heartbeat)}), context.DeadlineExceeded)
+	})
+}
+
 func TestASoleMemberGoesOnWithAShortenedLog(t *testing.T) {
 	withRig(t, func(g *rig) {
 		g.config.Peers = g.config.Peers[:1]

@@ -31,6 +31,9 @@ func (m *Manager) Start(ctx context.Context) error {
 		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
 			return err
 		}
+		if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+			<-ctx.Done() // a connection can notice the deadline first
+		}
 		if err := ctx.Err(); err != nil { // the others may not have been heard
 			return err
 		}
