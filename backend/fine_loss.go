@@ -217,6 +217,7 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 			err = fsm.ResultError(r)
 		}
 		if err != nil {
+			// The loss is then forgotten, and checkExecutors finds it at the next offer.
 			return fmt.Errorf("commit the end of the executor on %s: %w", agent, err)
 		}
 		delete(f.losses, agent)

@@ -207,3 +207,21 @@ func TestTheRemovalOfAFrameworkIsNotMissed(t *testing.T) {
 		}
 	})
 }
+
+func TestStartAgainReplacesOnlyTheFrameworkThatItSaw(t *testing.T) {
+	withExecutor(t, "its successor is removed too", nil, func(s *suite, log *fake.Log) {
+		remove := func() {
+			synctest.Wait()
+			s.mesos.End <- scheduler.ErrFrameworkRemoved
+			synctest.Wait()
+		}
+		remove()
+		log.BeforeNext(func() error {
+			defer remove()
+			return s.StartAgain(s.t.Context())
+		})
+		if err := s.StartAgain(s.t.Context()); !errors.Is(err, ErrFrameworkRemoved) {
+			s.t.Errorf("the delayed StartAgain = %v, want ErrFrameworkRemoved", err)
+		}
+	})
+}

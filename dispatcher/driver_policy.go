@@ -82,6 +82,7 @@ func (p *driverPolicy) Close() {
 	}
 	p.lost.record(p.leader.svc)
 	p.leader.m.unplaced.Set(0)
+	// The board also ends a round by itself, after a timeout.
 	p.leader.board.Launched()
 }
 

@@ -128,6 +128,7 @@ func (b *importing) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// This also catches an entry that was refused as a whole.
 	if len(results) != len(b.out) {
 		return fmt.Errorf("import: the log returned results for %d of %d drivers", len(results), len(b.out))
 	}

@@ -54,3 +54,14 @@ func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 		t.Error("the import of the other framework was completed")
 	}
 }
+
+// Otherwise, the operator would submit it a second time.
+func TestAnImportedDriverStaysKnownIfItIsNoLongerValid(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	svc := serviceOn(log, log.State)
+	must(t, errorOnly(svc.Import(t.Context(), "fw", toImport(1, command), false)))
+	out, err := svc.Import(t.Context(), "fw", toImport(2, launch.Submission{}), false)
+	if err != nil || !out[0].Known || out[0].Err != nil || out[1].Err == nil {
+		t.Errorf("got %+v and %v, want the first known and the second refused", out, err)
+	}
+}

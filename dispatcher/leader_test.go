@@ -528,3 +528,13 @@ func TestARetiredLeaderLeavesMesosAndStaysAway(t *testing.T) {
 		}
 	})
 }
+
+func TestNoDriverIsLaunchedIfItsLogEntryIsRefused(t *testing.T) {
+	onStage(t, nil, func(_ *testing.T, s *stage, m *fake.Mesos) {
+		s.submit(nil)
+		synctest.Wait()
+		s.log.Garbled.Store(true)
+		offers(m, "o")
+		s.quiet(m, "ACCEPT")
+	})
+}

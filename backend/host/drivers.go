@@ -123,6 +123,7 @@ func (l *leading) orphans() (orphans []*fsm.App) {
 // cluster mode that has ended.
 func driverEnded(v *fsm.View, frameworkID string) bool {
 	d, attempt := v.DriverOfFramework(frameworkID)
+	// Apply also sets EndedMs whenever it replaces an attempt.
 	return d != nil && (attempt.EndedMs != 0 || attempt != d.Attempts[len(d.Attempts)-1])
 }
 

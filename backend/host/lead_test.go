@@ -74,7 +74,12 @@ func TestTheLeadersOwnTroubleEndsNoApplication(t *testing.T) {
 		"it is deposed": {func(c *Config) { c.Clock, c.Log = time.Now, deposed{c.Log.(*fake.Log)} }, 75 * time.Second},
 		"its clock jumps": {func(c *Config) {
 			began := time.Now()
-			c.Clock = func() time.Time { return time.Now().Add(time.Hour * (time.Since(began) / (20 * time.Second))) }
+			c.Clock = func() time.Time {
+				if time.Since(began) > 20*time.Second {
+					return time.Now().Add(time.Hour)
+				}
+				return time.Now()
+			}
 		}, 30 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {

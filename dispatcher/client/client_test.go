@@ -352,3 +352,10 @@ func TestEveryKindOfChangeIsRetriedUnderItsKey(t *testing.T) {
 		}
 	}
 }
+
+func TestADryRunIsRepeatedAfterALostResponse(t *testing.T) {
+	c := connect(t, Config{Servers: []string{serve(t, hangUp).URL, serve(t, reply{200, "{}"}).URL}})
+	if _, err := c.DryRun(t.Context(), api.CreateRequest{}); err != nil {
+		t.Error(err)
+	}
+}

@@ -51,9 +51,9 @@ func TestTheGateClosesWhenTheLeaderIsDeposed(t *testing.T) {
 // Otherwise, two schedulers would displace each other without a pause.
 func TestTheFrameworkIsTakenBackAtOnceOnlyThreeTimesInARow(t *testing.T) {
 	run(t, nil, func(r *rig) {
-		for _, seconds := range []time.Duration{1, 1, 1, 1, 60, 1} {
+		for _, seconds := range []int{1, 1, 1, 1, 60, 1} {
 			m := r.subscribe()
-			pass(seconds * time.Second)
+			pass(time.Duration(seconds) * time.Second)
 			m.End <- scheduler.ErrFailedOver
 		}
 		r.want("subscribed", r.seconds("RECONCILE", ""), "[0 1 2 3 19 79]")

@@ -20,6 +20,7 @@ type Log struct {
 
 	// A test can change these while a leader writes.
 	Clocked atomic.Bool   // adds the log time to each command, like a real leader
+	Garbled atomic.Bool   // makes the state refuse each command as malformed
 	Term    atomic.Uint64 // 0 means 1
 	Version atomic.Uint32 // the command set that all members support; 0 means this release's
 
@@ -83,6 +84,9 @@ func (l *Log) apply(data []byte) []byte {
 	l.index++
 	if l.Clocked.Load() {
 		data = fsm.StampClock(data, time.Now().UnixMilli(), fsm.CommandVersion)
+	}
+	if l.Garbled.Load() {
+		data = []byte{0xff}
 	}
 	return l.State.Apply(l.index, data)
 }
