@@ -241,6 +241,7 @@ func TestJoinMovesAMemberToAnotherAddress(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.n3.die()
 		g.want("a command that it misses", g.do("x"), nil)
+		time.Sleep(LAN.Heartbeat) // the leader now repeats its append
 		moved, cluster := g.addStandInAt(Peer{"n3", "elsewhere"}), g.Status().Cluster
 		moved.locked(func() { moved.cluster = cluster })
 		g.want("Join", g.Join(g.ctx(), moved.Peer, true), nil)
@@ -257,5 +258,47 @@ func TestJoinOnANewLeaderWaitsUntilThatKnowsItsCluster(t *testing.T) {
 		g.open()
 		g.until("the election", g.IsLeader)
 		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, false), nil)
+	})
+}
+
+// Meanwhile, a member is upgraded, or the node catches up. The leader must not act on the metadata from before.
+func TestADecisionAgainstAVoteHoldsWhileItIsBeingCommitted(t *testing.T) {
+	eachCase(t, withRig, map[string]bool{"an upgrade": true, "a promotion": false}, func(g *rig, upgrade bool) {
+		g.n2.play(script{hello: func(h *liveness.Hello) { h.Version = 1 }})
+		g.open()
+		g.awaitOffice()
+		n4 := g.addStandIn("n4")
+		n4.play(appliesNothing)
+		g.want("Join", g.Join(g.within(LAN.Heartbeat), n4.Peer, true), context.DeadlineExceeded)
+		probed, answer := g.barrier()
+		if !upgrade {
+			n4.play(script{hello: func(*liveness.Hello) { probed() }})
+			time.Sleep(LAN.Heartbeat)
+			n4.play(script{})
+		}
+		wait, release := g.barrier()
+		g.play(storesAfter(wait))
+		decided := g.begin(func() error { return g.Join(g.ctx(), n4.Peer, false) })
+		if upgrade {
+			g.n2.monitor.RenewHello()
+		}
+		answer()
+		time.Sleep(LAN.Heartbeat)
+		g.must(!g.statusOf("n4").Voter, "it was promoted")
+		release()
+		g.want("the decision", decided(), nil)
+		n4.play(script{})
+		time.Sleep(LAN.Heartbeat)
+		g.must(!g.statusOf("n4").Voter, "the decision was lost")
+	})
+}
+
+func TestJoinEndsWhenItsNodeIsRemoved(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		n4 := g.addStandIn("n4")
+		n4.play(appliesNothing)
+		joined := g.begin(func() error { return g.Join(g.ctx(), n4.Peer, true) })
+		g.want("Remove", g.Remove(g.ctx(), "n4"), nil)
+		g.want("Join", joined(), ErrUnknownMember)
 	})
 }

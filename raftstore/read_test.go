@@ -28,12 +28,15 @@ func TestANewLeaderServesNoReadBeforeItsFirstCommit(t *testing.T) {
 		g.want("a read", g.read(), ErrNotLeader)
 		g.want("WaitLeader", g.WaitLeader(g.within(time.Millisecond)), context.DeadlineExceeded)
 
-		read := g.begin(g.read)
+		read := g.begin(func() (err error) {
+			r, err = g.n3.call("ReadIndex", wire.Request{})
+			return err
+		})
 		release()
 		g.want("a read after the commit", read(), nil)
+		g.must(r.Index > acknowledged && r.Term == g.Status().Term, "a follower got %+v", r)
+		g.want("its own read", g.read(), nil)
 		g.wantState("x")
-		r, err = g.n3.call("ReadIndex", wire.Request{})
-		g.must(err == nil && r.Index > acknowledged && r.Term == g.Status().Term, "a follower got %+v, %v", r, err)
 	})
 }
 
