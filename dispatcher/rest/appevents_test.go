@@ -290,3 +290,17 @@ func TestOnlyItsOwnStreamDecidesWhetherADriverIsAway(t *testing.T) {
 		wantAway("after its previous node has noticed its move", 100*time.Millisecond, false)
 	})
 }
+
+func TestAReaderThatResumesJustAfterTheEndGetsTheLastChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		h.app(t, "a", 1)
+		addr := listenPipe(t, newServer(t, hostConfig(h), h.node))
+		followPath(t, addr, "/v1/apps/a/events").want("app snapshot RUNNING")
+		h.submitNamed("driver", "")
+		synctest.Wait() // the node now pauses before it passes on more changes
+		position := h.state.Feed().Next() - 1
+		h.end("a")
+		followPath(t, addr, "/v1/apps/a/events", "Last-Event-ID", fmt.Sprint(position)).want("app stop STOPPING")
+	})
+}
