@@ -182,3 +182,12 @@ func TestEndedHostedApplicationsAreEvictedByCountAndSize(t *testing.T) {
 		}
 	})
 }
+
+func TestAFrameworkIDIsFreeOnlyWhenItsApplicationIsOver(t *testing.T) {
+	n := subscribed(t)
+	n.host("a")
+	n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "a"})
+	wantCode(t, n.hostIn("", "b", "fw-a"), CodeFrameworkID)
+	n.appEvent("a", FrameworkTearDown, "")
+	wantCode(t, n.hostIn("", "b", "fw-a"), CodeOK)
+}

@@ -27,3 +27,15 @@ func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
 	n.ok(NumberFrameworkEvent, subscribe)
 	n.launch(id)
 }
+
+func TestARetirementThatArrivesInASnapshotIsAnnounced(t *testing.T) {
+	leader, follower := newNode(t), newNode(t)
+	leader.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+	_, changed := follower.s.Retirement()
+	follower.restore(snapshot(t, leader.s))
+	select {
+	case <-changed:
+	default:
+		t.Error("those who wait for the retirement were not woken")
+	}
+}

@@ -269,3 +269,17 @@ func checkRequests(t fataler, s *State, v *View) {
 		t.Fatalf("%d records with an origin, %d by id; want equal numbers", origins, len(s.origins))
 	}
 }
+
+func TestTheRequestOfAForgottenApplicationDoesNotRegisterItAgain(t *testing.T) {
+	n := subscribed(t)
+	stamp := n.stamp()
+	first := n.stamped(NumberHostApp, stamp, hostedApp(""))
+	id := first.AppId
+	for range retainedApps {
+		n.ok(NumberStopApp, &fsmpb.StopApp{AppId: id})
+		id = n.ok(NumberHostApp, hostedApp("")).AppId
+	}
+	_, kept := n.s.App(first.AppId)
+	wantEqual(t, "the application is kept", kept, false)
+	wantEqual(t, "the request is recognized", n.deduplicates(NumberHostApp, stamp, hostedApp(""), first), true)
+}

@@ -123,3 +123,12 @@ func TestCheckCommandRejectsOnlyUnknownCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEntryGetsOnlyTheStampsThatAllMembersKnow(t *testing.T) {
+	for set, want := range map[uint32]*fsmpb.Command{2: {}, 3: {ClockMs: 7}, 4: {ClockMs: 7, CommandSet: 4}} {
+		got := new(fsmpb.Command)
+		if err := proto.Unmarshal(StampClock(nil, 7, set), got); err != nil || !proto.Equal(got, want) {
+			t.Errorf("command set %d: got {%v} and %v, want {%v}", set, got, err, want)
+		}
+	}
+}

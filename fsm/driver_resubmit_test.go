@@ -77,3 +77,14 @@ func TestResubmissionsDoNotPushTheirSelectionOutOfTheHistory(t *testing.T) {
 		t.Errorf("the history has %d drivers, want %d", got, len(failed))
 	}
 }
+
+func TestASkippedResubmissionDoesNotDisplaceTheRequestOfTheFirst(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.DedupWindow = 2 })
+	id := n.in(DriverFinished, false)
+	stamp, body := n.stamp(), &fsmpb.SubmitDriver{Repeats: id}
+	first := n.stamped(NumberSubmitDriver, stamp, body)
+	wantCode(t, n.resubmitOnce(id).Code, CodeUnchanged)
+	n.overflowWindow()
+	wantEqual(t, "the first request is recognized", n.deduplicates(NumberSubmitDriver, stamp, body, first), true)
+}

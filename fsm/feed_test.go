@@ -115,3 +115,14 @@ func TestReadersOfTheFeedSeeEveryChangeOnce(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+func TestThoseWhoWaitForARestartOfTheFeedAreWoken(t *testing.T) {
+	n := newNode(t)
+	restarted := n.s.Feed().Restarted()
+	n.restore(snapshot(t, n.s))
+	select {
+	case <-restarted:
+	default:
+		t.Error("the restore was not announced")
+	}
+}

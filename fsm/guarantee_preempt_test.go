@@ -98,3 +98,45 @@ func TestPreemptedExecutorsAreKilledDespiteANoticeOfMaintenance(t *testing.T) {
 	n.wantExecutor("notebook", "1", ExecutorDraining)
 	n.wantExecutor("notebook", "2", ExecutorDraining)
 }
+
+func TestSeveralPreemptionsTogetherLeaveAQueueItsGuarantee(t *testing.T) {
+	for _, q := range []*Quota{{Queue: "adhoc", GuaranteedCores: 4}, {Queue: "adhoc", GuaranteedMemMib: 200}} {
+		n, c := borrowing(t)
+		n.quota(q)
+		both := c.Preemptions[0].Executors
+		c.Preemptions = []*fsmpb.Preemption{{Executors: both[:1]}, {Executors: both[1:]}}
+		for range 2 {
+			n.ok(NumberEnforceGuarantees, c)
+			wantEqual(t, "the first one stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
+			wantEqual(t, "the second one stays", n.wantExecutor("notebook", "1", ExecutorRunning).Staying(), true)
+		}
+	}
+}
+
+func TestNothingIsPreemptedInVain(t *testing.T) {
+	alsoTake := func(c *fsmpb.EnforceGuarantees, app string) {
+		c.Preemptions[0].Executors = append(c.Preemptions[0].Executors, &fsmpb.ExecutorRef{AppId: app})
+	}
+	for name, change := range map[string]func(*node, *fsmpb.EnforceGuarantees){
+		"the claimant has stopped": func(n *node, c *fsmpb.EnforceGuarantees) {
+			c.Claims[0].AppId = n.host("app").ID
+			n.ok(NumberStopApp, &fsmpb.StopApp{AppId: "app"})
+		},
+		"another victim is not hosted": func(n *node, c *fsmpb.EnforceGuarantees) {
+			alsoTake(c, n.app("app", 2))
+			n.executor("app", "a")
+			n.executor("app", "a")
+		},
+		"another victim is a task": func(n *node, c *fsmpb.EnforceGuarantees) {
+			alsoTake(c, "app")
+			n.hostFor("app", "fw-app", true)
+			n.task("app", "a", 0)
+			n.task("app", "a", 1)
+		},
+	} {
+		n, c := borrowing(t)
+		change(n, c)
+		n.ok(NumberEnforceGuarantees, c)
+		wantEqual(t, name+": the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
+	}
+}

@@ -105,3 +105,14 @@ func TestEarlierCommandSetsHaveNoJournal(t *testing.T) {
 	got := n.journal()
 	wantEqual(t, "journal", got, before)
 }
+
+func TestAFullJournalDropsItsOldestEventBesideAnOldMember(t *testing.T) {
+	n := newNode(t)
+	n.set = commandset.JournalChangesSince - 1
+	n.recordEvent(JournalLeaderElected, "n1")
+	for range maxJournal {
+		n.now += alikeWithinMs
+		n.recordEvent(JournalNodeAdded, "n2")
+	}
+	wantEqual(t, "the oldest event", n.s.scalars.journal[0].What, JournalNodeAdded)
+}

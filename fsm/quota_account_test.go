@@ -173,3 +173,11 @@ func TestChangesOfAQuotaKeepTheOtherFields(t *testing.T) {
 	wantEqual(t, "Note", q.Note, "why")
 	wantEqual(t, "Running", q.Running, 5)
 }
+
+func TestAFineGrainedExecutorThatEndsGivesItsResourcesBack(t *testing.T) {
+	n := subscribed(t)
+	n.hostFor("app", "fw-app", true)
+	n.task("app", "a", 0)
+	n.endExecutor("app", "a", 0)
+	n.wantUsage(ann, Usage{})
+}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 func (n *node) restoreAt(archive []byte, now Present) {
@@ -82,4 +84,19 @@ func TestAClientOfForgottenChangesMustStartOver(t *testing.T) {
 	if changes, lost, _ := n.s.Feed().Since(seen, 0); !lost {
 		t.Errorf("it would continue with %+v", changes)
 	}
+}
+
+func TestNoTaskNumberIsUsedAgainAfterAMove(t *testing.T) {
+	n := newNode(t)
+	n.task(n.tasksApp("app"), "agent", 0)
+	n.restoreAt(snapshot(t, n.s), Present{Time: time.UnixMilli(n.now).Add(time.Hour)})
+	wantEqual(t, "a number from an hour at 10,000 tasks a second", n.tryTask("app", "agent", 36_000_000), CodeConflict)
+}
+
+func TestAnIdleApplicationCanRunTasksAfterARestoreBesideAnOldMember(t *testing.T) {
+	n := newNode(t)
+	n.set = commandset.SkippedNumbersSince - 1
+	n.tasksApp("app")
+	n.restore(snapshot(t, n.s))
+	wantEqual(t, "launch", n.tryTask("app", "agent", n.hostedAs("app").NextNumber), CodeOK)
 }

@@ -2,9 +2,11 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
 // restore replaces n's state with an archive, as a restore in the cluster does.
@@ -136,4 +138,37 @@ func TestAnAdoptedRunIsNoLongerHeld(t *testing.T) {
 		t.Errorf("the run is %s, held: %t; want RUNNING and not held", d.State, d.Run.Held)
 	}
 	checkInvariants(t, n.s)
+}
+
+func TestARestoreForgetsWhatMayHaveChangedSinceTheBackup(t *testing.T) {
+	n, c := borrowing(t)
+	n.ok(NumberEnforceGuarantees, c)
+	n.ok(NumberUpsertNode, &fsmpb.UpsertNode{Node: &Node{Id: "n1", Storage: &fsmpb.NodeStorage{}}})
+	id := n.in(DriverRunning, false)
+	n.restoreAt(snapshot(t, n.s), Present{ClockMs: n.logMs() + dayMs})
+	member, _ := n.s.Node("n1")
+	wantEqual(t, "storage of a node", member.Storage, nil)
+	wantEqual(t, "claims", len(n.s.View().Claims()), 0)
+	wantEqual(t, "log time", n.s.ClockMs(), n.logMs()+dayMs)
+	wantEqual(t, "the attempt is marked", n.driver(id).Current().Restored, true)
+}
+
+func TestARestoredRunIsCertainOnceMesosReportsIt(t *testing.T) {
+	for _, state := range []TaskState{TaskRunning, TaskFinished, TaskFailed, TaskKilled, TaskError} {
+		n := subscribed(t)
+		n.scheduled("s", OverlapForbid)
+		run := n.launch(n.advance("s"))
+		n.restore(snapshot(t, n.s))
+		wantEqual(t, "a task with a similar id is killed", n.status(run+"-retry-01", TaskRunning).Kill, true)
+		n.status(run, state)
+		wantEqual(t, fmt.Sprint("uncertain after task state ", state), n.driver(run).Run.Uncertain, false)
+	}
+}
+
+func TestAPausedScheduleMayHaveRunSinceItsBackup(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapForbid)
+	n.pause("s", true)
+	n.restore(snapshot(t, n.s))
+	wantEqual(t, "outcome of later times", scheduleoutcome.Decode(n.schedule("s").Outcomes).Pause.Outcome, scheduleoutcome.Uncertain)
 }

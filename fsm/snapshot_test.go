@@ -313,3 +313,58 @@ func TestAWriterThatFailsFailsTheSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestASnapshotWithAnImpossibleRecordIsRefused(t *testing.T) {
+	task := func(n *node, id string) *Executor {
+		e, _ := n.s.Executor("fine", id)
+		return e
+	}
+	for name, damage := range map[string]func(n *node, r *trees){
+		"token without a role":        func(_ *node, r *trees) { r.tokens.Set("x", newToken("x", "")) },
+		"schedule without times":      func(n *node, _ *trees) { n.schedule("nightly").Cron = "" },
+		"quota of nobody":             func(_ *node, r *trees) { r.quotas.Set("x", &Quota{}) },
+		"application without an id":   func(n *node, _ *trees) { n.hostedAs("idle").ID = "" },
+		"application of the future":   func(n *node, _ *trees) { n.hostedAs("idle").Seq = 1000 },
+		"unknown framework state":     func(n *node, _ *trees) { n.hostedAs("idle").Framework.State = "X" },
+		"negative limit":              func(n *node, _ *trees) { n.hostedAs("idle").MaxAgentFailures = -1 },
+		"hosted without a heartbeat":  func(n *node, _ *trees) { n.hostedAs("hosted").Heard = 0 },
+		"unsorted exclusions":         func(n *node, _ *trees) { n.hostedAs("idle").Exclusions = []*Exclusion{{Host: "b"}, {Host: "a"}} },
+		"unsorted agents":             func(n *node, _ *trees) { n.hostedAs("idle").Agents = []*Agent{{Id: "b"}, {Id: "a"}} },
+		"executor of the future":      func(n *node, _ *trees) { n.hostedAs("idle").AgentExecutors = []*AgentExecutor{{First: 1}} },
+		"task of the future":          func(n *node, _ *trees) { task(n, "0").Number = 1000 },
+		"task without an application": func(n *node, _ *trees) { task(n, "0").AppID = "x" },
+		"task without an executor":    func(n *node, _ *trees) { task(n, "0").AgentID = "x" },
+		"endless CPUs":                func(n *node, _ *trees) { task(n, "0").CPUs = math.Inf(1) },
+		"end without a position":      func(n *node, _ *trees) { task(n, "9").EndSeq = 0 },
+		"two ends at one position":    func(n *node, _ *trees) { n.driver("driver-0008").FinishSeq = 1 },
+		"two requests at one position": func(_ *node, r *trees) {
+			seq, _, _ := r.reqOrder.Min()
+			r.reqOrder.Set(0, &request{seq: seq})
+		},
+		"node twice":        func(_ *node, r *trees) { repeatFirst(r.nodes) },
+		"token twice":       func(_ *node, r *trees) { repeatFirst(r.tokens) },
+		"schedule twice":    func(_ *node, r *trees) { repeatFirst(r.schedules) },
+		"quota twice":       func(_ *node, r *trees) { repeatFirst(r.quotas.orderedMap) },
+		"application twice": func(_ *node, r *trees) { repeatFirst(r.apps) },
+		"executor twice":    func(_ *node, r *trees) { repeatFirst(r.executors) },
+	} {
+		n := small(t)
+		damage(n, &n.s.records)
+		if err := New().Restore(bytes.NewReader(snapshot(t, n.s))); !errors.Is(err, ErrSnapshot) {
+			t.Errorf("%s: got %v, want ErrSnapshot", name, err)
+		}
+	}
+}
+
+func repeatFirst[V any](m orderedMap[string, V]) {
+	key, first, _ := m.Min()
+	m.Set(key+" again", first)
+}
+
+func TestASnapshotWithoutTheFirstRunOfAScheduleIsRefused(t *testing.T) {
+	h := &fsmpb.Header{Magic: snapshotMagic, Version: 1, NextSeq: 2, NextFinishSeq: 1, NextChange: 1, Drivers: 1}
+	run := &fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: &fsmpb.Driver{Id: "d", Seq: 1, State: "QUEUED", Schedule: "s"}}, SameSpec: true}
+	if err := New().Restore(bytes.NewReader(forge(t, h, run))); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("got %v, want ErrSnapshot", err)
+	}
+}

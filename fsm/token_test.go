@@ -93,3 +93,9 @@ func TestTokensThatCannotBeUsedAreRefused(t *testing.T) {
 	}
 	wantCode(t, n.do(NumberCreateToken, &fsmpb.CreateToken{Token: newToken("too-many", RoleRead)}).Code, CodeConflict)
 }
+
+func TestNoRoleIncludesAnUnknownOne(t *testing.T) {
+	for _, r := range []Role{"", "admin", RoleOperate} {
+		wantEqual(t, string(r), r.Includes("admin"), false)
+	}
+}

@@ -120,3 +120,36 @@ func TestPruningFreesOnlyWhatFinishedDriversHold(t *testing.T) {
 	n.kill(n.submit(nil))
 	n.wantOwnersAfter(2*fileKeepMs, "ann")
 }
+
+func TestAResubmissionGetsOnlyTheFilesOfItsOriginal(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberAddFile, addFile(someHash, "ann", 1))
+	n.ok(NumberAddFile, addFile(otherHash, "ann", 1))
+	id := n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
+	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{otherHash}}).Code, CodeConflict)
+	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{User: "bob", Repeats: id, Files: []string{someHash}}).Code, CodeOK)
+}
+
+func TestAnEditedScheduleKeepsItsNewFilesAndReleasesTheOldOnes(t *testing.T) {
+	n := subscribed(t)
+	n.scheduled("s", OverlapAllow)
+	edit := func(hash string, keep uint32) {
+		s := newSchedule("s", OverlapAllow)
+		s.Driver.Files, s.Keep = []string{hash}, keep
+		n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, Revision: n.schedule("s").Revision})
+	}
+	for _, hash := range []string{someHash, otherHash} {
+		n.ok(NumberAddFile, addFile(hash, "", 1))
+		edit(hash, 1)
+	}
+	n.now += fileKeepMs
+	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
+	files := filesToPB(n.s.View())
+	if len(files) != 1 || files[0].Sha256 != otherHash {
+		t.Fatalf("the files are %v, want only the new one", files)
+	}
+	files[0].Lost = true
+	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: files})
+	edit(otherHash, 2) // a lost file does not prevent other changes
+	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{otherHash}}).Code, CodeConflict)
+}
