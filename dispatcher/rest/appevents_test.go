@@ -1,8 +1,11 @@
 package rest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -302,5 +305,28 @@ func TestAReaderThatResumesJustAfterTheEndGetsTheLastChanges(t *testing.T) {
 		position := h.state.Feed().Next() - 1
 		h.end("a")
 		followPath(t, addr, "/v1/apps/a/events", "Last-Event-ID", fmt.Sprint(position)).want("app stop STOPPING")
+	})
+}
+
+func TestAnObserverOfAnApplicationIsNotTakenForItsDriver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		h.app(t, "a", 1)
+		cfg := hostConfig(h)
+		cfg.Limits.MaxAppStreams, cfg.Limits.MaxInFlight = 1, 1
+		s := newServer(t, cfg, h.node)
+		observe := func(meanwhile func()) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			time.AfterFunc(time.Second, meanwhile)
+			s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/apps/a/events", nil))
+			wantEqual(t, "why the stream has ended", ctx.Err(), context.DeadlineExceeded)
+			synctest.Wait()
+		}
+		before := h.state.Index()
+		observe(func() { wantEqual(t, "another request", statusOf(s, "GET /v1/apps", ""), 200) })
+		wantEqual(t, "entries for its arrival and its departure", h.state.Index()-before, 0)
+		observe(func() { wantEqual(t, "the driver leaves", h.apps.Away(t.Context(), "a"), nil) })
+		wantEqual(t, "heartbeats", h.heardOf("a"), 0)
 	})
 }

@@ -88,3 +88,12 @@ func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
 		t.Errorf("logged before the response: %t, want true, and one audit line in:\n%s", logged, out.String())
 	}
 }
+
+func TestABackupIsInTheAuditLog(t *testing.T) {
+	out := new(logbuffer.Buffer)
+	s, err := New(testConfig(), &adminNode{node: newNode(), text: "archive"}, slog.New(slog.NewTextHandler(out, nil)), nil)
+	must(t, err)
+	defer s.Close()
+	wantEqual(t, "status", statusOf(s, "GET /v1/cluster/snapshot", ""), 200)
+	wantEqual(t, "it is logged", out.Contains(`msg=audit action="GET /v1/cluster/snapshot"`), true)
+}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -253,3 +255,27 @@ func TestAnUnauthenticatedPortMustBeAllowedExplicitly(t *testing.T) {
 var anywhere = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
 
 var eventually = wait.Until
+
+func TestTheLoginLeadsOnlyToThePages(t *testing.T) {
+	login := guarded(t).Login()
+	for next, want := range map[string]int{"queues": 303, "mailto:a": 400, "//example.com": 400, "/other": 400} {
+		wantEqual(t, next, statusOf(login, "GET /login?next="+url.QueryEscape(next), "", "Authorization", "Bearer "+annsToken), want)
+	}
+}
+
+func TestAServerIsNotCreatedForAnOpenPort(t *testing.T) {
+	if s, err := New(Config{Addr: "0.0.0.0:0"}, newNode(), nil, nil); err == nil {
+		s.Close()
+		t.Error("a port without authentication was accepted")
+	}
+}
+
+func TestAReaderInATrustedNetworkStaysAReader(t *testing.T) {
+	var got query.Caller
+	pages := guarded(t).GuardReads(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = query.CallerOf(r.Context()) }))
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	r.RemoteAddr = "10.1.0.1:5"
+	withCertificate(r, "read")
+	pages.ServeHTTP(httptest.NewRecorder(), r)
+	wantEqual(t, "caller", got, query.Caller{User: "read", Role: fsm.RoleRead})
+}

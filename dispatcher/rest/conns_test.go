@@ -2,9 +2,11 @@ package rest
 
 import (
 	"crypto/tls"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,3 +75,25 @@ func (c *connFrom) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.client))
 }
 func (c *connFrom) Close() error { c.closed = true; return nil }
+
+func TestSilentConnectionsAreClosedAfterTheirTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addr := listenPipe(t, newServer(t, testConfig(), newNode()))
+		const header = "GET /v1/drivers HTTP/1.1\r\nHost: h\r\n"
+		send := func(text string) net.Conn {
+			c := dial(t, addr)
+			_, err := io.WriteString(c, text)
+			must(t, err)
+			return c
+		}
+		for text, want := range map[string]time.Duration{header: 10 * time.Second, header + "\r\n": 2 * time.Minute} {
+			began := time.Now()
+			_, _ = io.Copy(io.Discard, send(text))
+			wantEqual(t, strconv.Quote(text), time.Since(began), want)
+		}
+		unread := send(header + "\r\n")
+		time.Sleep(31 * time.Second)
+		n, _ := io.Copy(io.Discard, unread)
+		wantEqual(t, "bytes for a client that reads too late", n, 0)
+	})
+}

@@ -329,3 +329,9 @@ func wantEqual[T comparable](t *testing.T, what string, got, want T) {
 		t.Errorf("%s: got %+v, want %+v", what, got, want)
 	}
 }
+
+// statusOf is like do for a request such as "GET /v1/drivers". It does not check the reply against the document.
+func statusOf(s http.Handler, request, body string, header ...string) int {
+	method, path, _ := strings.Cut(request, " ")
+	return do(&struct{ http.Handler }{s}, method, path, body, header...).Code
+}

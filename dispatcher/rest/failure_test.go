@@ -169,3 +169,19 @@ func TestUnsupportedRoutesReturn501(t *testing.T) {
 		}
 	}
 }
+
+func TestARemovedNodeSaysWhetherAWriteMayHaveHappened(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 1)
+	s := newServer(t, hostConfig(h), h.node)
+	for want, err := range map[api.Outcome]error{
+		notExecuted: raftstore.ErrRemoved, outcomeUnknown: errors.Join(raftstore.ErrOutcomeUnknown, raftstore.ErrRemoved),
+	} {
+		h.fail(err)
+		for path, body := range map[string]string{"/v1/submissions/create": minimal, "/v1/apps/a/exclude": `{"host":"h"}`} {
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(body)))
+			wantEqual(t, path, errorOf(t, w.Body.Bytes()).Outcome, want)
+		}
+	}
+}

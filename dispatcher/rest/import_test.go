@@ -174,3 +174,10 @@ func TestAMalformedImportIsRefused(t *testing.T) {
 		t.Errorf("a node that does not import: status %d", got)
 	}
 }
+
+func TestADryRunNeitherRecordsNorCompletesAnImport(t *testing.T) {
+	n := &importing{node: newNode()}
+	body := `{"frameworkId":"fw","dryRun":true,"complete":true,"leftOut":{"digests":{"":""}}}` // recording this would fail
+	wantEqual(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
+	wantEqual(t, "completed imports", len(n.complete), 0)
+}

@@ -1,7 +1,14 @@
 package rest
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -126,4 +133,69 @@ func FuzzAppInput(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestARequestWithAMalformedHeaderChangesNothing(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 1)
+	h.scheduleOf(t, "ann")
+	id := h.submitNamed("a", "")
+	s, root := guardedHost(t, h), h.login(t, "root", fsm.RoleOperate)
+	refused := func(header string, requests map[string]string) {
+		for request, body := range requests {
+			method, path, _ := strings.Cut(request, " ")
+			r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
+			r.Header = http.Header{root[0]: root[1:], header: {"1", "2"}}
+			before := h.state.Index()
+			s.ServeHTTP(w, r)
+			if w.Code != 400 || !strings.Contains(w.Body.String(), header) || h.state.Index() != before {
+				t.Errorf("%s: got %d %s and %d entries, want 400 for %s and none", request, w.Code, w.Body, h.state.Index()-before, header)
+			}
+		}
+	}
+	ofSchedules := map[string]string{
+		"PUT /v1/schedules/s":         `{"cron":"@daily","submission":` + minimal + `}`,
+		"POST /v1/schedules/s/update": `{"keep":1}`,
+		"DELETE /v1/schedules/s":      "",
+	}
+	refused("If-Match", ofSchedules)
+	refused("Idempotency-Key", ofSchedules)
+	refused("Idempotency-Key", map[string]string{
+		"POST /v1/submissions/create": minimal, "POST /v1/submissions/kill/" + id: "", "POST /v1/drivers/" + id + "/resubmit": "",
+		"POST /v1/apps": application(""), "DELETE /v1/apps/a": "", "PUT /v1/apps/a/totals": `{"totals":[]}`, "DELETE /v1/tokens/root": "",
+	})
+	before := h.state.Index()
+	outdated := append([]string{"If-Match", "1"}, root...)
+	wantEqual(t, "an outdated revision", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, outdated...), 409)
+	wantEqual(t, "attempts with it", h.state.Index()-before, 1)
+}
+
+func TestRequestsOfUnlimitedSizeAreRefused(t *testing.T) {
+	s := newServer(t, testConfig(), &importing{node: newNode()})
+	post := func(path string, v any) int {
+		body, err := json.Marshal(v)
+		must(t, err)
+		return statusOf(s, "POST "+path, string(body))
+	}
+	files := slices.Repeat([]api.File{{SHA256: listedFile}}, maxCheckedFiles+1)
+	wantEqual(t, "too many files", post("/v1/files/check", api.FileCheck{Files: files}), 400)
+	left := &api.ImportLeftOut{Digests: map[string]string{}}
+	for i := range api.MaxImport + 1 {
+		left.Digests[strconv.Itoa(i)] = ""
+	}
+	wantEqual(t, "too many drivers", post(importPath, api.ImportRequest{FrameworkID: "fw", LeftOut: left}), 400)
+
+	announce := func(method, path string, length int64) int {
+		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
+		r.ContentLength = length
+		s.ServeHTTP(w, r)
+		return w.Code
+	}
+	wantEqual(t, "a file without a size", announce("PUT", "/v1/files/"+listedFile, -1), 411)
+	wantEqual(t, "a large body, before it is sent", announce("POST", "/v1/submissions/create", 1<<30), 413)
+
+	x := &exchange{s: s, w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(make([]byte, 1<<16)))}
+	if _, err := io.ReadAll(&streamReader{x: x, left: 10}); err == nil {
+		t.Error("an archive was read beyond its limit")
+	}
 }

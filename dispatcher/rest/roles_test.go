@@ -15,8 +15,11 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // withCertificate adds a verified client certificate.
@@ -184,5 +187,77 @@ func TestCertificatesHaveTheRolesOfTheConfiguration(t *testing.T) {
 		if got := (AuthConfig{CertificateRoles: c.roles}).callerByCertificate(c.name); got.role != c.want {
 			t.Errorf("%v, %q: role %q, want %q", c.roles, c.name, got.role, c.want)
 		}
+	}
+}
+
+func TestOutputAndFilesNeedCredentialsEvenIfOtherReadsDoNot(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 3)
+	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskFailed, fsm.TaskFinished} {
+		executor := h.launch("a")
+		h.says("a", executor, "output")
+		h.status("a", executor, fsm.TaskRunning, "")
+		h.status("a", executor, state, "")
+	}
+	cfg := hostConfig(h)
+	cfg.Auth.TokenFile = tokenFile(t, "root:"+annsToken)
+	s := newServer(t, cfg, h.node)
+	for path, want := range map[string]int{
+		"drivers": 200, "apps/a": 200, "apps/a/executors/1/failure": 200,
+		"drivers/d/logs": 401, "files": 401, "files/" + listedFile: 401,
+		"apps/a/executors/0/logs": 401, "apps/a/executors/0/failure": 401, "apps/a/executors/2/failure": 401,
+	} {
+		wantEqual(t, path, statusOf(s, "GET /v1/"+path, ""), want)
+	}
+	wantEqual(t, "a token with another scheme", statusOf(s, "GET /v1/files", "", "Authorization", "Digest "+annsToken), 401)
+
+	h.apply("", fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "b", FrameworkId: "f", Totals: []*fsm.ProfileTotal{{Total: 1}}})
+	h.subscribe("b")
+	h.says("b", h.launch("b"), "output")
+	h.status("b", "0", fsm.TaskRunning, "")
+	wantEqual(t, "an application that is not hosted", statusOf(s, "GET /v1/apps/b/executors/0/logs", "", h.login(t, "ci", "read")...), 404)
+}
+
+// scheduleOf creates the schedule "s".
+func (n *node) scheduleOf(t *testing.T, user string) {
+	t.Helper()
+	when := dispatcher.ScheduleTimes{Cron: "@daily", Timezone: "UTC"}
+	job := launch.Submission{AppResource: "app.jar", Properties: map[string]string{"spark.app.name": "job"}}
+	_, err := n.SetSchedule(t.Context(), "s", when, job, 0, dispatcher.Request{User: user})
+	must(t, err)
+}
+
+// afterView is a node on which something happens just after each read.
+type afterView struct {
+	*node
+	happen func()
+}
+
+func (n afterView) View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error) {
+	defer n.happen()
+	return n.node.View(ctx, c)
+}
+
+func TestTheFormerOwnerOfAScheduleCannotChangeIt(t *testing.T) {
+	n := newNode()
+	n.scheduleOf(t, "ann")
+	ann := n.login(t, "ann", fsm.RoleSubmit)
+	n.behind = n.state.View()
+	cfg := testConfig()
+	cfg.Auth.TokenFile = tokenFile(t, "root:"+annsToken)
+	s := newServer(t, cfg, afterView{n, func() { n.apply("", fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"}) }})
+	wantEqual(t, "while it is given away", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, ann...), 403)
+	wantEqual(t, "at a node that lags", statusOf(s, "DELETE /v1/schedules/s", "", ann...), 403)
+}
+
+func TestOwnershipIsNotDecidedWithoutALeader(t *testing.T) {
+	h := newHost()
+	h.app(t, "a", 1)
+	h.scheduleOf(t, "ann")
+	id := h.submitNamed("a", "")
+	s, bob := guardedHost(t, h), h.login(t, "bob", fsm.RoleSubmit)
+	h.fail(raftstore.ErrNoLeader)
+	for _, request := range []string{"DELETE /v1/apps/a", "DELETE /v1/schedules/s", "POST /v1/submissions/kill/" + id} {
+		wantEqual(t, request, statusOf(s, request, "", bob...), 503)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -243,5 +245,46 @@ func TestUsersStopOnlyTheirOwnApplications(t *testing.T) {
 		if a, found := h.state.App(c.id); w.Code != c.want || found && a.Stopped != (c.want == 200) {
 			t.Errorf("case %d: got %d %s and %+v, want %d, and a stop only with 200", i, w.Code, w.Body, a, c.want)
 		}
+	}
+}
+
+func TestOnlyTheCurrentAttemptOfADriverGetsAnApplication(t *testing.T) {
+	h := newHost()
+	s, owner := guardedHost(t, h), h.login(t, "ann", fsm.RoleSubmit)
+	id := h.submitNamed("one", "")
+	register := func(task string, header ...string) int {
+		body := strings.Replace(application(""), `{}`, `{"`+sparkconf.FrameworkID.Name+`":"fw-`+task+`"}`, 1)
+		return statusOf(s, "POST /v1/apps", body, header...)
+	}
+	first, text, _ := h.launchWithSecrets(id)
+	before := h.state.View()
+	h.report(first, fsm.TaskDropped)
+	wantEqual(t, "its owner, between attempts", register(first, owner...), 403)
+	h.launchWithSecrets(id)
+	wantEqual(t, "its owner, during the next attempt", register(first, owner...), 403)
+	h.behind = before
+	wantEqual(t, "its secret, at a node that lags", register(first, "Authorization", "Bearer "+text), 401)
+	h.state.Recover(time.Now())
+	wantEqual(t, "an attempt that a recovery may have lost", register(fsm.TaskID(id, 2), owner...), 503)
+	h.fail(raftstore.ErrNoLeader)
+	wantEqual(t, "its secret, without a leader", register(first, "Authorization", "Bearer "+text), 503)
+}
+
+func TestAnApplicationCannotForceItsOwnEnd(t *testing.T) {
+	h := newHost()
+	wantEqual(t, "status", statusOf(guardedHost(t, h), "POST /v1/apps/a/force-stop", "", h.app(t, "a", 1)...), 403)
+	a, _ := h.state.App("a")
+	wantEqual(t, "stopped", a.Stopped, false)
+}
+
+func TestALinkThatContainsASecretIsNotShown(t *testing.T) {
+	n := newNode()
+	id := n.submitNamed("a", "")
+	n.launchDriver(id, running())
+	d := withProperties{n, []launch.KV{
+		{Key: "spark.db.password", Value: "hunter2222"}, {Key: sparkconf.DriverWebUIURL.Name, Value: "http://h/hunter2222"},
+	}}
+	if w := do(newServer(t, testConfig(), d), "GET", "/v1/drivers/"+id, ""); w.Code != 200 || strings.Contains(w.Body.String(), "hunter2") {
+		t.Errorf("got %d %s, want the driver without its password", w.Code, w.Body)
 	}
 }

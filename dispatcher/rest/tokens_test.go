@@ -8,11 +8,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -183,4 +186,81 @@ func TestAStreamEndsWhenItsTokenBecomesInvalid(t *testing.T) {
 			}
 		}
 	})(t)
+}
+
+// login creates a token with the name of its user, and returns the header that sends it.
+func (n *node) login(t *testing.T, user string, role fsm.Role) []string {
+	t.Helper()
+	text, err := n.CreateToken(t.Context(), &fsm.Token{Name: user, Role: string(role)}, 0)
+	must(t, err)
+	return []string{"Authorization", "Bearer " + text}
+}
+
+// idleTasks sends a driver in fine-grained mode only heartbeats, for an hour.
+type idleTasks struct{ *hosted }
+
+func (idleTasks) Tasks(_ context.Context, _ string, _ *api.TaskConnection, write func(...api.TaskMessage) error) error {
+	for range 60 {
+		if err := write(); err != nil {
+			return err
+		}
+		time.Sleep(time.Minute)
+	}
+	return nil
+}
+
+func TestAConnectionForTasksLastsAsLongAsItsCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		cfg := testConfig()
+		cfg.Applications, cfg.Auth.TokenFile = idleTasks{h.apps}, tokenFile(t, "root:"+annsToken)
+		cfg.Limits.MaxAppStreams = 1
+		s := newServer(t, cfg, h.node)
+		const connect = "POST /v1/apps/a/tasks"
+		lasts := func(header []string) time.Duration {
+			began := time.Now()
+			wantEqual(t, "status", statusOf(s, connect, "{}", header...), 200)
+			return time.Since(began)
+		}
+		driver := h.app(t, "a", 0)
+		wantEqual(t, "with the application's secret", lasts(driver), time.Hour)
+		time.AfterFunc(time.Second, func() {
+			wantEqual(t, "a connection beyond the limit", statusOf(s, connect, "{}", driver...), 429)
+			h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
+		})
+		wantEqual(t, "with a token that is revoked", lasts(h.login(t, "ci", fsm.RoleOperate)), time.Minute)
+	})
+}
+
+// hookedResponse calls a function before each write.
+type hookedResponse struct {
+	http.ResponseWriter
+	beforeWrite func()
+}
+
+func (w hookedResponse) Write(p []byte) (int, error) {
+	w.beforeWrite()
+	return w.ResponseWriter.Write(p)
+}
+
+func (w hookedResponse) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func TestRotatedOutputEndsWhenItsTokenIsRevoked(t *testing.T) {
+	h := newHost()
+	id := h.supervised()
+	h.begin(id, "later\n")
+	h.write(id, "stdout.1", strings.Repeat("x", 3*logPage)+"\n")
+	h.write(id, "stdout.logrotate.conf", "rotate 2\n")
+	s, token := guardedHost(t, h), strings.TrimPrefix(h.login(t, "ci", fsm.RoleRead)[1], "Bearer ")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.ServeHTTP(hookedResponse{w, func() { h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"}) }}, r)
+	}))
+	defer server.Close()
+	c, err := client.New(client.Config{Servers: []string{server.URL}, Token: token, RetryFor: -1})
+	must(t, err)
+	defer c.Close()
+	var out strings.Builder
+	if err := c.Logs(t.Context(), &out, id, client.LogOptions{}); err == nil || out.Len() == 0 || strings.Contains(out.String(), "later") {
+		t.Errorf("got %d bytes and %v, want only the beginning and an error", out.Len(), err)
+	}
 }

@@ -81,3 +81,29 @@ func TestVisitorsGetOnlyTheButtonsThatTheyMayUse(t *testing.T) {
 		wantNone(t, getOK(t, b.pages(cfg), o.target), o.text)
 	}
 }
+
+func TestOnlyItsOwnerFindsAnApplicationByASecretInItsName(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	b.apply(fsm.NumberHostApp, &fsmpb.HostApp{
+		App: &fsmpb.RegisterApp{AppId: "mine", Name: "hunter2"}, FailoverTimeoutMs: 1000, RegisteredBy: "ann",
+	})
+	cfg.Applications = hosted{apps: []api.AppStatus{{ID: "mine", Name: "redacted", State: api.AppRunning}}}
+	p := b.pages(cfg)
+	for user, want := range map[string]bool{"ann": true, "bob": false} {
+		as := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			p.ServeHTTP(w, r.WithContext(query.WithCaller(r.Context(), query.Caller{User: user, Role: fsm.RoleSubmit})))
+		})
+		if got := strings.Contains(getOK(t, as, "/apps?q=hunter2"), "id=mine"); got != want {
+			t.Errorf("%s finds it: %t, want %t", user, got, want)
+		}
+	}
+}
+
+func TestSelectedDriversAreResubmittedOnlyOnce(t *testing.T) {
+	b, cfg := newBackend(t), testConfig()
+	cfg.Actions = true
+	failed := b.full()[fsm.DriverFailed]
+	if page := getOK(t, b.pages(cfg), "/drivers"); !strings.Contains(page, failed+"/resubmit?once=true") {
+		t.Errorf("the list would resubmit %s each time that it is selected", failed)
+	}
+}

@@ -1,7 +1,9 @@
 package apps
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -157,6 +159,32 @@ func TestAStreamSkipsNoChangeWithoutKnowing(t *testing.T) {
 		stays("after a gap in the feed", next)
 		if _, lost, _ := sub.Since(next, 1); !lost {
 			t.Error("the stream is not told of the gap")
+		}
+	})
+}
+
+func TestASubscriberLearnsThatASnapshotHasSkippedChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, follower := newState(t), newState(t)
+		r := newRouter(follower.Feed)
+		defer r.stop()
+		sub := r.subscribe("a")
+		leader.setTotal("a", 1)
+		var data bytes.Buffer
+		_, err := leader.View().WriteTo(&data)
+		if err := errors.Join(err, follower.Restore(&data)); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if _, lost, _ := sub.Since(sub.start, 10); !lost {
+			t.Error("the gap is not reported")
+		}
+		next := sub.Next()
+		follower.index = leader.index
+		follower.setTotal("a", 2)
+		synctest.Wait()
+		if changes, lost, _ := sub.Since(next, 10); lost || len(changes) != 1 {
+			t.Errorf("afterwards, got %d changes (lost: %t), want 1", len(changes), lost)
 		}
 	})
 }

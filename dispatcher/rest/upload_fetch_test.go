@@ -1,0 +1,106 @@
+package rest
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+var listedFile, unlistedFile = strings.Repeat("a", 64), strings.Repeat("b", 64)
+
+// withProperties is a node whose drivers all have the same properties.
+type withProperties struct {
+	*node
+	properties []launch.KV
+}
+
+func (n withProperties) Description(*fsm.Driver) (*launch.Description, error) {
+	return &launch.Description{Properties: n.properties}, nil
+}
+
+// launchWithSecrets launches the next attempt of a driver.
+func (n *node) launchWithSecrets(id string) (task, ofDriver, ofFetcher string) {
+	d, _ := n.state.Driver(id)
+	task = fsm.TaskID(id, d.NextAttempt)
+	ofDriver, ofFetcher = secret.OfDriver(task), secret.OfFetcher(task)
+	n.apply("", fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{
+		DriverId: id, Attempt: d.NextAttempt, TaskId: task, FrameworkId: "fw-" + task,
+		SecretHash: secret.Hash(ofDriver), FetchHash: secret.Hash(ofFetcher),
+	}}})
+	return task, ofDriver, ofFetcher
+}
+
+func (n *node) report(task string, state fsm.TaskState) {
+	n.apply("", fsm.NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*fsm.Status{{TaskId: task, State: int32(state)}}})
+}
+
+// granted is the status of a download that is allowed, because these nodes store no files.
+const granted = http.StatusNotImplemented
+
+// fetching returns a queued driver with listedFile, and a function that tries a download.
+func fetching(t *testing.T, h *host) (id string, download func(hash, token string) int) {
+	h.apply("", fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: listedFile}})
+	id = h.apply("", fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{listedFile}}).DriverId
+	s := newServer(t, testConfig(), withProperties{h.node, []launch.KV{{Key: sparkconf.Files.Name, Value: "upload://" + listedFile + "/a"}}})
+	return id, func(hash, token string) int {
+		return statusOf(s, "GET /v1/files/"+hash+"/fetch?token="+url.QueryEscape(token), "")
+	}
+}
+
+func TestTheFetchTokenOfADriverOpensItsOwnFilesUntilItStarts(t *testing.T) {
+	h := newHost()
+	id, download := fetching(t, h)
+	wantEqual(t, "before the launch", download(listedFile, secret.OfFetcher(id)), 404)
+	task, _, first := h.launchWithSecrets(id)
+	wantEqual(t, "its file", download(listedFile, first), granted)
+	wantEqual(t, "another file", download(unlistedFile, first), 404)
+	wantEqual(t, "a wrong token", download(listedFile, secret.OfFetcher(task)), 404)
+
+	h.behind = h.state.View()
+	h.report(task, fsm.TaskDropped)
+	wantEqual(t, "after the end of the attempt", download(listedFile, first), 404)
+	task, _, second := h.launchWithSecrets(id)
+	wantEqual(t, "the earlier attempt", download(listedFile, first), 404)
+	wantEqual(t, "the next attempt", download(listedFile, second), granted)
+	h.report(task, fsm.TaskRunning)
+	wantEqual(t, "after its start", download(listedFile, second), 404)
+	h.fail(raftstore.ErrNoLeader)
+	wantEqual(t, "without a leader", download(listedFile, first), 503)
+}
+
+func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T) {
+	h := newHost()
+	id, download := fetching(t, h)
+	h.launchWithSecrets(id)
+	firstToken := func(app, framework string, key []byte) string {
+		h.apply("", fsm.NumberHostApp, &fsmpb.HostApp{
+			App:               &fsmpb.RegisterApp{AppId: app, FrameworkId: framework, Totals: []*fsm.ProfileTotal{{Total: 9}}},
+			FailoverTimeoutMs: 4000, SecretHash: key,
+		})
+		h.subscribe(app)
+		return secret.OfExecutorFetcher(key, app, h.launch(app))
+	}
+	key := []byte("key")
+	token := firstToken("a", "fw-"+id, key)
+	wantEqual(t, "its file", download(listedFile, token), granted)
+	wantEqual(t, "another file", download(unlistedFile, token), 404)
+	wantEqual(t, "a wrong token", download(listedFile, secret.OfExecutorFetcher([]byte("other"), "a", "0")), 404)
+	wantEqual(t, "an unknown executor", download(listedFile, secret.OfExecutorFetcher(key, "a", "7")), 404)
+	wantEqual(t, "an application without a secret", download(listedFile, firstToken("b", "fw-"+id+"-0001", nil)), 404)
+	wantEqual(t, "an application without a driver", download(listedFile, firstToken("c", "client", key)), 404)
+	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskDropped} {
+		executor := h.launch("a")
+		wantEqual(t, "the token of another executor", download(listedFile, strings.Replace(token, "/0.", "/"+executor+".", 1)), 404)
+		h.status("a", executor, state, "")
+		wantEqual(t, fmt.Sprint("after task state ", state), download(listedFile, secret.OfExecutorFetcher(key, "a", executor)), 404)
+	}
+}
