@@ -2,6 +2,7 @@ package dispatcher_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,8 +11,11 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
 var daily = dispatcher.ScheduleTimes{Cron: "@daily"}
@@ -116,4 +120,16 @@ func TestNewSchedulesWaitForTheUpgrade(t *testing.T) {
 			t.Errorf("%s after the upgrade: %v", name, err)
 		}
 	}
+}
+
+func TestADiffTellsThatTheOwnerMayNotUseTheQueue(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		s.runOf(command)
+		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
+		_, err := s.svc.DiffSchedule(t.Context(), "s", daily, commandWith("spark.app.name", "new"))
+		if refusal, ok := errors.AsType[*fsm.RefusedError](err); !ok || refusal.Code != fsm.CodeForbidden {
+			t.Errorf("got %v, want it to be forbidden", err)
+		}
+	})
 }

@@ -41,8 +41,11 @@ func newStage(t *testing.T, tune func(*dispatcher.Config)) *stage {
 }
 
 func newStageWith(t *testing.T, state *fsm.State, tune func(*dispatcher.Config)) *stage {
-	s := &stage{t: t, state: state, sessions: make(chan *fake.Mesos, 100)}
-	s.log = &fake.Log{State: s.state}
+	return newStageOn(t, &fake.Log{State: state}, tune)
+}
+
+func newStageOn(t *testing.T, log *fake.Log, tune func(*dispatcher.Config)) *stage {
+	s := &stage{t: t, state: log.State, log: log, sessions: make(chan *fake.Mesos, 100)}
 	cfg := dispatcher.Config{
 		Launch: launch.DispatcherConf{Master: "127.0.0.1:5050"}, Location: time.UTC, Logger: slog.New(slog.DiscardHandler),
 		Timing: dispatcher.Timing{

@@ -44,6 +44,8 @@ func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 		{"through an election", []any{raftstore.ErrNoLeader, raftstore.ErrNotLeader, fsm.CodeOK}, fsm.CodeOK, false},
 		{"after a lost answer", []any{raftstore.ErrOutcomeUnknown, fsm.CodeOK}, fsm.CodeOK, false},
 		{"a refusal that may precede the first attempt", []any{raftstore.ErrOutcomeUnknown, fsm.CodeQueueFull}, raftstore.ErrOutcomeUnknown, true},
+		{"likewise, not ready", []any{raftstore.ErrOutcomeUnknown, fsm.CodeNotReady}, raftstore.ErrOutcomeUnknown, true},
+		{"likewise, forbidden", []any{raftstore.ErrOutcomeUnknown, fsm.CodeForbidden}, raftstore.ErrOutcomeUnknown, true},
 		{"another error", []any{other}, other, false},
 		{"another error after a lost response", []any{raftstore.ErrOutcomeUnknown, other}, other, true},
 	} {

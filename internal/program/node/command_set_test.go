@@ -1,0 +1,108 @@
+package node_test
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// startAtSet starts a node that uses an earlier command set, and accepts drivers without a Mesos.
+func startAtSet(t *testing.T, set uint32, change func(*node.Config)) *guardedNode {
+	n := startGuarded(t, func(c *node.Config) {
+		c.Tune = func(_ *dispatcher.Config, r *raftstore.Config) { r.Version = set }
+		change(c)
+	})
+	n.commit(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+		Event: fsm.FrameworkSubscribe, FrameworkId: cmp.Or(n.State().Framework().ID, "fw"), Master: "m",
+	})
+	return n
+}
+
+func (n *guardedNode) commit(number fsm.Number, body proto.Message) {
+	n.t.Helper()
+	r, err := propose.Until(n.t.Context(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
+	must(n.t, err)
+	must(n.t, fsm.ResultError(r))
+}
+
+func TestKeysAndCertificatesAreStoredAsAllMembersWouldStoreThem(t *testing.T) {
+	for set, upgraded := range map[uint32]bool{3: false, 6: true} {
+		synctest.Test(t, func(t *testing.T) {
+			pair, _ := nodeFiles(t, "127.0.0.1")
+			file := privateFile(t, pair)
+			n := startAtSet(t, set, func(c *node.Config) { c.WebTLS = rest.TLSConfig{CertFile: file, KeyFile: file} })
+			for _, token := range []string{annsSecret, bobsSecret} {
+				wantEqual(t, "status", n.status("POST", n.RESTURL()+"/v1/submissions/create", token, create), 200)
+			}
+			wantEqual(t, "users have their own keys", n.State().View().Len() == 2, upgraded)
+			self, _ := n.State().Node(n.ID())
+			wantEqual(t, "certificates are announced", len(self.Certificates) > 0, upgraded)
+		})
+	}
+}
+
+func TestTheUseOfATokenIsRecordedOnlyIfAllMembersKnowTheCommand(t *testing.T) {
+	for set, want := range map[uint32]bool{7: false, 8: true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startAtSet(t, set, func(*node.Config) {})
+			token, err := n.Service().CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "read"}, time.Hour.Milliseconds())
+			must(t, err)
+			wantEqual(t, "status", n.status("GET", n.RESTURL()+"/v1/files", token, ""), 200)
+			time.Sleep(time.Second)
+			wantEqual(t, "in use", n.Service().Token(token).InUse, want)
+		})
+	}
+}
+
+func TestExecutorsFetchFilesOnlyIfAllMembersServeThem(t *testing.T) {
+	for set, want := range map[uint32]int{8: 0, 9: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var hosting *host.Config
+			n := startAtSet(t, set, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *host.Config) { hosting = h } })
+			hash := fmt.Sprintf("%x", sha256.Sum256([]byte("x")))
+			must(t, n.Uploads().Put(t.Context(), "", hash, 1, strings.NewReader("x")))
+			r, err := n.Service().Submit(t.Context(), launch.Submission{AppResource: "app.jar", MainClass: "Main", Properties: map[string]string{
+				"spark.app.name": "a", "spark.files": "upload://" + hash + "/x", "spark.mesos.executor.home": "/opt/spark",
+			}}, dispatcher.Request{})
+			must(t, err)
+			attempt := &fsmpb.Launch{DriverId: r.DriverID, TaskId: r.DriverID, FrameworkId: "fw-" + r.DriverID}
+			n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
+			n.commit(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "a"}, FailoverTimeoutMs: 60_000, SecretHash: []byte{1}})
+
+			app, executor := backend.Config{AppID: "a"}, backend.ExecutorSpec{AppID: attempt.FrameworkId, ExecutorID: "0"}
+			hosting.Tune(&app)
+			app.TuneExecutor(&executor)
+			wantEqual(t, "files to fetch", len(executor.URIs), want)
+		})
+	}
+}
+
+func TestANodeAnnouncesItsNewFieldsWhenAnotherOneIsUpgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startHeld(t, 2, map[string]string{"n2": "7"})
+		time.Sleep(5 * time.Second)
+		c.Nodes[1].Stop()
+		clear(c.holds)
+		c.Nodes[1].Start()
+		time.Sleep(10 * time.Second)
+		first, _ := c.Leader().Inside().State().Node("n1")
+		wantEqual(t, "its storage is known", first.GetStorage() != nil, true)
+	})
+}
