@@ -17,6 +17,9 @@ func (s *Store) Calls() int {
 	return s.node.Gate.Running()
 }
 
+// Halt leaves a node as it is just after an entry has failed, before it has begun to close.
+func (s *Store) Halt() { s.applier.halted.Store(new(ErrDataLoss)) }
+
 // Conns returns the number of open connections of a node.
 func (s *Store) Conns() int {
 	return s.mux.Connections()

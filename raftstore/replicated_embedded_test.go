@@ -3,7 +3,9 @@ package raftstore_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
@@ -68,4 +70,28 @@ func TestAnEmbeddedMachineIsUpgradedApartFromTheProgram(t *testing.T) {
 	if !errors.Is(err, raftstore.ErrTooOld) {
 		t.Errorf("after a rollback, got %v, want ErrTooOld", err)
 	}
+}
+
+// halfway is an embedded machine that fails in the middle of its entries.
+type halfway struct{ versionEcho }
+
+func (*halfway) Apply(_ embedded.Entry, execute func(any) error) ([]byte, error) {
+	time.Sleep(100 * time.Millisecond)
+	return nil, errors.Join(execute(new(int64(1))), errors.ErrUnsupported)
+}
+
+func TestANodeThatStopsInAnEntryDoesNotDenyLaterCommands(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m := &halfway{versionEcho{version: 1}}
+		c, _ := unchecked(t, addV1, 1, func(cfg *raftstore.Config) { cfg.Embedded, cfg.Profile = m, raftstore.LAN })
+		n := c.Leader().Inside()
+		time.Sleep(time.Second)
+		var calls sync.WaitGroup
+		calls.Go(func() { _, _ = n.Propose(c.Ctx(), m.host.Wrap([]byte{1})) })
+		time.Sleep(10 * time.Millisecond)
+		_, err := n.Do(c.Ctx(), 1)
+		calls.Wait()
+		wantError(t, "a command that is in the log", err, raftstore.ErrOutcomeUnknown)
+		c.Nodes[0].Crash()
+	})
 }

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func wantKeyed(t *testing.T, n *tallyNode, key, name string, want int, wantErr error) {
@@ -62,4 +64,16 @@ func TestAKeyTellsCommandsWithTheirOwnJSONApart(t *testing.T) {
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", fmt.Append(nil, i))
 		wantError(t, fmt.Sprint("command ", i), err, want)
 	}
+}
+
+func TestANodeThatMayHaveMissedAnUpgradeDoesNotRefuseKeys(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, addV1, lan(storetest.Options{}))
+		c.Network.Isolate(c.Nodes[0].Addr)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.Nodes[0].Inside().DoWithKey(ctx, "k", 1)
+		wantError(t, "without a leader", err, context.DeadlineExceeded)
+		c.Network.Heal()
+	})
 }

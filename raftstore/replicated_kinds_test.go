@@ -403,3 +403,33 @@ func TestOneOfSeveralConversionsToAResultMustNameItsKinds(t *testing.T) {
 		t.Errorf("got the error %v, want %q", err, want)
 	}
 }
+
+func TestAKindWaitsForAnOldMemberThatIsCutOff(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		first, second := newTill(), newTill()
+		added := raftstore.Register(&second.Kinds, "added", func(*till, int) (int, error) { return 0, nil })
+		releases := map[string]*tillRelease{"n1": second, "n2": second, "n3": first}
+		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*raftstore.Node[till]], error) {
+			n, err := raftstore.Replicate(ctx, cfg, releases[cfg.NodeID].Apply)
+			return storetest.Process[*raftstore.Node[till]]{Inside: n, Store: n.Store}, err
+		}, lan(storetest.Options{Tune: atVersion2}))
+		upgraded, old := c.Nodes[0], c.Nodes[2]
+		try := func(what string, n *storetest.Node[*raftstore.Node[till]], want error) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			_, err := added.Do(ctx, n.Inside(), 1)
+			wantError(t, what, err, want)
+		}
+		upgraded.Lead()
+		try("on the old member", old, raftstore.ErrTooOld)
+		old.Crash()
+		time.Sleep(5 * time.Second)
+		try("while it is down", upgraded, raftstore.ErrTooOld)
+		old.Start()
+		try("the moment it is back", upgraded, raftstore.ErrTooOld)
+		c.Network.Isolate(upgraded.Addr)
+		try("on a node that may have missed its upgrade", upgraded, context.DeadlineExceeded)
+		c.Network.Heal()
+	})
+}

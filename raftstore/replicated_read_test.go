@@ -103,3 +103,16 @@ func TestManyWaitersAreNotWokenForEachCommandButSeeTheLast(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitWorksAsTheFirstCallAndEndsWithItsNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, addV1, lan(storetest.Options{Nodes: 1}))
+		n := c.Nodes[0]
+		wantError(t, "the first call", n.Inside().Wait(c.Ctx(), func(*int64) bool { return true }), nil)
+		waited := make(chan error, 1)
+		go func() { waited <- n.Inside().Wait(c.Ctx(), func(*int64) bool { return false }) }()
+		time.Sleep(time.Second)
+		n.Stop()
+		wantError(t, "when the node closes", <-waited, raftstore.ErrClosed)
+	})
+}

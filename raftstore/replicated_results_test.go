@@ -224,3 +224,17 @@ func TestDatedInTheWrongPlaceIsRefused(t *testing.T) {
 		t.Errorf("got the error %v, want one about the time", err)
 	}
 }
+
+func TestAKeyWhoseCommandCannotBeReadAnyMoreHasAnUnknownOutcome(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: atVersion2})
+		_, err := c.Leader().Inside().DoWithKey(c.Ctx(), "k", 1)
+		wantError(t, "before the upgrade", err, nil)
+		restartFromSnapshots(c)
+		next := nextRelease(t, c.Leader(), func(sum *int64, l line) (balanceV1, error) { return addV1(sum, int64(l.Number)) })
+		if _, err := next.DoWithKey(c.Ctx(), "k", line{Number: 1}); !errors.Is(err, raftstore.ErrOutcomeUnknown) ||
+			errors.Is(err, raftstore.ErrResultLost) {
+			t.Errorf("got %v, want only ErrOutcomeUnknown", err)
+		}
+	})
+}

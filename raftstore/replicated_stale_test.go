@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // wantStale checks the commands that ReadStale shows, and returns its index.
@@ -119,5 +120,16 @@ func TestReadStaleEndsWithItsContextBehindAStuckReader(t *testing.T) {
 		})
 		wantError(t, "the stuck reader", err, nil)
 		wantOrder(t, n, "a")
+	})
+}
+
+func TestReadStaleNeverShowsHalfAnEntry(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, addV1, lan(storetest.Options{Nodes: 1}))
+		n := c.Leader()
+		defer n.Crash()
+		n.Store().Halt()
+		_, err := n.Inside().ReadStale(c.Ctx(), func(*int64) {})
+		wantError(t, "after an entry has failed", err, raftstore.ErrClosed)
 	})
 }

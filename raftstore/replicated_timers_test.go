@@ -169,3 +169,33 @@ func TestOnlyWhatIsStoredOfTimersCounts(t *testing.T) {
 		}
 	})
 }
+
+// The member without timers has a version that would allow them, so only its own word tells that it has none.
+func TestTimersWaitForAMemberWithoutThemEvenWhileItIsDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Start(t, func(ctx context.Context, cfg raftstore.Config) (storetest.Process[*tallyNode], error) {
+			if cfg.NodeID == "n3" {
+				cfg.Version = 2
+				old, err := raftstore.Replicate(ctx, cfg, func(*struct{}, bump) (int, error) { return 0, nil })
+				return storetest.Process[*tallyNode]{Store: old.Store}, err
+			}
+			cfg.Version = 3
+			cfg.Setup = raftstore.SetupWith(func(s *tallies) {
+				s.init()
+				s.Timers.Set("due", time.UnixMilli(1), bump{Name: "due"})
+			})
+			n, err := raftstore.Replicate(ctx, cfg, (*tallies).apply)
+			return storetest.Process[*tallyNode]{Inside: n, Store: n.Store}, err
+		}, lan(storetest.Options{}))
+		c.Nodes[0].Lead()
+		time.Sleep(3 * time.Second)
+		wantError(t, "the old member", c.Nodes[2].Store().Err(), nil)
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		c.Nodes[0].Start()
+		c.Nodes[1].Start()
+		time.Sleep(3 * time.Second)
+		wantOrder(t, c.Leader().Inside())
+	})
+}

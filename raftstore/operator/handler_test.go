@@ -4,11 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -104,4 +113,97 @@ func TestEachErrorHasAStatusAndAnOutcome(t *testing.T) {
 			t.Errorf("%v: got %d %s, want %d and %s", c.err, w.Code, w.Body, c.status, c.outcome)
 		}
 	}
+}
+
+func TestATokenFileThatCannotBeUsedIsRefused(t *testing.T) {
+	if _, err := operator.NewHandler(nil, operator.HandlerConfig{TokenFile: writeFile(t, "ann:short")}); err == nil {
+		t.Error("the handler was created")
+	}
+}
+
+func TestAFailedChangeIsLoggedAndSaysWhetherItMayTakeEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan := func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }
+		c := storetest.Replicate(t, add, storetest.Options{Loopback: simnet.Loopback(t), Tune: lan})
+		leader, out := c.Leader(), new(logbuffer.Buffer)
+		h := loggingHandler(t, leader.Store(), writeFile(t, "ann:"+token), out)
+		limited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
+			defer cancel()
+			h.ServeHTTP(w, r.WithContext(ctx))
+		})
+		body := `{"id":"n4","address":"` + c.Add().Addr + `"}`
+		time.Sleep(3 * time.Second)
+		leader.Disk.Slow(100 * time.Millisecond)
+		time.AfterFunc(50*time.Millisecond, func() {
+			for _, n := range c.Others(leader) {
+				n.Crash()
+			}
+		})
+		if w := serve(limited, "POST /cluster/members", "Bearer "+token, body); w.Code != http.StatusGatewayTimeout {
+			t.Errorf("a join that is in the leader's log: got %d %s, want 504", w.Code, w.Body)
+		}
+		if w := serve(limited, "POST /cluster/members", "Bearer "+token, body); w.Code != http.StatusServiceUnavailable {
+			t.Errorf("a join without a leader: got %d %s, want 503", w.Code, w.Body)
+		}
+		if !out.Contains(`operator=ann request="POST /cluster/members" subject=n4`) {
+			t.Errorf("the log does not say who asked for the join:\n%s", out)
+		}
+	})
+}
+
+type brokenResponse struct{ http.ResponseWriter }
+
+func (brokenResponse) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+
+func TestABackupThatFailsHalfwayIsAbortedAndLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, out := storetest.Replicate(t, add, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t)}), new(logbuffer.Buffer)
+		h := loggingHandler(t, c.Leader().Store(), writeFile(t, "ann:"+token), out)
+		time.Sleep(time.Second)
+		defer func() {
+			if why := recover(); why != http.ErrAbortHandler || !out.Contains(`operator=ann request="GET /cluster/backup"`) {
+				t.Errorf("the response has ended with %v, and the log has %q", why, out)
+			}
+		}()
+		broken := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(brokenResponse{w}, r) })
+		serve(broken, "GET /cluster/backup", "Bearer "+token, "")
+	})
+}
+
+func loggingHandler(t *testing.T, n *raftstore.Store, tokenFile string, out io.Writer) http.Handler {
+	t.Helper()
+	h, err := operator.NewHandler(n, operator.HandlerConfig{TokenFile: tokenFile, Logger: slog.New(slog.NewTextHandler(out, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+func TestTheStatusReportsUnusableFilesAndSilentMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca, dir := storetest.NewAuthority(t), t.TempDir()
+		c := storetest.Replicate(t, add, storetest.Options{Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) {
+			cfg.Profile, cfg.TLS = raftstore.LAN, ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID)
+		}})
+		leader, tokens := c.Leader(), writeFile(t, "ann:"+token)
+		h := loggingHandler(t, leader.Store(), tokens, io.Discard)
+		time.Sleep(3 * time.Second)
+		status := func() string { return serve(h, "GET /cluster/status", "Bearer "+token, "").Body.String() }
+		c.Network.Isolate(c.Others(leader)[0].Addr)
+		unhealthy := func(m raftstore.Member) bool { return !m.Healthy }
+		c.Until("a member to be unhealthy", func() bool { return slices.ContainsFunc(leader.Store().Status().Members, unhealthy) })
+		if got := status(); !strings.Contains(got, `"problem"`) {
+			t.Errorf("got %s, want a problem of the silent member", got)
+		}
+		for _, file := range []string{tokens, filepath.Join(dir, leader.ID, "node.key")} {
+			if err := os.WriteFile(file, []byte("damaged"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(15 * time.Second)
+		if got := status(); !strings.Contains(got, "old tokens") || !strings.Contains(got, "old certificates") {
+			t.Errorf("got %s, want both files to be named", got)
+		}
+	})
 }

@@ -1,8 +1,11 @@
 package feed
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
@@ -21,6 +24,48 @@ func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
 		f.Publish(Entry{4, []Command{{Topics: []string{"a", "b"}}}})
 		if e := <-idle.next; e.Index != 4 || len(f.waiting) > 0 {
 			t.Errorf("%s: the idle watcher got entry %d and left %v, want entry 4 and nothing", name, e.Index, f.waiting)
+		}
+	}
+}
+
+func TestAWatcherGetsNoEntryTwiceAndLearnsOfEveryGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f Feed
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		time.AfterFunc(time.Second, func() {
+			f.Publish(Entry{1, []Command{{}}})
+			f.SkipTo(5)
+		})
+		for _, when := range []string{"while it waits", "before it asks"} {
+			if e, err := f.Next(ctx, 1, nil); !errors.Is(err, ErrTooFarBehind) {
+				t.Errorf("entries are skipped %s: got entry %d and %v, want ErrTooFarBehind", when, e.Index, err)
+			}
+		}
+	})
+}
+
+// endsLate is a context that ends just after a watcher has been given its entry.
+type endsLate struct {
+	context.Context
+	end func()
+}
+
+func (c endsLate) Done() <-chan struct{} {
+	c.end()
+	return c.Context.Done()
+}
+
+func TestAWatcherThatEndsDoesNotPassAnEntryThatItHasNotSeen(t *testing.T) {
+	for range 64 { // select chooses at random
+		var f Feed
+		ctx, cancel := context.WithCancel(t.Context())
+		e, err := f.Next(endsLate{ctx, func() {
+			f.Publish(Entry{1, []Command{{}}})
+			cancel()
+		}}, 0, nil)
+		if err != nil && e.Index != 0 {
+			t.Fatalf("it would continue after entry %d", e.Index)
 		}
 	}
 }

@@ -71,3 +71,11 @@ func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T)
 		}
 	}
 }
+
+func TestAKeyWhoseCommandWasDisplacedStillTellsCommandsApart(t *testing.T) {
+	m := withKinds[struct{}](intKind("a"))
+	used := &usedKey{Command: 1, Shape: m.Commands.Shape(), Displaced: true, Answer: &Answer{}}
+	if a := m.repeat(used, logEntry{key: &Key{Command: 2, Shape: used.Shape}}); !a.Reused {
+		t.Errorf("got %+v, want the answer that the key belongs to another command", a)
+	}
+}

@@ -1,6 +1,10 @@
 package typed
 
-import "testing"
+import (
+	"bytes"
+	"strconv"
+	"testing"
+)
 
 // A writer has a result for each of its waiting callers, so a scan would make every command slower the more there are.
 func TestForgettingAResultDoesNotScanTheOthers(t *testing.T) {
@@ -39,4 +43,29 @@ func TestTheLowestPendingNumberIsAlwaysTheStartOfARange(t *testing.T) {
 	n.End(ranges[17])
 	n.End(ranges[12])
 	reserve(1, 18, 18)
+}
+
+func TestALateCopyOfACommandIsNotExecutedAfterAnOvertakenOne(t *testing.T) {
+	m := newTally(nil)
+	for i, head := range []EntryHead{{Number: 1, Answered: 1}, {Number: 3, Answered: 2}, {Number: 2, Answered: 1}, {Number: 1, Answered: 1}} {
+		head.Writer = "w"
+		send(t, m, uint64(i+1), head, 1)
+	}
+	send(t, m, 5, EntryHead{}, 1) // not a command without a writer
+	if sum, results := m.value.(*tally).Sum, m.Writers["w"].Results; sum != 3 || len(results) != 2 {
+		t.Errorf("%d commands were executed and %d results are kept, want 3 and 2", sum, len(results))
+	}
+}
+
+func TestAllNodesForgetTheSameWritersOfASharedEntry(t *testing.T) {
+	apply := func() []byte {
+		m := newTally(nil)
+		for i := range maxWriters + 5 {
+			send(t, m, 1, EntryHead{Writer: strconv.Itoa(i)}, 1)
+		}
+		return must(m.Snapshot())
+	}
+	if first, second := apply(), apply(); !bytes.Equal(first, second) {
+		t.Error("the same log has given two states")
+	}
 }

@@ -2,12 +2,16 @@ package typed
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 )
 
 type shelf struct {
@@ -83,5 +87,30 @@ func TestADamagedSnapshotChangesNothing(t *testing.T) {
 		if err := m.Restore(bytes.NewReader(data[:end])); err == nil || m.value.(*shelf).Items != nil {
 			t.Fatalf("Restore of %s returns %v with the state %+v", data[:end], err, m.value)
 		}
+	}
+}
+
+func TestAWaiterSeesAStateThatArrivesInASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, follower := newTally(nil), newTally(nil)
+		send(t, leader, 1, EntryHead{Writer: "w"}, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		waited := make(chan error, 1)
+		go func() { waited <- follower.Wait(ctx, func(s any) bool { return s.(*tally).Sum == 1 }) }()
+		synctest.Wait()
+		wantError(t, "restore", follower.Restore(bytes.NewReader(must(leader.Snapshot()))), nil)
+		wantError(t, "wait", <-waited, nil)
+	})
+}
+
+func TestAnErrorAtTheStartOfASnapshotIsNotOverlooked(t *testing.T) {
+	_, data := snapshotOfShelf(t)
+	wantError(t, "restore", newShelves().Restore(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(data)))), iotest.ErrTimeout)
+}
+
+func TestAnArchiveOfOtherJSONIsRefused(t *testing.T) {
+	if _, err := machineFor[int]().PrepareRestore(false, 0, strings.NewReader(`{"value":1}`)); err == nil {
+		t.Error("it would be restored")
 	}
 }

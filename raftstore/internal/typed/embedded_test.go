@@ -1,0 +1,85 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// notebook is an embedded machine that notes what happens to it. Each of its commands sets a timer of a tally.
+type notebook struct {
+	embedded.Machine
+	version uint32
+	text    string
+	err     error
+}
+
+func (n *notebook) Version() uint32   { return n.version }
+func (n *notebook) Snapshot() []byte  { return []byte(n.text) }
+func (n *notebook) Recover(time.Time) { n.text += " recovered" }
+
+func (n *notebook) Apply(e embedded.Entry, execute func(any) error) ([]byte, error) {
+	n.text += string(e.Command)
+	return nil, errors.Join(n.err, execute(new(-10)))
+}
+
+func (n *notebook) Restore(snapshot []byte) error {
+	n.text = string(snapshot)
+	return n.err
+}
+
+func (n *notebook) PrepareRestore(snapshot []byte, _ time.Time) ([]byte, error) {
+	return append(snapshot, " prepared"...), n.err
+}
+
+func withNote(t *testing.T) *Machine {
+	t.Helper()
+	m := newTally(&notebook{version: 2})
+	wantError(t, "apply", commit(m, 1, WrapEmbedded([]byte("note"))), nil)
+	return m
+}
+
+func TestAnEmbeddedMachineIsPartOfTheState(t *testing.T) {
+	book := &notebook{version: 3}
+	first, second := withNote(t), newTally(book)
+	archive := must(second.PrepareRestore(true, 0, bytes.NewReader(must(first.Snapshot()))))
+	wantError(t, "restore", second.Restore(bytes.NewReader(archive)), nil)
+	wantError(t, "recovery", second.Recover(time.Now()), nil)
+	if want := "note prepared recovered"; book.text != want {
+		t.Errorf("it has %q, want %q", book.text, want)
+	}
+	checksums := map[uint64]bool{}
+	for _, m := range []*Machine{first, second} {
+		wantAlarm(t, m, 10)
+		if _, used := m.EmbeddedVersions(); used != 2 {
+			t.Errorf("command set %d is in use, want 2", used)
+		}
+		sum, _ := m.Checksum(math.MaxInt)
+		checksums[sum] = true
+	}
+	if len(checksums) != 2 {
+		t.Error("two nodes whose embedded machines differ have the same checksum")
+	}
+}
+
+func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
+	writer := withNote(t)
+	data, entry := must(writer.Snapshot()), writer.Stamp(WrapEmbedded([]byte("x")), true, 2)
+	for want, e := range map[error]embedded.Machine{
+		errs.ErrDataLoss:      nil,
+		errs.ErrTooOld:        &notebook{version: 1},
+		errors.ErrUnsupported: &notebook{version: 2, err: errors.ErrUnsupported},
+	} {
+		m := newTally(e)
+		wantError(t, "a snapshot", m.Restore(bytes.NewReader(data)), want)
+		_, err := m.PrepareRestore(true, 0, bytes.NewReader(data))
+		wantError(t, "an archive", err, want)
+		_, _, err = m.Apply(2, entry)
+		wantError(t, "an entry", err, want)
+	}
+}

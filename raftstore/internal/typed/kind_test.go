@@ -1,0 +1,58 @@
+package typed
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+type agenda struct{ Timers Timers[Command] }
+
+func intKind(name string) *Kind {
+	return KindOf(name, func(_ *agenda, n int) (int, error) { return n, nil })
+}
+
+// withKinds returns a machine whose apply function returns a zero R, whatever the kind.
+func withKinds[R any](kinds ...*Kind) *Machine {
+	p := ProgramOf(func(*agenda, Command) (any, error) { return *new(R), nil })
+	p.Kinds, p.Timers = kinds, func(s any) AnyTimers { return &s.(*agenda).Timers }
+	return NewMachine(Config{Clock: stoppedClock{}}, p)
+}
+
+func TestAStateWithATimerOfAnUnknownKindIsRefused(t *testing.T) {
+	kind := intKind("a")
+	writer, reader := withKinds[int](kind), withKinds[int](intKind("b"))
+	SetTimer(&writer.value.(*agenda).Timers, "t", time.UnixMilli(9), kind.NewCommand(new(1)))
+	data := must(writer.Snapshot())
+	wantError(t, "a snapshot", reader.Restore(bytes.NewReader(data)), errs.ErrDataLoss)
+	for _, sameCluster := range []bool{true, false} {
+		_, err := reader.PrepareRestore(sameCluster, 0, bytes.NewReader(data))
+		wantError(t, "an archive", err, errs.ErrDataLoss)
+	}
+}
+
+func TestATimerHasTheArgumentsThatItWouldHaveAfterARestart(t *testing.T) {
+	var s agenda
+	c := intKind("a").NewCommand(new(1))
+	*c.arguments().(*int) = 2
+	SetTimer(&s.Timers, "t", time.UnixMilli(9), c)
+	if got := ArgsOf(contentOf(s.Timers.command("t"))); got != 1 {
+		t.Errorf("got %v, want 1", got)
+	}
+}
+
+func TestCommandsAndResultsMustHaveTheTypesOfTheirKind(t *testing.T) {
+	kind := intKind("a")
+	m := withKinds[string](kind)
+	namesake := KindOf("a", func(*agenda, string) (int, error) { return 0, nil })
+	if _, _, err := m.Commands.Encode(new(namesake.NewCommand(new("x")))); err == nil {
+		t.Error("a command that no node could read was encoded")
+	}
+	wantError(t, "an entry without a kind", commit(m, 1, []byte(`{"writer":"w","command":{}}`)), errs.ErrDataLoss)
+	out, _, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
+	if err != nil || must(DecodeAnswer(out)).Lost == "" {
+		t.Errorf("a result of another type: got %s and %v, want it to be lost", out, err)
+	}
+}

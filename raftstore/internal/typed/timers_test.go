@@ -1,0 +1,93 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+type tally struct {
+	Sum    int
+	Timers Timers[int]
+}
+
+// apply adds a positive number. A negative one sets a timer that adds 1 at that many milliseconds.
+func (s *tally) apply(n int) (int, error) {
+	if n < 0 {
+		SetTimer(&s.Timers, "t", time.UnixMilli(int64(-n)), 1)
+	}
+	s.Sum += max(n, 0)
+	return s.Sum, nil
+}
+
+func newTally(e embedded.Machine) *Machine {
+	p := ProgramOf((*tally).apply)
+	p.Embedded, p.LogTime = e, true
+	p.Timers = func(s any) AnyTimers { return &s.(*tally).Timers }
+	return NewMachine(Config{Clock: stoppedClock{}, WallClock: time.Now}, p)
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// commit applies an entry as a leader would stamp it.
+func commit(m *Machine, index uint64, entry []byte) error {
+	known, _ := m.EmbeddedVersions()
+	_, _, err := m.Apply(index, m.Stamp(entry, m.program.Timers != nil, known))
+	return err
+}
+
+func send(t *testing.T, m *Machine, index uint64, head EntryHead, n int) {
+	t.Helper()
+	wantError(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(strconv.Itoa(n)))), nil)
+}
+
+func wantError(t *testing.T, what string, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Fatalf("%s: got the error %v, want %v", what, got, want)
+	}
+}
+
+func wantAlarm(t *testing.T, m *Machine, ms int64) {
+	t.Helper()
+	at, _, changed := m.NextTimer()
+	if at.UnixMilli() != ms || len(changed) == 0 {
+		t.Fatalf("the next timer is at %d ms, with %d signals for the leader; want %d ms and a signal", at.UnixMilli(), len(changed), ms)
+	}
+	<-changed
+}
+
+func TestAPostponedTimerIsDueAtItsNewTimeAlsoAfterARestore(t *testing.T) {
+	m, other := newTally(nil), newTally(nil)
+	send(t, m, 1, EntryHead{Writer: "a"}, -10)
+	send(t, m, 2, EntryHead{Writer: "b"}, -20)
+	wantAlarm(t, m, 20)
+	wantError(t, "restore", other.Restore(bytes.NewReader(must(m.Snapshot()))), nil)
+	wantAlarm(t, other, 20)
+}
+
+func TestTimersBeyondTheLimitOfAnEntryAreLeftForTheNext(t *testing.T) {
+	m := newTally(nil)
+	for i := range maxFired + 1 {
+		SetTimer(&m.value.(*tally).Timers, strconv.Itoa(i), time.UnixMilli(1), 1)
+	}
+	m.setAlarm()
+	wantAlarm(t, m, 1)
+	wantError(t, "fire", commit(m, 1, []byte(FireEntry)), nil)
+	wantAlarm(t, m, 1)
+}
+
+func TestAProgramWithoutTimersStopsAtAnEntryThatFiresThem(t *testing.T) {
+	wantError(t, "fire", commit(machineFor[int](), 1, []byte(FireEntry)), errs.ErrDataLoss)
+}
