@@ -156,5 +156,6 @@ func (a *App) Over() bool {
 	case FrameworkTornDown, FrameworkRemoved:
 		return true
 	}
+	// A subscription needs an id, so only a new framework has none.
 	return a.Framework.State == FrameworkNew && a.Framework.ID == ""
 }

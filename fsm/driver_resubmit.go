@@ -94,6 +94,7 @@ func (t *txn) trimOriginal(d *Driver) bool {
 		return false
 	}
 	old, found := t.records.driver(d.ResubmissionOf)
+	// Delete below would not find an unfinished driver either.
 	if !found || !old.State.Terminal() {
 		return false
 	}

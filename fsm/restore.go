@@ -140,6 +140,7 @@ func (t *txn) adopt(d *Driver, st *Status) bool {
 		a.LaunchedClockMs, a.Restored = t.clockMs, true
 		next.Run.Held = false // its turn has come since
 	}
+	// Afterwards, move also clears Held, and recordStatus also clears Uncertain.
 	next.Run.Uncertain = false
 	next.begin(a)
 	return t.move(d, &next, EventAdopt, st.TaskId) == nil

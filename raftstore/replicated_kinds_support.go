@@ -69,6 +69,7 @@ func (r *replicated) askForKind(ctx context.Context, p raftnode.Peer, name strin
 	ctx, cancel := context.WithTimeout(ctx, askKindsLimit)
 	defer cancel()
 	hello, err := r.liveness.Probe(ctx, p)
+	// The next check would refuse an empty answer too, but with the wrong advice.
 	if err != nil {
 		return fmt.Errorf("%w: %s does not respond, and may not know the kind %q; start it with this release, or remove it",
 			ErrTooOld, p.ID, name)

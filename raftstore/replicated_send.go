@@ -166,6 +166,7 @@ func (r *replicated) encode(head typed.EntryHead, command any, q *request) (entr
 	} else {
 		entry = typed.EncodeEntry(head, notes, data)
 	}
+	// propose checks this too, but the whole chunk would then be sent one by one.
 	if err := r.checkSize(entry); err != nil {
 		return nil, err
 	}

@@ -89,6 +89,7 @@ func (x *exchange) result() api.Outcome {
 	switch {
 	case x.outcome != "":
 		return x.outcome
+	// A fallback: the failures of writes set their own outcome.
 	case x.status == 0 || x.status >= http.StatusInternalServerError:
 		return outcomeUnknown
 	case x.status >= http.StatusBadRequest:

@@ -47,6 +47,7 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 		return true, f
 	}
 	d, found := v.Driver(fsm.DriverOfTask(task))
+	// The secret contains the task id, so its hash also rules out other attempts.
 	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, text) {
 		if err := query.Unconfirmed(v, task); err != nil {
 			return true, classifyApp(err, true)
@@ -115,6 +116,7 @@ func (x *exchange) checkAppOwner() *failure {
 	switch a, found := v.App(x.arg); {
 	case !found:
 		return noSuchApp()
+	// Callers without a user have already been refused by authenticator.check.
 	case x.user == "" || x.user != cmp.Or(a.Owner.GetUser(), a.RegisteredBy):
 		return &failure{status: http.StatusForbidden, outcome: notExecuted, message: "This application belongs to somebody else: you need the role 'operate'."}
 	}

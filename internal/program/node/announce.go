@@ -33,6 +33,7 @@ func (n *Node) describe() *fsm.Node {
 	if set >= commandset.CertificatesSince {
 		self.Certificates = n.certificates()
 	}
+	// Apply also drops the following fields. Leaving them out here makes the node announce them after the upgrade.
 	if set >= commandset.UnusableFilesSince {
 		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
 	}

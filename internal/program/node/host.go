@@ -35,6 +35,7 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		return nil, err
 	}
 	home, _ := c.env("SPARK_HOME")
+	// Without CommandSet, the host would get the same number from the status of its Log.
 	hc := host.Config{
 		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, NewMesos: c.appMesos, Queues: queues,
 		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark), SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home),
