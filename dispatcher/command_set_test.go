@@ -159,7 +159,9 @@ func TestARecoveryIsSettledOnlyWithCommandsThatAllMembersKnow(t *testing.T) {
 		s := newStageOn(t, before.log, func(c *dispatcher.Config) {
 			c.LiveTasks = func(context.Context, string) ([]operator.Task, error) { return []operator.Task{{ID: id}}, nil }
 		})
-		s.subscribed().Update(id, "agent", mesos.TASK_RUNNING)
+		m = s.subscribed()
+		m.Update(id, "agent", mesos.TASK_RUNNING)
+		m.Update(run, "", mesos.TASK_UNKNOWN)
 		time.Sleep(time.Minute)
 		entries := s.log.Entries()
 		time.Sleep(time.Minute)
