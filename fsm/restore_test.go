@@ -172,3 +172,13 @@ func TestAPausedScheduleMayHaveRunSinceItsBackup(t *testing.T) {
 	n.restore(snapshot(t, n.s))
 	wantEqual(t, "outcome of later times", scheduleoutcome.Decode(n.schedule("s").Outcomes).Pause.Outcome, scheduleoutcome.Uncertain)
 }
+
+func TestAScheduleRemembersTheAgeOfItsBackupOnlyIfAllMembersCan(t *testing.T) {
+	for set, want := range map[uint32]int64{8: 0, 9: startMs} {
+		n := newNode(t)
+		n.set = set
+		n.scheduled("s", OverlapForbid)
+		n.restore(snapshot(t, n.s))
+		wantEqual(t, fmt.Sprint("at command set ", set), n.schedule("s").RestoredFromMs, want)
+	}
+}
