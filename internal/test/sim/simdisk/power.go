@@ -28,9 +28,7 @@ func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
-	names := slices.AppendSeq(slices.Collect(maps.Keys(current)), maps.Keys(dir.names))
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	for _, name := range allNames(current, dir.names) {
 		node, from := current[name], ""
 		if node != dir.names[name] && p.lost() {
 			node = dir.names[name]
@@ -46,6 +44,13 @@ func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 		}
 	}
 	return err
+}
+
+// allNames returns the names in either version of a directory, in order.
+func allNames(current, synced map[string]*inode) []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(current)), maps.Keys(synced))
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (p powerLoss) copyFile(node *inode, to string) error {
