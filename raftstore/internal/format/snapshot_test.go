@@ -2,8 +2,12 @@ package format
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 func writeText(text string) func(io.Writer) error {
@@ -57,6 +61,18 @@ func TestDamagedSnapshotsAreNoticed(t *testing.T) {
 			if _, err := read(whole.Bytes()[:i]); err == nil {
 				t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
 			}
+		}
+	}
+}
+
+func TestASnapshotWithUnusableMetadataIsRefused(t *testing.T) {
+	for _, cluster := range []string{"", strings.Repeat("c", maxMetadata)} {
+		var b bytes.Buffer
+		if err := WriteSnapshot(&b, &Metadata{Cluster: cluster}, writeText("state")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadSnapshotHeader(&b); !errors.Is(err, errs.ErrBadSnapshot) {
+			t.Errorf("with an id of %d bytes: got %v, want ErrBadSnapshot", len(cluster), err)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // step must be atomic, and durable once it has succeeded.
@@ -25,9 +23,9 @@ type step struct {
 // life has every kind of write. Segments have 1 KiB.
 var life = []step{
 	{"the first start", (*node).restart},
-	{"a change of node.json", (*node).learnCluster},
 	{"a vote", func(n *node) error { return n.vote(1) }},
 	{"the first append", func(n *node) error { return n.append(1, 1, 2, 300) }},
+	{"a change of node.json", (*node).learnCluster},
 	{"the admission", func(n *node) error { return n.Dir.Update((*NodeInfo).Join) }},
 	{"an append that fills a segment", func(n *node) error { return n.append(1, 3, 6, 400) }},
 	{"an append", func(n *node) error { return n.append(1, 7, 9, 200) }},
@@ -67,14 +65,15 @@ var life = []step{
 // crashingNode is a node on a simulated disk, in virtual time.
 type crashingNode struct {
 	*node
-	disk *simdisk.Disk
-	trap simdisk.Trap
+	disk  *simdisk.Disk
+	trap  simdisk.Trap
+	watch func(path string) // called during each sync; may be nil
 }
 
 func newCrashingNode(t *testing.T, kind LogKind, seed, segmentSize int) *crashingNode {
 	t.Helper()
 	c := new(crashingNode)
-	disk, err := simdisk.New(fastDir(t), simdisk.Options{Seed: uint64(seed), SegmentSize: segmentSize, OnSync: c.trap.OnSync})
+	disk, err := simdisk.New(fastDir(t), simdisk.Options{Seed: uint64(seed), SegmentSize: segmentSize, OnSync: c.onSync})
 	must(t, err)
 	t.Cleanup(disk.Close)
 	c.disk = disk
@@ -83,20 +82,27 @@ func newCrashingNode(t *testing.T, kind LogKind, seed, segmentSize int) *crashin
 	return c
 }
 
+func (c *crashingNode) onSync(path string) {
+	c.trap.OnSync(path)
+	if c.watch != nil {
+		c.watch(path)
+	}
+}
+
 func (c *crashingNode) do(s step) error {
 	defer synctest.Wait() // for a rotation
 	return s.run(c.node)
 }
 
 // wantAfterRestart returns which of the allowed contents the node has.
-func (c *crashingNode) wantAfterRestart(when string, allowed ...string) string {
-	c.t.Helper()
-	if err := c.restart(); err != nil {
-		c.t.Fatalf("%s: the node does not start: %v", when, err)
+func (n *node) wantAfterRestart(when string, allowed ...string) string {
+	n.t.Helper()
+	if err := n.restart(); err != nil {
+		n.t.Fatalf("%s: the node does not start: %v", when, err)
 	}
-	got := c.contents()
+	got := n.contents()
 	if !slices.Contains(allowed, got) {
-		c.t.Fatalf("%s: the node has\n%s, want one of\n%s", when, got, strings.Join(allowed, "\n"))
+		n.t.Fatalf("%s: the node has\n%s, want one of\n%s", when, got, strings.Join(allowed, "\n"))
 	}
 	return got
 }
@@ -119,7 +125,7 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 	}
 }
 
-func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 13, interruptLife) }
+func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 25, interruptLife) }
 
 func interruptLife(t *testing.T, sample int) {
 	var after []string // each step
@@ -248,22 +254,4 @@ func TestAFailedChangeOfTheNodeFileCanBeUndone(t *testing.T) {
 	}
 	must(t, c.learnCluster())
 	c.wantAfterRestart("after the second update", want)
-}
-
-// The node is killed before it has synced the node.json that names the new log.
-func TestTheOldLogStaysUntilAConversionIsDurable(t *testing.T) {
-	slow.Require(t)
-	for seed := range 24 {
-		c := newCrashingNode(t, WAL, seed, 1024)
-		c.found()
-		want := c.contents()
-		c.kind = Bolt
-		for at := 1; !bytes.Contains(c.image()[filepath.Join(c.path(), metaFile)], []byte(Bolt)); at++ {
-			c.trap.Set(at, func() { must(t, c.disk.Kill()) })
-			_ = c.restart()
-		}
-		c.trap.Set(2+seed%2, func() { must(t, c.disk.PowerOff()) })
-		_ = c.restart()
-		c.wantAfterRestart(fmt.Sprint("seed ", seed), want)
-	}
 }

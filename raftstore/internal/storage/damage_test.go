@@ -5,6 +5,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -12,10 +14,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/types"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -288,5 +294,152 @@ func TestFilesThatAreMissingBesideASnapshotAreDataLoss(t *testing.T) {
 		if !strings.Contains(log.String(), "has lost data") {
 			t.Errorf("without %s, the tools for stopped nodes log %q, want a warning", pattern, &log)
 		}
+	}
+}
+
+// An operator who reads of damage deletes the node's data.
+func TestALackOfPermissionsOrResourcesIsNotDamage(t *testing.T) {
+	for _, cause := range []error{
+		syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENOMEM,
+	} {
+		if err := damage("wal", "the log", &fs.PathError{Err: cause}); isDamage(err) || !errors.Is(err, cause) {
+			t.Errorf("got %v, want only the cause", err)
+		}
+	}
+}
+
+func TestALostSectorOfTheLastAppendIsRememberedUntilTheNodeJoins(t *testing.T) {
+	n := newMember(t, WAL, "", 4096)
+	want := n.contents()
+	must(t, n.append(1, 2, 2, 2000))
+	files := n.image()
+	clear(files[n.tail()][sectorSize:][:sectorSize])
+	n.load(files)
+	obstacle := filepath.Join(n.path(), metaFile+tmpSuffix)
+	must(t, os.Mkdir(obstacle, 0o700))
+	if n.restart() == nil {
+		t.Error("the node starts although it cannot record the loss")
+	}
+	must(t, os.Remove(obstacle))
+	for start := range 2 {
+		n.wantAfterRestart("without the sector", want)
+		if !n.Dir.Info().Shortened {
+			t.Fatalf("at start %d, the log does not count as shortened", start)
+		}
+	}
+	must(t, errors.Join(n.Dir.Update((*NodeInfo).Join), n.restart()))
+	if n.Dir.Info().Shortened {
+		t.Error("the log still counts as shortened")
+	}
+}
+
+func TestALogThatEndsBeforeItsFirstEntryIsDamage(t *testing.T) {
+	n := newMember(t, WAL, "", 4096)
+	earlier := n.image()[n.tail()]
+	must(t, errors.Join(n.append(1, 2, 5, 10), n.snapshot(1, 3, "n1"), n.Log.DeleteRange(1, 3)))
+	n.load(n.image().with(n.tail(), earlier))
+	if err := n.restart(); !isDamage(err) || !strings.Contains(err.Error(), n.tail()) {
+		t.Errorf("got %v, want a DamagedError that names the segment", err)
+	}
+}
+
+func TestAListOfSegmentsThatContradictsItselfOrTheFilesIsRefused(t *testing.T) {
+	var list types.PersistentState
+	var files map[uint64]uint64
+	for name, change := range map[string]func(){
+		"a repeated id":             func() { list.Segments[0].ID = 2 },
+		"no first index":            func() { list.Segments[0].BaseIndex = 0 },
+		"a start before the file's": func() { list.Segments[0].MinIndex = 1 },
+		"a start after the end":     func() { list.Segments[0].MinIndex = 6 },
+		"a gap between segments":    func() { list.Segments[0].MaxIndex = 4 },
+		"a gap within a segment":    func() { list.Segments[1].MinIndex = 7 },
+		"two tails":                 func() { list.Segments[0].SealTime = time.Time{} },
+		"no tail":                   func() { list.Segments[1].SealTime = time.Now() },
+		"a tail with an end":        func() { list.Segments[1].MaxIndex = 7 },
+		"a next id that is in use":  func() { list.NextSegmentID = 2 },
+		"a file with another start": func() { files[2] = 7 },
+		"a later file":              func() { files[3] = 9 },
+	} {
+		files = make(map[uint64]uint64)
+		list = types.PersistentState{NextSegmentID: 3, Segments: []types.SegmentInfo{
+			{ID: 1, BaseIndex: 2, MinIndex: 3, MaxIndex: 5, SealTime: time.Now()}, {ID: 2, BaseIndex: 6, MinIndex: 6},
+		}}
+		must(t, checkSegmentList(list, files))
+		change()
+		if checkSegmentList(list, files) == nil {
+			t.Errorf("a list with %s is accepted", name)
+		}
+	}
+}
+
+// These are the places that only one check covers, and that a sample of all positions may miss.
+func TestDamageThatLeavesAFileWellFormedIsNoticed(t *testing.T) {
+	n := newMember(t, WAL, "", 4096)
+	must(t, errors.Join(n.Files.Votes.Stand(2, []byte("candidate")), n.snapshot(1, 1, "member")))
+	must(t, errors.Join(n.append(1, 2, 2, 5000), n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
+	r := newTrial(n)
+	for path, data := range r.intact {
+		for _, text := range []string{"candidate", "member", "state", "cccccccccc", "dddddddddd", "eeeeeeeeee"} {
+			if at := bytes.Index(data, []byte(text)); at >= 0 {
+				r.try(path, flip(at, 0))
+			}
+		}
+		if filepath.Ext(path) == ".db" {
+			const checksum = 72 // of a meta page; bbolt would fall back on the other one
+			r.try(path, flip(checksum, 0))
+			r.try(path, flip(os.Getpagesize()+checksum, 0))
+		}
+	}
+	r.try(n.tail(), harm{how: "missing", apply: func([]byte) []byte { return nil }})
+}
+
+// raft-wal would delete the segments that it does not list.
+func TestAnEarlierListOfSegmentsIsDamage(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	path := filepath.Join(n.path(), logPaths[WAL], metadb.FileName)
+	earlier := n.image()[path]
+	must(t, errors.Join(n.append(1, 2, 2, 2000), n.append(1, 3, 3, 2000), n.append(1, 4, 4, 10)))
+	newTrial(n).try(path, harm{how: "an earlier version", apply: func([]byte) []byte { return earlier }})
+}
+
+// After a power failure, the mark may know of the segment, but not of its entries.
+func TestAMissingSegmentThatTheMarkNamesIsDamage(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
+	n.load(n.image().with(n.tail(), nil))
+	if err := n.restart(); !isDamage(err) {
+		t.Errorf("got %v, want a DamagedError", err)
+	}
+}
+
+// Otherwise, a power failure would look like lost data.
+func TestTheMarkOfABoltLogIsCurrentButNeverAheadOfTheDisk(t *testing.T) {
+	path := filepath.Join(fastDir(t), logPaths[Bolt])
+	log, err := openBoltLog(path)
+	must(t, err)
+	defer log.Close()
+	defer durable.Mount(path, unsyncedDisk{})()
+	err = log.StoreLog(entry(1))
+	if mark, found := readMark[boltMark](path + boltMarkSuffix); err == nil || !found || mark.LastIndex != 0 {
+		t.Errorf("got the error %v and the mark %+v, want a failure and the mark of the empty log", err, mark)
+	}
+}
+
+// unsyncedDisk makes each write, and fails each sync.
+type unsyncedDisk struct{ plainDisk }
+
+func (unsyncedDisk) Sync(*os.File) error { return syscall.EIO }
+func (unsyncedDisk) Delegate(write func() error, _ ...string) error {
+	return errors.Join(write(), syscall.EIO)
+}
+
+func TestADamagedMarkIsIgnored(t *testing.T) {
+	n := newMember(t, WAL, "", 4096)
+	files := n.image()
+	files[filepath.Join(n.path(), logPaths[WAL], walMarkFile)][crc32.Size]++
+	n.load(files)
+	must(t, n.restart())
+	if n.Dir.Info().Shortened {
+		t.Error("an intact log counts as shortened")
 	}
 }

@@ -99,3 +99,18 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFormatRisesBeforeAnEntryIsStored(t *testing.T) {
+	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","version":8}`)
+	log := versionedLog{raft.NewInmemStore(), d, func(l *raft.Log) uint32 { return map[uint64]uint32{2: 9}[l.Index] }}
+	entries := []*raft.Log{entry(1), entry(2), entry(3)}
+	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
+	must(t, os.Mkdir(obstacle, 0o700))
+	if err := log.StoreLogs(entries); err == nil || extent(log).last != 0 {
+		t.Fatalf("while node.json cannot be written: error %v, entries %v", err, extent(log))
+	}
+	must(t, errors.Join(os.Remove(obstacle), log.StoreLogs(entries)))
+	if info := d.Info(); info.Format != 3 || info.Version != 9 {
+		t.Errorf("got %+v, want format 3 and version 9", info)
+	}
+}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -85,3 +87,56 @@ func TestDeletionsRemoveExactlyTheirRange(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
+	for name, change := range map[string]func(*raft.Log){
+		"index": func(l *raft.Log) { l.Index++ },
+		"term":  func(l *raft.Log) { l.Term++ },
+		"type":  func(l *raft.Log) { l.Type = raft.LogNoop },
+		"kind":  func(l *raft.Log) { l.Extensions[0] = format.EntryTick },
+		"data":  func(l *raft.Log) { l.Data[0]++ },
+	} {
+		log, l := &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}, entry(1)
+		format.AddChecksum(l)
+		change(l)
+		if err := log.StoreLog(l); !errors.Is(err, errs.ErrChecksum) || extent(log).last != 0 {
+			t.Errorf("storing another %s: got %v, want ErrChecksum and an empty log", name, err)
+		}
+		must(t, log.LogStore.StoreLog(l))
+		if err := log.GetLog(l.Index, new(raft.Log)); !isDamage(err) {
+			t.Errorf("reading another %s: got %v, want a DamagedError", name, err)
+		}
+	}
+}
+
+func TestAnEntryThatIsMissingMisplacedOrWithoutItsChecksumIsDamage(t *testing.T) {
+	store := raft.NewInmemStore() // it keeps the pointers
+	log := (&Dir{Keys: keyring(t, "")}).layers(logPaths[Bolt], noLog{store}).Log
+	entries := []*raft.Log{entry(1), entry(3), entry(4), entry(5)}
+	must(t, log.StoreLogs(entries))
+	*entries[1] = *entries[0]
+	entries[2].Extensions = nil
+	entries[3].Extensions = []byte{format.EntryEncrypted}
+	for index := uint64(2); index <= 5; index++ {
+		if err := log.GetLog(index, new(raft.Log)); !isDamage(err) || strings.Contains(err.Error(), "runtime error") {
+			t.Errorf("entry %d: got %v, want a DamagedError", index, err)
+		}
+	}
+}
+
+func TestALogWithImpossibleEndsIsDamage(t *testing.T) {
+	for _, ends := range []logRange{{3, 2}, {0, 1}} {
+		files := LogFiles{Log: &ChecksumLog{LogStore: logWithEnds{raft.NewInmemStore(), ends}}}
+		if err := files.Check(); !isDamage(err) {
+			t.Errorf("with the entries %v: got %v, want a DamagedError", ends, err)
+		}
+	}
+}
+
+type logWithEnds struct {
+	raft.LogStore
+	ends logRange
+}
+
+func (l logWithEnds) FirstIndex() (uint64, error) { return l.ends.first, nil }
+func (l logWithEnds) LastIndex() (uint64, error)  { return l.ends.last, nil }

@@ -2,13 +2,17 @@ package storage
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -152,4 +156,115 @@ func TestAWholeLogIsDeletedInOneStep(t *testing.T) {
 
 func withDeadline(d time.Duration) Config {
 	return Config{DiskDeadline: d, OnAppend: func(time.Duration) {}, OnStall: func() {}, OnFailure: func(error) {}}
+}
+
+func TestAFailedAppendStaysHiddenWhateverHappensToItsErasure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := make(chan func(write func() error) error, 1) // for the next write
+		cfg := withDeadline(time.Second)
+		cfg.Hook = func(_ WriteOp, write func() error) error {
+			if len(faults) > 0 {
+				return (<-faults)(write)
+			}
+			return write()
+		}
+		store := raft.NewInmemStore()
+		w := newDeadlineLog(store, cfg)
+		defer w.close(time.Hour)
+		must(t, w.StoreLog(entry(1)))
+		failsAfterward := func(write func() error) error { return errors.Join(write(), syscall.EIO) }
+		fails := func(func() error) error { return syscall.EIO }
+		hangs := func(write func() error) error {
+			time.Sleep(time.Minute)
+			return write()
+		}
+		entries := []*raft.Log{entry(2), entry(3), entry(4), entry(5)}
+		for i, fault := range []func(func() error) error{failsAfterward, fails, hangs} {
+			faults <- fault
+			err := w.StoreLogs(entries[:len(entries)-i])
+			time.Sleep(time.Hour)
+			visible := slices.ContainsFunc(entries, func(l *raft.Log) bool { return w.GetLog(l.Index, new(raft.Log)) == nil })
+			if err == nil || visible || extent(w).last != 1 {
+				t.Fatalf("append %d returned %v, and the log has the entries %v; failed ones are visible: %t", i, err, extent(w), visible)
+			}
+		}
+		must(t, errors.Join(w.StoreLog(entry(2)), w.StoreLog(entry(3)), w.GetLog(2, new(raft.Log))))
+		if got := extent(store); got != (logRange{1, 3}) {
+			t.Errorf("the disk has the entries %v, want 1 to 3", got)
+		}
+	})
+}
+
+func TestTheDeadlineGrowsWithTheSizeAndWithSlowSyncsUpToALimit(t *testing.T) {
+	for _, test := range []struct {
+		size       int
+		sync, want time.Duration
+	}{{0, 0, time.Second}, {minThroughput, 0, 2 * time.Second}, {0, time.Minute, 3 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := withDeadline(time.Second)
+			cfg.AdaptiveDeadline = true
+			cfg.Hook = func(_ WriteOp, write func() error) error {
+				time.Sleep(time.Hour)
+				return write()
+			}
+			w := newDeadlineLog(raft.NewInmemStore(), cfg)
+			defer w.close(2 * time.Hour)
+			w.Syncs.record(test.sync, 1)
+			for range 2 { // the second waits behind the first
+				began := time.Now()
+				err := w.StoreLog(&raft.Log{Index: 1, Data: make([]byte, test.size)})
+				if took := time.Since(began); !errors.Is(err, errs.ErrDiskStalled) || took != test.want {
+					t.Errorf("%+v: got %v after %v", test, err, took)
+				}
+			}
+		})
+	}
+}
+
+func TestAHungWriteKeepsTheDirectoryLocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrashingNode(t, WAL, 0, 1024)
+		c.found()
+		c.disk.Change(func(d *simdisk.Condition) { d.Hung = true })
+		go c.append(1, 2, 2, 10)
+		synctest.Wait()
+		c.stop()
+		if _, err := OpenDir(c.path(), "n1", c.keys); !errors.Is(err, errs.ErrLocked) {
+			t.Errorf("got %v, want ErrLocked", err)
+		}
+		c.disk.Change(func(d *simdisk.Condition) { d.Hung = false })
+		synctest.Wait()
+		must(t, c.restart())
+	})
+}
+
+func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
+	for name, write := range map[string]func(*node) error{
+		"an append":    func(n *node) error { return n.append(1, 3, 3, 10) },
+		"a truncation": func(n *node) error { return n.Log.DeleteRange(2, 2) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCrashingNode(t, WAL, 0, 1024)
+			c.found()
+			must(t, c.append(1, 2, 2, 10))
+			c.Dir.Retrier.Start(quiet, nil)
+			for _, full := range []bool{true, false} {
+				c.disk.Change(func(d *simdisk.Condition) { d.Full = full })
+				go write(c.node)
+				time.Sleep(time.Second)
+				if got := c.Problem(); (got != "") != full {
+					t.Errorf("after %s, the problem is %q; the disk is full: %t", name, got, full)
+				}
+			}
+		})
+	}
+}
+
+// The writer has not noted it for erasure, and would never release its turn.
+func TestAnAppendThatEndsJustAtItsDeadlineCounts(t *testing.T) {
+	w, write := &DeadlineLog{LogStore: raft.NewInmemStore()}, &logWrite{rng: logRange{1, 1}}
+	w.finish(write, w.LogStore.StoreLog(entry(1)))
+	if w.abandon(write) || extent(w).last != 1 {
+		t.Error("it was given up after it had succeeded")
+	}
 }

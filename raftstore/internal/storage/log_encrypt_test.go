@@ -2,14 +2,17 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -57,4 +60,35 @@ func logKeys(t *testing.T) *crypt.Keyring {
 		t.Fatal(err)
 	}
 	return keys
+}
+
+func TestAfterAStartOnlyTheFirstKeyIsNeeded(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, errors.Join(n.append(1, 2, 3, 100), n.snapshot(1, 1, "n1"), n.snapshot(1, 2, "n1")))
+	want := n.contents()
+	for _, keys := range []string{"a", "ba", "b"} {
+		n.keys = keyring(t, keys)
+		n.wantAfterRestart("with the keys "+keys, want)
+		n.wantNoPlainText("with the keys " + keys)
+	}
+}
+
+// The operator would look for a key that has never existed.
+func TestDamageIsNotTakenForAMissingKey(t *testing.T) {
+	keys := keyring(t, "a")
+	id, message := keys.Keys[0].ID, keys.Keys[0].Encrypt([]byte("text"), nil)
+	for id, message := range map[string][]byte{id: message[:3], id[2:]: nil, id + "x": nil, strings.Repeat("0", len(id)): message} {
+		if _, err := keys.Decrypt(id, message, nil); !errors.Is(err, errs.ErrChecksum) {
+			t.Errorf("%d bytes with the id %s: got %v, want ErrChecksum", len(message), id, err)
+		}
+	}
+}
+
+func TestEachMessageHasItsOwnKey(t *testing.T) {
+	const salt = 16
+	key := keyring(t, "a").Keys[0]
+	first, second := key.Encrypt([]byte("text"), nil), key.Encrypt([]byte("text"), nil)
+	if _, err := key.Decrypt(slices.Concat(first[:salt], second[salt:]), nil); err == nil {
+		t.Error("the key of one message decrypts another")
+	}
 }

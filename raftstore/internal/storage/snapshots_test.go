@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -117,4 +118,90 @@ func TestOnlyTheUserOfTheNodeReadsItsSnapshots(t *testing.T) {
 func writeSomeState(w io.Writer) error {
 	_, err := io.WriteString(w, "state")
 	return err
+}
+
+func TestASnapshotThatArrivesDamagedReplacesNothing(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, n.snapshot(1, 1, "n1"))
+	want := n.contents()
+	var b strings.Builder
+	must(t, format.WriteSnapshot(&b, &format.Metadata{Cluster: "c"}, writeSomeState))
+	whole := b.String()
+	for _, stream := range []string{"", whole[:30], whole[:len(whole)-1], strings.Replace(whole, "state", "stale", 1)} {
+		sink, err := n.Snapshots.Create(1, 9, 1, raft.Configuration{}, 1, nil)
+		must(t, err)
+		_, err = io.WriteString(sink, stream)
+		if err = errors.Join(err, sink.Close()); !errors.Is(err, errs.ErrBadSnapshot) {
+			t.Errorf("%q: got %v, want ErrBadSnapshot", stream, err)
+		}
+	}
+	n.wantAfterRestart("after the refusals", want)
+}
+
+// The machine may ignore the error of a write, and the next sync succeeds without the lost data.
+func TestALargeSnapshotFailsIfAnyOfItsSyncsHas(t *testing.T) {
+	c := newCrashingNode(t, WAL, 0, 1024)
+	c.found()
+	sink, err := c.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
+	must(t, err)
+	c.disk.FailNextSync()
+	writeErr := format.WriteSnapshot(sink, nil, func(w io.Writer) error {
+		_, err := w.Write(make([]byte, syncEvery))
+		return err
+	})
+	if closeErr := sink.Close(); writeErr == nil || closeErr == nil {
+		t.Errorf("the write returned %v and Close %v, want two errors", writeErr, closeErr)
+	}
+}
+
+// Earlier releases can leave a description without a checksum.
+func TestADescriptionMustMatchTheNameOfItsSnapshot(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, n.snapshot(1, 1, "n1"))
+	dir := filepath.Join(n.Snapshots.dir, *n.Snapshots.latest.Load())
+	must(t, errors.Join(os.Remove(filepath.Join(dir, descriptionSum)), n.restart()))
+	files, path := n.image(), filepath.Join(dir, description)
+	for _, field := range []string{`"ID":"`, `"Term":`, `"Index":`} {
+		n.load(files.with(path, bytes.Replace(files[path], []byte(field+"1"), []byte(field+"3"), 1)))
+		if err := n.restart(); !isDamage(err) {
+			t.Errorf("with %s3: got %v, want a DamagedError", field, err)
+		}
+	}
+}
+
+func TestRaftNeverSeesAnOlderSnapshotThanTheLatest(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, errors.Join(n.snapshot(9, 200, "n1"), n.snapshot(10, 99, "n1"), n.snapshot(10, 100, "n1")))
+	for range 2 {
+		list, err := n.Snapshots.OnlyLatest().List()
+		if err != nil || len(list) != 1 || list[0].Index != 100 {
+			t.Fatalf("got %+v, %v; want only the snapshot at entry 100", list, err)
+		}
+		path := filepath.Join(n.Snapshots.dir, list[0].ID, description)
+		must(t, os.Truncate(path, 1))
+		if list, err := n.Snapshots.OnlyLatest().List(); err == nil {
+			t.Fatalf("while the latest is damaged, List returns %+v", list[0])
+		}
+		must(t, errors.Join(n.snapshot(10, 100, "n1"), n.restart())) // the damaged one is gone
+	}
+}
+
+func TestAStartEmptiesOnlyALogThatASnapshotHasReplaced(t *testing.T) {
+	for at, want := range map[format.Position]uint64{{Term: 1, Index: 2}: 3, {Term: 2, Index: 2}: 0, {Term: 1, Index: 4}: 0} {
+		n := newMember(t, WAL, "", 1024)
+		must(t, errors.Join(n.append(1, 2, 3, 10), n.snapshot(at.Term, at.Index, "n1"), n.restart()))
+		if got := extent(n.Log).last; got != want {
+			t.Errorf("with a snapshot at %+v, the log ends at %d, want %d", at, got, want)
+		}
+	}
+}
+
+func TestASnapshotStaysIfItIsClosedAgainOrCanceledLate(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	sink, err := n.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
+	must(t, err)
+	must(t, errors.Join(format.WriteSnapshot(sink, nil, writeSomeState), sink.Close(), sink.Close(), sink.Cancel()))
+	if got := n.contents(); !strings.Contains(got, "snapshot 1/1") {
+		t.Errorf("the node has %s, want the snapshot", got)
+	}
 }

@@ -1,8 +1,12 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
+	"path/filepath"
 	"testing"
+
+	"github.com/hashicorp/raft"
 )
 
 // The node stops between raft's two steps. The new term with the old candidate would be a vote that it never cast.
@@ -21,5 +25,64 @@ func TestHalfAVoteIsNotSaved(t *testing.T) {
 	}
 	if v.rec.voteTerm != 7 || string(v.rec.candidate) != "n2" {
 		t.Errorf("got a vote for %q in term %d, want n2 in term 7", v.rec.candidate, v.rec.voteTerm)
+	}
+}
+
+func TestAVoteCountsOnceItIsSavedAndIsNotReplacedInItsTerm(t *testing.T) {
+	c := newCrashingNode(t, WAL, 0, 1024)
+	c.found()
+	v, key := c.Files.Votes, []byte(keyCandidate)
+	wantVote := func(when, want string) {
+		t.Helper()
+		for _, id := range []string{"n1", "n2"} {
+			if got := v.HasVote(key, []byte(id)); got != (id == want) {
+				t.Errorf("%s, HasVote(%s) = %t", when, id, got)
+			}
+		}
+	}
+	must(t, v.SetUint64([]byte(keyVoteTerm), 2))
+	c.disk.FailNextSync()
+	if v.Set(key, []byte("n2")) == nil {
+		t.Error("the vote has succeeded without a sync")
+	}
+	wantVote("after a failed write", "")
+	must(t, errors.Join(v.Set(key, []byte("n2")), v.Stand(2, []byte("n1"))))
+	wantVote("after standing in the same term", "n2")
+
+	must(t, errors.Join(v.SetUint64([]byte(keyTerm), 3), c.restart()))
+	term, _ := c.Files.Votes.GetUint64([]byte(keyTerm))
+	voteTerm, _ := c.Files.Votes.GetUint64([]byte(keyVoteTerm))
+	if candidate, _ := c.Files.Votes.Get(key); term != 3 || voteTerm != 2 || string(candidate) != "n2" {
+		t.Errorf("after a restart: term %d, and a vote for %q in term %d", term, candidate, voteTerm)
+	}
+}
+
+func TestADamagedVoteIsNotTakenForNoVote(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	files, path := n.image(), filepath.Join(n.path(), votesFile)
+	for _, text := range []string{"n1", "conf", "logs"} { // the candidate, and the names of the buckets
+		changed := []byte(text)
+		changed[1]++
+		n.load(files.with(path, bytes.ReplaceAll(files[path], []byte(text), changed)))
+		if err := n.restart(); !isDamage(err) {
+			t.Errorf("with %s for %s: got %v, want a DamagedError", changed, text, err)
+		}
+	}
+}
+
+func TestRaftCanFoundAClusterOnceTheTermIsReset(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	must(t, n.Files.Votes.ResetTerm())
+	if used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Votes, n.Snapshots); used || err != nil {
+		t.Errorf("HasExistingState returns %t, %v", used, err)
+	}
+}
+
+func TestWhatDoesNotFitInAVoteIsRefused(t *testing.T) {
+	v := newMember(t, WAL, "", 1024).Files.Votes
+	for key, size := range map[string]int{"another key": 1, keyCandidate: maxCandidate + 1} {
+		if v.Set([]byte(key), make([]byte, size)) == nil {
+			t.Errorf("%d bytes for %s have replaced the vote", size, key)
+		}
 	}
 }

@@ -2,9 +2,11 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
@@ -83,5 +85,13 @@ func TestMostAppendsOverwriteZeros(t *testing.T) {
 	}
 	if most := int64(2 * size / zeroStep); counted.extensions == 0 || counted.extensions > most {
 		t.Errorf("%d writes reached new blocks, want at most %d", counted.extensions, most)
+	}
+}
+
+func TestASegmentIsNotUsedUnlessItIsDurable(t *testing.T) {
+	dir := t.TempDir()
+	defer durable.Mount(filepath.Join(dir, "1-0.wal"), unsyncedDisk{})()
+	if _, err := newWALFiles(t).Create(dir, "1-0.wal", 1024); !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want the error of the sync", err)
 	}
 }

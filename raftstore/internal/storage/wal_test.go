@@ -8,8 +8,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -58,6 +60,9 @@ func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
 						must(t, n.restart())
 						if got := n.contents(); got != want {
 							t.Fatalf("without the sectors %05b, the node has\n%s, want\n%s", lost, got, want)
+						}
+						if n.Dir.Info().Shortened {
+							t.Fatal("the loss of a write that was never synced counts as lost data")
 						}
 						next := extent(n.Log).last + 1
 						must(t, n.append(2, next, next, 10))
@@ -171,5 +176,69 @@ func TestCompactedEntriesOfTheLastSegmentAreGone(t *testing.T) {
 	must(t, errors.Join(n.append(1, 2, 3, 10), n.Log.DeleteRange(1, 2)))
 	if err := n.Log.GetLog(2, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("got %v, want ErrLogNotFound", err)
+	}
+}
+
+// raft-wal's memory then disagrees with its files.
+func TestNothingIsWrittenAfterATruncationWasGivenUp(t *testing.T) {
+	for _, last := range []uint64{1, 2} {
+		c := newCrashingNode(t, WAL, 0, 1024)
+		c.found()
+		must(t, c.append(1, 2, 2, 10))
+		c.disk.FailNextSync()
+		for i, err := range []error{c.Log.DeleteRange(last, last), c.Log.DeleteRange(1, 2), c.append(1, 3, 3, 10)} {
+			if !errors.Is(err, syscall.EIO) {
+				t.Errorf("write %d: got %v, want the disk's error", i, err)
+			}
+		}
+	}
+}
+
+// refusingDisk fails one write, but no sync.
+type refusingDisk struct {
+	plainDisk
+	left *int // until that write
+}
+
+func (d refusingDisk) WriteAt(f *os.File, p []byte, offset int64) (int, error) {
+	*d.left--
+	if *d.left == 0 {
+		return 0, syscall.ENOSPC
+	}
+	return f.WriteAt(p, offset)
+}
+
+func TestAnAppendFailsIfAnyWriteThatItNeedsDoes(t *testing.T) {
+	command := lookalikes(t)
+	n := newMember(t, WAL, "", 8192)
+	var left int
+	defer durable.Mount(filepath.Dir(n.tail()), refusingDisk{left: &left})()
+	for _, write := range []struct {
+		of     string
+		number int
+	}{{"the mark", 1}, {"the entry", 2}, {"the zeros over the failed entry", 2}} {
+		left = write.number
+		if err := n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("with a failing write of %s: got %v, want its error", write.of, err)
+		}
+	}
+}
+
+func TestWritesWaitForARotationAndFailWithIt(t *testing.T) {
+	for name, write := range map[string]func(*node) error{
+		"an append":    func(n *node) error { return n.append(1, 3, 3, 10) },
+		"a truncation": func(n *node) error { return n.Log.DeleteRange(2, 2) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCrashingNode(t, WAL, 0, 1024)
+			c.found()
+			c.disk.Change(func(d *simdisk.Condition) { d.Latency = time.Second })
+			must(t, c.append(1, 2, 2, 2000))
+			synctest.Wait()
+			c.disk.FailNextSync()
+			if err := write(c.node); !errors.Is(err, syscall.EIO) {
+				t.Errorf("%s: got %v, want the error of the rotation", name, err)
+			}
+		})
 	}
 }

@@ -1,0 +1,89 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
+
+func TestARepairEmptiesOnlyTheNamedNodeOnceItHasStopped(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	want := n.contents()
+	if err := EmptyDir(n.path(), "n1"); !errors.Is(err, errs.ErrLocked) {
+		t.Errorf("while it runs: got %v, want ErrLocked", err)
+	}
+	n.stop()
+	if err := EmptyDir(n.path(), "n2"); !errors.Is(err, errs.ErrWrongNode) {
+		t.Errorf("with another id: got %v, want ErrWrongNode", err)
+	}
+	n.wantAfterRestart("after the refusals", want)
+
+	must(t, n.Dir.Update(func(m *NodeInfo) { m.Format, m.Version = format3, 9 }))
+	n.stop()
+	must(t, EmptyDir(n.path(), "n1"))
+	d, err := OpenDir(n.path(), "n1", n.keys)
+	must(t, err)
+	defer d.Close()
+	if want := (NodeInfo{Format: format3, NodeID: "n1", Cluster: "c", Version: 9, LostData: true}); d.Info() != want {
+		t.Errorf("the repair has left %+v, want %+v", d.Info(), want)
+	}
+}
+
+func TestOnlyANodeWithoutDataGetsANewNodeFile(t *testing.T) {
+	for _, name := range []string{format1Log, votesFile} {
+		dir := fastDir(t)
+		if _, err := OpenDir(dir, "", nil); !errors.Is(err, errs.ErrWrongNode) {
+			t.Errorf("a tool in an empty directory: got %v, want ErrWrongNode", err)
+		}
+		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		if _, err := OpenDir(dir, "n1", nil); !isDamage(err) {
+			t.Errorf("with only %s: got %v, want a DamagedError", name, err)
+		}
+	}
+}
+
+func TestAStartTellsFromTheLogWhetherTheNodeIsAMember(t *testing.T) {
+	for _, test := range []struct {
+		founding, emptyLog bool
+		want               Status
+		term               uint64 // raft refuses to found a cluster with one
+	}{{true, false, Member, 1}, {true, true, Bootstrapping, 0}, {false, true, DataLost, 1}} {
+		n := newMember(t, WAL, "", 1024)
+		must(t, n.Dir.Update(func(m *NodeInfo) { m.LostData, m.Founding = test.founding, test.founding }))
+		if test.emptyLog {
+			must(t, n.Log.DeleteRange(1, 1))
+		}
+		must(t, n.restart())
+		if n.Dir.Info().Status() != test.want || n.Files.Votes.rec.term != test.term {
+			t.Errorf("the node has %s, want %+v", n.contents(), test)
+		}
+	}
+}
+
+// The operator may have created the data directory for everyone to read.
+func TestOtherUsersCanReadNothingInADataDirectory(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		n := newCrashingNode(t, kind, 0, 1024)
+		n.found()
+		must(t, n.snapshot(1, 1, "n1"))
+		must(t, filepath.Walk(n.path(), func(path string, info fs.FileInfo, err error) error {
+			if err == nil && info.Mode()&0o077 != 0 && filepath.Base(filepath.Dir(path)) != logPaths[WAL] { // raft-wal chooses its own modes
+				t.Errorf("%s has the mode %v", path, info.Mode())
+			}
+			return err
+		}))
+	}
+}
+
+func TestJoiningEndsEveryReasonToStayOut(t *testing.T) {
+	info := NodeInfo{LostData: true, Founding: true, Shortened: true, AdmittedAt: format.Position{Term: 1, Index: 9}}
+	info.Join()
+	if info != (NodeInfo{}) {
+		t.Errorf("it has left %+v", info)
+	}
+}
