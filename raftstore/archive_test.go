@@ -89,3 +89,55 @@ func writeState(w io.Writer) error {
 	_, err := io.WriteString(w, "state")
 	return err
 }
+
+func TestNoByteOfAPlainArchiveCanBeChangedOrCutOff(t *testing.T) {
+	var whole bytes.Buffer
+	if err := writeArchive(&whole, ArchiveMeta{Index: 2, Size: 5}, writeState); err != nil {
+		t.Fatal(err)
+	}
+	trailer := func(io.Reader) error {
+		t.Error("the trailer of a damaged archive is used")
+		return nil
+	}
+	for i := range whole.Len() {
+		changed := bytes.Clone(whole.Bytes())
+		changed[i] ^= 1
+		want := ErrBadSnapshot
+		if i < len(archiveMagic) {
+			want = ErrWrongVersion
+		}
+		if _, err := ReadArchiveWithTrailer(bytes.NewReader(changed), io.Discard, "", "", trailer); !errors.Is(err, want) {
+			t.Errorf("with byte %d changed: got %v, want %v", i, err, want)
+		}
+		if _, err := ReadArchiveWithTrailer(bytes.NewReader(whole.Bytes()[:i]), io.Discard, "", "", trailer); err == nil {
+			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
+		}
+	}
+}
+
+func TestAnArchiveWithAnImpossibleDescriptionIsRefused(t *testing.T) {
+	for _, meta := range []ArchiveMeta{{Size: -1}, {Cluster: strings.Repeat("c", maxArchiveMeta)}} {
+		var b bytes.Buffer
+		if err := writeArchive(&b, meta, func(io.Writer) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadArchive(&b, io.Discard, "", ""); !errors.Is(err, ErrBadSnapshot) {
+			t.Errorf("size %d, and an id of %d bytes: got %v, want ErrBadSnapshot", meta.Size, len(meta.Cluster), err)
+		}
+	}
+}
+
+func TestAStateThatIsDamagedOrOfAnotherSizeIsNotArchived(t *testing.T) {
+	if WriteArchive(io.Discard, ArchiveMeta{Size: 4}, strings.NewReader("state")) == nil {
+		t.Error("five bytes were archived as four")
+	}
+	var b strings.Builder
+	if err := format.WriteSnapshot(&b, &format.Metadata{Cluster: "c"}, writeState); err != nil {
+		t.Fatal(err)
+	}
+	for stream, size := range map[string]int{b.String(): b.Len() + 1, strings.Replace(b.String(), "state", "stale", 1): b.Len()} {
+		if writeSnapshot(io.Discard, "", &raft.SnapshotMeta{Size: int64(size)}, strings.NewReader(stream)) == nil {
+			t.Errorf("the snapshot %q was archived with the size %d", stream, size)
+		}
+	}
+}

@@ -177,3 +177,15 @@ func TestHandoverToASlowNodeIsRefused(t *testing.T) {
 		c.Same()
 	})
 }
+
+func TestADiskThatIsAlwaysSlowGetsMoreTime(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		for _, delay := range []time.Duration{250 * time.Millisecond, 2500 * time.Millisecond} {
+			n.Disk.Slow(delay)
+			_, err := n.Store().Propose(c.Ctx(), []byte("x"))
+			wantError(t, fmt.Sprint("an append of ", delay), err, nil)
+		}
+	})
+}

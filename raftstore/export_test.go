@@ -97,3 +97,6 @@ func (s *Store) HeartbeatTimeout() time.Duration {
 func (s *Store) ElectionTimeout() time.Duration {
 	return s.node.Raft.ReloadableConfig().ElectionTimeout
 }
+
+// CountAsApplied makes the entries since the latest snapshot count as this many bytes more.
+func (s *Store) CountAsApplied(bytes uint64) { s.applier.tally.bytes.Add(bytes) }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -148,5 +149,58 @@ func TestANodeThatIsRecoveredWithoutItsVotesGetsALaterTerm(t *testing.T) {
 		if term := n.Store().Status().Term; term <= before.LastTerm {
 			t.Errorf("it leads in term %d, but has entries of term %d", term, before.LastTerm)
 		}
+	})
+}
+
+type unrecoverableList struct{ list }
+
+func (*unrecoverableList) Recover(time.Time) error { return errMachine }
+
+func TestAPartOfTheStateIsNeitherExportedNorRecovered(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, n := stoppedNode(t, raftstore.Bolt)
+		export := func(m raftstore.Machine) error { return raftstore.ExportSnapshot(n.Dir, "", "", m, io.Discard) }
+		recoverWith := func(m raftstore.Machine) error { return raftstore.RecoverPeers(n.Dir, "", m, peersOf(c.Nodes)) }
+		if err := recoverWith(&unrecoverableList{}); !strings.Contains(fmt.Sprint(err), errMachine.Error()) {
+			t.Errorf("with a Recover that fails: got %v, want its error", err)
+		}
+		wantError(t, "the recovery", recoverWith(&list{}), nil)
+		wantError(t, "a snapshot that is refused", export(&shortList{}), errMachine)
+		wantError(t, "a state that cannot be written", export(&unwritableList{}), errMachine)
+
+		n.Start()
+		n.Propose([]byte("new command"))
+		n.Stop()
+		var old list
+		old.old.Store(true)
+		wantError(t, "an export with an unknown command", export(&old), raftstore.ErrTooOld)
+		wantError(t, "a recovery with an unknown command", recoverWith(&old), raftstore.ErrTooOld)
+
+		log := filepath.Join(n.Dir, "log.db")
+		writeFile(t, log, strings.ReplaceAll(files(t, n.Dir)[log], "new command", "bad command"))
+		_, inspectErr := raftstore.Inspect(n.Dir, "")
+		for tool, err := range map[string]error{"inspection": inspectErr, "export": export(&list{}), "recovery": recoverWith(&list{})} {
+			if !errors.As(err, new(*raftstore.DamagedError)) {
+				t.Errorf("the %s of a damaged log returned %v", tool, err)
+			}
+		}
+	})
+}
+
+func TestARecoveryFailsUnlessItsTermIsSaved(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, n := stoppedNode(t, raftstore.Bolt)
+		var disk *simdisk.Disk
+		opened := false // the log is opened after the votes
+		disk, err := simdisk.New(t.TempDir(), simdisk.Options{OnSync: func(path string) {
+			opened = opened || path == "/log.db"
+			if opened && path == "/votes.db" {
+				disk.FailNextSync()
+			}
+		}})
+		wantError(t, "the disk", err, nil)
+		defer disk.Close()
+		wantError(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
+		wantError(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
 	})
 }

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -114,5 +116,67 @@ func TestARecoveredNodeThatLosesItsDiskDoesNotElectItself(t *testing.T) {
 		c.Network.Heal()
 		wantCommands(t, c, survivor, "before after")
 		survivor.Lead()
+	})
+}
+
+func TestRecoveredNodesBecomeAnotherClusterInALaterTerm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Leader().Propose([]byte("before"))
+		c.Applied()
+		old := c.Leader().Store().Status()
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		recovered := func(n *node, peers []raftstore.Peer) (cluster string) {
+			wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peers), nil)
+			info, err := raftstore.Inspect(n.Dir, "")
+			wantError(t, "the inspection", err, nil)
+			return info.Cluster
+		}
+		peers := peersOf(c.Nodes)
+		first := recovered(c.Nodes[0], peers)
+		slices.Reverse(peers)
+		if second := recovered(c.Nodes[1], peers); first == old.Cluster || second != first {
+			t.Fatalf("the cluster %s has become %s and %s, want one new id", old.Cluster, first, second)
+		}
+		// The third node has other members each time, or is alone, as a copy of it could be.
+		ids := []string{old.Cluster, first}
+		for _, members := range [][]raftstore.Peer{peers[:2], {peers[0], peers[2]}, peers, peers[:1], peers[:1]} {
+			id := recovered(c.Nodes[2], members)
+			if slices.Contains(ids, id) {
+				t.Errorf("a recovery with %v gives the id of another cluster", members)
+			}
+			ids = append(ids, id)
+		}
+		c.Nodes[0].Start()
+		c.Nodes[1].Start()
+		if st := c.Leader().Store().Status(); st.Cluster != first || st.Term < old.Term+1000 {
+			t.Errorf("it runs as %s in term %d, want %s in a term that no old node can have reached", st.Cluster, st.Term, first)
+		}
+	})
+}
+
+func TestTheToolsForAStoppedNodeReadItsWholeLog(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "restored")), nil)
+		n.Propose([]byte("later"))
+		term := n.Store().Status().Term
+		n.Stop()
+		if raftstore.RecoverPeers(n.Dir, "", &list{}, []raftstore.Peer{{ID: "other", Addr: "other"}}) == nil {
+			t.Error("the node was recovered into a cluster without itself")
+		}
+		if info, err := raftstore.Inspect(n.Dir, ""); len(info.Members) != 1 || info.LastTerm != term || !info.UncommittedUncertain {
+			t.Errorf("got %+v, %v; want one member, and a log that ends in term %d", info, err, term)
+		}
+		var exported list
+		if err := raftstore.ExportSnapshot(n.Dir, "", "", &exported, io.Discard); err != nil || len(exported.all()) != 2 {
+			t.Errorf("the export has %q, %v", exported.all(), err)
+		}
+		wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &recoveringList{}, peersOf(c.Nodes)), nil)
+		n.Start()
+		wantCommands(t, c, n, "restored later recovered")
 	})
 }

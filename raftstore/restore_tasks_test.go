@@ -3,10 +3,12 @@ package raftstore_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -29,7 +31,10 @@ func TestARepeatedRestoreWaitsForTheLeaderTasksOfTheFirst(t *testing.T) {
 		c.Until("the task to start", started.Load)
 		hasty, cancel := context.WithTimeout(c.Ctx(), time.Second)
 		defer cancel()
-		wantError(t, "the first restore", s.RestoreSnapshot(hasty, bytes.NewReader(archive.Bytes())), context.DeadlineExceeded)
+		err := s.RestoreSnapshot(hasty, bytes.NewReader(archive.Bytes()))
+		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("the first restore returned %v, want a timeout without an effect", err)
+		}
 		wantError(t, "the second restore", s.RestoreSnapshot(c.Ctx(), &archive), nil)
 		if !ended.Load() {
 			t.Error("the state was replaced while a leader task was running")

@@ -6,8 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -149,5 +155,123 @@ func TestNothingHappensUnlessARestoreSucceeds(t *testing.T) {
 		if got := len(n.Inside().all()); got != 1 {
 			t.Errorf("%d commands after the restore", got)
 		}
+	})
+}
+
+// listArchive returns an archive of a list with one command.
+func listArchive(t *testing.T, machine, command string) io.Reader {
+	t.Helper()
+	var b bytes.Buffer
+	meta := raftstore.ArchiveMeta{Machine: machine, Size: int64(4 + len(command))}
+	wantError(t, "the archive", raftstore.WriteArchive(&b, meta, listSnapshot{[]byte(command)}), nil)
+	return &b
+}
+
+func TestARestoreMixesWithNeitherAnotherNorASnapshot(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		n := c.Leader()
+		n.Disk.Slow(10 * time.Millisecond)
+		last := strings.Repeat("b", 300<<10) // two parts
+		var restores sync.WaitGroup
+		for _, command := range []string{strings.ToUpper(last), last} {
+			archive := listArchive(t, "", command)
+			restores.Go(func() { wantError(t, "a restore", n.Store().RestoreSnapshot(c.Ctx(), archive), nil) })
+			time.Sleep(7 * time.Millisecond)
+		}
+		hasty, cancel := context.WithTimeout(c.Ctx(), time.Millisecond)
+		defer cancel()
+		wantError(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")), context.DeadlineExceeded)
+		if _, saved, err := backUp(c, n); err != nil || len(saved) != len(last) {
+			t.Errorf("a snapshot after the first part has %d bytes (%v); a restart from it would miss that part", len(saved), err)
+		}
+		restores.Wait()
+		if got := n.Inside().all(); len(got) != 1 || string(got[0]) != last || n.Store().Status().Restores != 2 {
+			t.Errorf("after %d restores, the state is %.10q, want that of the second archive", n.Store().Status().Restores, got)
+		}
+	})
+}
+
+// stampedList puts its first command before each new one, as a log time comes from the state.
+type stampedList struct{ list }
+
+func (l *stampedList) Stamp(data []byte, _ uint32) []byte { return slices.Concat(l.all()[0], data) }
+
+// At each moment of a restore in turn, a command arrives, and something may go wrong.
+func TestARestoreReportsItsOutcomeAndAdmitsNoEarlierStamp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.New(t, func() *stampedList { return &stampedList{} }, lan(storetest.Options{Nodes: 1}))
+		n := c.Leader()
+		for name, fault := range map[string]func(cancel func()){
+			"no fault":       func(func()) {},
+			"a cancellation": func(cancel func()) { cancel() },
+			"a failing disk": func(func()) { n.Disk.Fail(syscall.EIO) },
+		} {
+			for wait := 5 * time.Millisecond; wait < 30*time.Millisecond; wait += 10 * time.Millisecond {
+				wantError(t, "the first restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "old")), nil)
+				time.Sleep(time.Second)
+				n.Disk.Slow(10 * time.Millisecond)
+				ctx, cancel := context.WithCancel(c.Ctx())
+				time.AfterFunc(wait, func() {
+					fault(cancel)
+					time.Sleep(time.Millisecond)
+					n.Store().Propose(t.Context(), []byte("+")) // it may be refused
+				})
+				err := n.Store().RestoreSnapshot(ctx, listArchive(t, "", "new"))
+				if err == nil && string(n.Inside().all()[0]) != "new" {
+					t.Errorf("with %s at %v, the restore has succeeded before it was committed", name, wait)
+				}
+				time.Sleep(time.Second)
+				n.Disk.Heal()
+				n.Propose([]byte("+"))
+				got := fmt.Sprintf("%s", n.Inside().all())
+				restored, mixed := strings.HasPrefix(got, "[new"), strings.Contains(got, "new old")
+				if mixed || (restored != (err == nil) && !errors.Is(err, raftstore.ErrOutcomeUnknown)) {
+					t.Errorf("with %s at %v, the restore returned %v, and has left %s", name, wait, err, got)
+				}
+			}
+		}
+	})
+}
+
+func TestARestoreChecksTheMachineAndLeavesNoCopyOfTheState(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		keys := filepath.Join(t.TempDir(), "keys")
+		writeFile(t, keys, newKey())
+		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) {
+			cfg.EncryptionKeyFile, cfg.MachineName = keys, "list"
+			cfg.LogStore = raftstore.Bolt // which is quick to search
+		}})
+		n := c.Leader()
+		wantError(t, "another machine's archive", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "other", "x")), raftstore.ErrBadSnapshot)
+		wantError(t, "the restore", n.Store().Sidecar().RestoreSnapshot(c.Ctx(), listArchive(t, "list", "password"), func(io.Reader) error {
+			if found := holding(t, n.Dir, "password"); found != nil {
+				t.Errorf("readable during the restore: %q", found)
+			}
+			return nil
+		}), nil)
+		if left, _ := filepath.Glob(filepath.Join(n.Dir, "restore-*")); left != nil {
+			t.Errorf("left behind: %q", left)
+		}
+		n.Stop()
+		wantError(t, "a restore on a closed store", n.Store().RestoreSnapshot(c.Ctx(), strings.NewReader("")), raftstore.ErrClosed)
+	})
+}
+
+func (l *unwritableList) PrepareRestore(raftstore.ArchiveMeta, string, io.Reader) (raftstore.Snapshot, error) {
+	return l, nil
+}
+
+func TestAStateThatBreaksOffIsNeitherRestoredNorSaved(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.New(t, func() *unwritableList { return &unwritableList{} }, lan(storetest.Options{Nodes: 1}))
+		n := c.Leader()
+		n.Propose([]byte("kept"))
+		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "x")), errMachine)
+		if got := n.Inside().all(); len(got) != 1 || string(got[0]) != "kept" {
+			t.Errorf("the state has become %q", got)
+		}
+		c.Leader()
+		wantError(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), io.Discard), errMachine)
 	})
 }
