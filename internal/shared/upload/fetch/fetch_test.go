@@ -1,8 +1,15 @@
 package fetch
 
 import (
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
+	"testing/iotest"
 )
 
 func TestExecutorsFetchTheSmallestResourcesUpToTheLimit(t *testing.T) {
@@ -10,5 +17,26 @@ func TestExecutorsFetchTheSmallestResourcesUpToTheLimit(t *testing.T) {
 	files := Files{{"model", "large", true}, {"a.jar", "jar", false}, {"app.conf", "small", true}}
 	if got := files.ForExecutors(func(hash string) int64 { return sizes[hash] }); !slices.Equal(got, files[2:]) {
 		t.Errorf("got %v, want only app.conf", got)
+	}
+}
+
+func TestTheNameOfAFileIsNoShellCode(t *testing.T) {
+	const name = "it's $(echo code) *"
+	cmd := exec.Command("sh", "-c", Prepare(".", nil, Files{{name, "hash", true}}))
+	cmd.Dir = t.TempDir()
+	out, err := cmd.CombinedOutput()
+	if target, _ := os.Readlink(filepath.Join(cmd.Dir, otherLinks, name)); target != "../"+name {
+		t.Errorf("the link leads to %q; the shell says %q, %v", target, out, err)
+	}
+}
+
+func TestABundleFailsWithAnyOfItsFiles(t *testing.T) {
+	for _, openErr := range []error{syscall.EIO, nil} {
+		err := WriteBundle(io.Discard, Files{{Name: "file"}}, func(string) (io.ReadCloser, int64, error) {
+			return io.NopCloser(iotest.ErrReader(syscall.EIO)), 0, openErr
+		})
+		if !errors.Is(err, syscall.EIO) {
+			t.Errorf("got %v, want the file's error", err)
+		}
 	}
 }

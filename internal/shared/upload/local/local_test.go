@@ -141,3 +141,17 @@ func TestAnExistingFileIsNotMistakenForAURI(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestAChangeOfTheSizeOrOfTheTimeIsNoticed(t *testing.T) {
+	for _, change := range []struct {
+		size  int64
+		later time.Duration
+	}{{1, 0}, {0, time.Hour}} {
+		f := packed(t, tree(t, "app.jar"), "spark.jars", "app.jar")
+		must(t, os.Truncate(f.Path, f.Size+change.size))
+		must(t, os.Chtimes(f.Path, time.Time{}, f.modified.Add(change.later)))
+		if !f.Changed() {
+			t.Errorf("the change %+v goes unnoticed", change)
+		}
+	}
+}

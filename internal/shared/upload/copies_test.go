@@ -1,0 +1,102 @@
+package upload
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		s := c.store(0)
+		wantLacking := func(when, want string) {
+			t.Helper()
+			if got := fmt.Sprint(s.Lacking(c.Ctx())); got != want {
+				t.Errorf("%s: got %s, want %s", when, got, want)
+			}
+		}
+		wantWarning := func(node, want string) {
+			t.Helper()
+			must(t, s.audit(c.Ctx()))
+			if got := fmt.Sprint(s.Warnings(node)); !strings.Contains(got, want) {
+				t.Errorf("%s has the warnings %s, want %q", node, got, want)
+			}
+		}
+		must(t, c.put("ann", "hello"))
+		time.Sleep(2 * time.Second)
+		wantLacking("at first", "map[]")
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		s.count(ended)
+		synctest.Wait()
+		wantLacking("after a count that was canceled", "map[]")
+		wantError(t, "removing a node", s.CheckRemoval(c.Ctx(), "n1"), nil)
+		c.disks["n3"].FailNextSync()
+		must(t, c.put("ann", "bye"))
+		wantLacking("right after an upload that has missed a node", "map[n3:1]")
+		c.Applied()
+		must(t, c.store(2).repair(c.Ctx()))
+		c.store(1).disk.outdated[hashOf("hello")] = true
+		wantWarning("n2", "keep the old one")
+
+		c.Nodes[2].Crash()
+		c.lose("hello", 2)
+		c.Nodes[2].Start()
+		time.Sleep(2 * time.Second)
+		wantLacking("after a restart with a new disk", "map[n3:1]")
+
+		c.store(1).disk.keys = noKeys{&fs.PathError{Err: syscall.EIO}}
+		wantError(t, "reading on a node with a bad sector", c.read(1, "hello"), nil)
+		wantWarning("n1", "fewer than a majority")
+		wantLacking("with a bad sector", "map[n2:1 n3:1]")
+		if s.CheckRemoval(c.Ctx(), "n1") == nil {
+			t.Error("the node with the only readable copy may be removed")
+		}
+
+		c.damage("hello", 0)
+		wantError(t, "reading another node's damaged copy", c.read(2, "hello"), io.ErrUnexpectedEOF)
+		wantError(t, "the repair", c.store(2).repair(c.Ctx()), ErrUnavailable)
+		wantWarning("n3", "cannot repair")
+	})
+}
+
+func TestAMemberThatCannotListItsFilesIsNotTakenToHaveThem(t *testing.T) {
+	silent := &inventory{Member: raftstore.Member{ID: "n2", Healthy: true}}
+	s := &Store{cfg: Config{NodeID: "n1"}}
+	s.health.Store(assess([]fsm.File{{SHA256: "hash", References: 1}}, inventories{silent}))
+	if h := s.health.Load(); h.lacking["n2"] != 1 || !strings.Contains(fmt.Sprint(s.Warnings("n1")), "no copy") {
+		t.Errorf("got %+v and the warnings %q, want a lacking member and a missing file", h, s.Warnings("n1"))
+	}
+}
+
+// Such a copy may fail halfway, when it is too late to try another.
+func TestACopyWithABadSectorIsTheLastResort(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		must(t, c.put("ann", "hello"))
+		c.damage("hello", 1)
+		c.store(1).disk.unreadable[hashOf("hello")] = true
+		wantError(t, "reading on its node", c.read(1, "hello"), nil)
+		c.lose("hello", 0, 2)
+		wantError(t, "reading on another node", c.read(0, "hello"), ErrUnavailable)
+	})
+}
+
+func TestANodeThatLagsAllowsNoRemoval(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		c.Nodes[2].Disk.Hang()
+		must(t, c.put("ann", "hello"))
+		c.lose("hello", 1, 2)
+		if c.store(2).CheckRemoval(c.Ctx(), "n1") == nil {
+			t.Error("the node with the only copy may be removed")
+		}
+	})
+}

@@ -1,0 +1,156 @@
+package upload
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// noKeys encrypts nothing. Decrypt fails with err, if that is set.
+type noKeys struct{ err error }
+
+func (noKeys) Encrypt(w io.Writer) (io.WriteCloser, error) {
+	return struct {
+		io.Writer
+		io.Closer
+	}{w, io.NopCloser(nil)}, nil
+}
+
+func (k noKeys) Decrypt(path string) (io.ReadCloser, bool, error) {
+	if k.err != nil {
+		return nil, false, k.err
+	}
+	f, err := os.Open(path)
+	return f, true, err
+}
+
+func diskIn(t *testing.T, dir string) *disk {
+	d, err := openDisk(Config{Dir: filepath.Join(dir, "files"), Clock: time.Now, Logger: slog.New(slog.DiscardHandler)}, noKeys{})
+	must(t, err)
+	return d
+}
+
+func (d *disk) add(contents string, hold time.Duration) error {
+	in, err := d.reserve(hashOf(contents), int64(len(contents)))
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	return in.store(strings.NewReader(contents), hold)
+}
+
+func TestAStoredFileIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
+	for failing, more := 1, true; more; failing++ {
+		var trap simdisk.Trap
+		device := simulatedDisk(t, trap.OnSync)
+		trap.Set(failing, device.FailNextSync)
+		d := diskIn(t, device.Dir())
+		err := d.add("hello", 0)
+		if more = trap.Sprung() != ""; more && err != nil {
+			continue
+		}
+		outcomes, err := device.Outcomes()
+		must(t, err)
+		if got, err := outcomes[0].ReadFile("files/" + hashOf("hello")); string(got) != fileMagic+"hello" {
+			t.Errorf("if sync %d fails, a power failure leaves %q, %v", failing, got, err)
+		}
+		if info, err := os.Stat(d.dir); err != nil || info.Mode().Perm() != 0o700 {
+			t.Errorf("the directory is %v (%v), want mode 0700", info, err)
+		}
+	}
+}
+
+// The last sync would succeed without the lost data.
+func TestALargeFileFailsIfAnyOfItsSyncsHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		device, contents := simulatedDisk(t, nil), strings.Repeat("x", syncEvery+1)
+		in, err := diskIn(t, device.Dir()).reserve(hashOf(contents), syncEvery+1)
+		must(t, err)
+		device.Change(func(d *simdisk.Condition) { d.Full = true })
+		r, w := io.Pipe()
+		time.AfterFunc(time.Second, func() {
+			device.Change(func(d *simdisk.Condition) { d.Full = false })
+			io.WriteString(w, "x")
+		})
+		wantError(t, "storing it", in.store(io.MultiReader(strings.NewReader(contents[1:]), r), 0), syscall.ENOSPC)
+	})
+}
+
+func TestFilesOnTheirWayCountAgainstTheFreeSpace(t *testing.T) {
+	const huge = 1 << 56 // beside this, the real disk's space does not matter
+	d := diskIn(t, t.TempDir())
+	d.minFree = -3 * huge
+	first, err := d.reserve(hashOf("first"), 2*huge)
+	must(t, err)
+	_, err = d.reserve(hashOf("second"), 2*huge)
+	wantError(t, "a second file", err, ErrNoRoom)
+	first.release()
+	_, err = d.reserve(hashOf("second"), 2*huge)
+	wantError(t, "the second file alone", err, nil)
+
+	small, err := d.reserve(hashOf("hello"), 5)
+	must(t, err)
+	d.minFree = huge
+	wantError(t, "a file for which the space runs out", small.store(strings.NewReader("hello"), 0), ErrNoRoom)
+}
+
+func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
+	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
+	must(t, d.add("hello", 0))
+	for _, cause := range []error{&raftstore.KeyError{}, &fs.PathError{Err: syscall.EIO}} {
+		d.keys = noKeys{cause}
+		wantError(t, "reading", d.check(t.Context(), hash, 5), cause)
+		d.keys = noKeys{}
+		if err := d.check(t.Context(), hash, 5); err != nil || d.needs(hash) {
+			t.Fatalf("after a passing %T, the copy does not count: %v", cause, err)
+		}
+	}
+
+	must(t, os.WriteFile(d.path(hash), []byte(fileMagic+"jello"), 0o600))
+	r, err := d.open(hash, 5)
+	must(t, errors.Join(err, d.add("hello", 0)))
+	defer r.Close()
+	if got, err := io.ReadAll(r); len(got) == 5 || !errors.Is(err, ErrMismatch) {
+		t.Errorf("read %q, %v; want a mismatch before the last byte", got, err)
+	}
+	wantError(t, "the copy that has replaced it meanwhile", d.check(t.Context(), hash, 5), nil)
+}
+
+func TestAFileStaysUntilItsLongestHoldEnds(t *testing.T) {
+	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
+	began := time.Now()
+	must(t, errors.Join(d.add("hello", time.Hour), d.add("hello", 0)))
+	for _, after := range []time.Duration{time.Hour / 2, 2 * time.Hour} {
+		if err := d.remove([]string{hash}, began.Add(after)); err != nil || d.has(hash) != (after < time.Hour) {
+			t.Errorf("after %v: error %v; the file exists: %t", after, err, d.has(hash))
+		}
+	}
+}
+
+func TestACopyIsRewrittenOnlyOnce(t *testing.T) {
+	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
+	must(t, d.add("hello", 0))
+	for why, marked := range map[string]map[string]bool{"outdated": d.outdated, "unreadable": d.unreadable} {
+		marked[hash] = true
+		before := d.needs(hash)
+		in, err := d.reserve(hash, 5)
+		must(t, err)
+		during := d.needs(hash)
+		must(t, in.store(strings.NewReader("hello"), 0))
+		in.release()
+		if after := d.needs(hash); !before || during || after {
+			t.Errorf("an %s copy is needed before, during and after its repair: %t, %t, %t", why, before, during, after)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package upload
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"testing/iotest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+)
+
+func TestUploadsInProgressAreLimited(t *testing.T) {
+	var p pending
+	admit := func(user, contents string) (func(), error) {
+		return p.admit(fsm.New().View(), testLimits, &fsm.File{SHA256: hashOf(contents), User: user, Size: int64(len(contents))})
+	}
+	done, err := admit("ann", "hello")
+	must(t, err)
+	_, err = admit("ann", "goodbye")
+	wantError(t, "more bytes than a user may have", err, ErrLimit)
+	done()
+	for _, user := range []string{"ann", "bob"} {
+		for range maxPendingPerUser {
+			_, err := admit(user, "goodbye")
+			must(t, err)
+		}
+		_, err = admit(user, "")
+		wantError(t, "more uploads than a user may have", err, ErrUnavailable)
+	}
+	_, err = admit("cid", "")
+	wantError(t, "more uploads than a node may have", err, ErrUnavailable)
+	wantError(t, "with uploads turned off", Limits{}.check(fsm.New().View(), "ann", map[string]int64{hashOf(""): 0}), ErrLimit)
+}
+
+func TestLimitsHoldForUploadsThatOverlapOnDifferentNodes(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		for _, other := range []struct{ user, slowUser string }{{"ann", "ann"}, {"bob", "cid"}} { // the user's limit, then the cluster's
+			r, w := io.Pipe()
+			result := make(chan error)
+			go func() { result <- c.store(1).Put(t.Context(), other.slowUser, hashOf("goodbye"), 7, r) }()
+			io.WriteString(w, "good")
+			must(t, c.put(other.user, "hello"))
+			io.WriteString(w, "bye")
+			wantError(t, "the slower upload of "+other.slowUser, <-result, ErrLimit)
+		}
+		unread := iotest.ErrReader(errors.New("it was read"))
+		wantError(t, "a known hash with another size", c.store(0).Put(c.Ctx(), "ann", hashOf("hello"), 9, unread), ErrLimit)
+		for range maxPendingPerUser {
+			must(t, c.put("ann", "hello"))
+		}
+	})
+}

@@ -1,0 +1,74 @@
+package upload
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		s, log := c.store(2), c.Nodes[0].Store().Sidecar()
+		var replaced <-chan struct{}
+		wantAfter := func(d time.Duration, when string, kept bool) {
+			t.Helper()
+			c.ahead.Store(int64(d))
+			defer c.ahead.Store(0)
+			if err := s.sweep(c.Ctx(), &replaced); s.disk.has(hashOf("hello")) != kept {
+				t.Fatalf("%s: the sweep returned %v; the file should be kept: %t", when, err, kept)
+			}
+		}
+		var empty, files bytes.Buffer
+		must(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), s.sweep(c.Ctx(), &replaced)))
+
+		c.Nodes[2].Disk.Hang()
+		must(t, errors.Join(c.put("ann", "hello"), c.store(0).Saving(c.Ctx())(&files, nil)))
+		wantAfter(2*time.Hour, "while the node lags", true)
+		c.Nodes[2].Disk.Heal()
+		wantError(t, "reading on that node", c.read(2, "hello"), nil)
+		_, err := s.Prune(c.Ctx(), "ann")
+		must(t, err)
+		wantAfter(time.Second, "just after an upload", true)
+
+		must(t, errors.Join(c.put("ann", "hello"), log.RestoreSnapshot(c.Ctx(), &empty, nil)))
+		c.Applied()
+		wantAfter(time.Hour/2, "after a restore that may be a mistake", true)
+		wantAfter(2*time.Hour, "long after it", false)
+
+		var accepted int64 // the server allows for this much more than its limit
+		if err := s.Restoring(c.Ctx(), func(size int64) { accepted += size })(&files); err != nil || accepted != 5 {
+			t.Fatalf("the restore has accepted %d bytes, want 5: %v", accepted, err)
+		}
+		wantAfter(time.Hour/2, "while a backup's files wait for its state", true)
+	})
+}
+
+func TestOnlyALeaderThatHasHeardFromAllMembersMarksAFileAsLost(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		wantAfterAudit := func(node int, when string, lost, offline bool) {
+			t.Helper()
+			c.Applied()
+			must(t, c.store(node).audit(c.Ctx()))
+			if f, _ := c.store(0).cfg.State.View().AnyFile(hashOf("hello")); f.Lost != lost || f.Offline != offline {
+				t.Errorf("%s, the record is %+v", when, f)
+			}
+		}
+		must(t, c.put("ann", "hello"))
+		c.lose("hello", 0, 1, 2)
+		wantAfterAudit(1, "after a follower's audit", false, false)
+		dir := c.store(2).disk.dir
+		must(t, errors.Join(os.Remove(dir), os.WriteFile(dir, nil, 0o600)))
+		wantAfterAudit(0, "while a member cannot list its files", false, true)
+		if got := fmt.Sprint(c.store(0).Warnings("n3")); !strings.Contains(got, "cannot list") {
+			t.Errorf("that member has the warnings %s", got)
+		}
+		must(t, os.Remove(dir))
+		wantAfterAudit(0, "once all have answered", true, false)
+		c.Nodes[2].Crash()
+		wantAfterAudit(0, "when a member is down later", true, false)
+	})
+}
