@@ -10,9 +10,12 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 )
 
 type fakeSource struct {
@@ -211,4 +214,95 @@ func TestShutdownReleasesASourceWhoseFileHangs(t *testing.T) {
 			t.Errorf("the source got %v, want the context's error", err)
 		}
 	})
+}
+
+func TestABackupIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
+	disk, err := simdisk.New(t.TempDir(), simdisk.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Close()
+	s, source := newSaver(filepath.Join(disk.Dir(), "backups"))
+	roundErr := s.round(t.Context())
+	outcomes, err := disk.Outcomes()
+	if err := errors.Join(roundErr, err); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := outcomes[0].ReadFile("backups/" + filepath.Base(s.Status().File)); string(got) != "state" {
+		t.Errorf("a power failure leaves %q, %v", got, err)
+	}
+	for _, path := range []string{s.cfg.Dir, s.Status().File} {
+		if info, err := os.Stat(path); err != nil || info.Mode()&0o077 != 0 {
+			t.Errorf("%s is not private: %v, %v", path, info, err)
+		}
+	}
+
+	// A network file system may report a full disk only at the sync, and then return a part of the file.
+	disk.FailNextSync()
+	source.fault = func(step string) error {
+		if step == "verify" {
+			t.Error("a backup is read back although the disk has not accepted it")
+		}
+		return nil
+	}
+	if err := s.write(t.Context(), filepath.Join(s.cfg.Dir, "next")); !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want the error of the sync", err)
+	}
+}
+
+func TestABackupIsDroppedIfTheNodeBecomesUnfitMeanwhile(t *testing.T) {
+	s, source := newSaver(t.TempDir())
+	differs := errors.New("its state differs")
+	var ready error
+	source.fault = func(step string) error {
+		if step == "ready" {
+			return ready
+		}
+		ready = differs
+		return nil
+	}
+	if err := s.round(t.Context()); !errors.Is(err, differs) {
+		t.Errorf("got %v, want %v", err, differs)
+	}
+	wantBackups(t, s.cfg.Dir)
+}
+
+func TestAnotherClustersBackupsDoNotStopThoseOfAClusterInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := directoryWith(t, series{"c2", "n1"}.name(entry{1, time.Now()}))
+		s, source := newSaver(dir)
+		runFor(t, s, time.Minute)
+		source.empty = true
+		runFor(t, s, time.Hour)
+		wantBackups(t, dir, 1, 2)
+	})
+}
+
+func TestWhatKeepsBackupsFromWorkingAsExpectedIsAProblem(t *testing.T) {
+	for want, change := range map[string]func(s *Saver, source *fakeSource, old string){
+		"is a URL":       func(s *Saver, _ *fakeSource, _ string) { s.cfg.URL = "s3://backups" },
+		"has not joined": func(_ *Saver, source *fakeSource, _ string) { source.cluster = "" },
+		"cannot delete": func(s *Saver, source *fakeSource, old string) {
+			s.cfg.Keep = 1
+			source.write = func(io.Writer) error {
+				return errors.Join(os.Remove(old), os.MkdirAll(filepath.Join(old, "obstacle"), 0o700))
+			}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			old := own.name(entry{1, time.Now().Add(-time.Hour)})
+			s, source := newSaver(directoryWith(t, old))
+			change(s, source, filepath.Join(s.cfg.Dir, old))
+			runFor(t, s, time.Minute)
+			wantProblem(t, s, want)
+		})
+	}
+}
+
+func TestALinkDoesNotCountAsABackup(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Symlink("gone", filepath.Join(dir, own.name(entry{1, time.Now()}))); err != nil {
+		t.Fatal(err)
+	}
+	wantBackups(t, dir)
 }

@@ -2,47 +2,16 @@ package backup
 
 import (
 	"io"
-	"os"
-	"os/exec"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
-// RequireMountNamespace skips the test if it cannot mount, unless namespaces are required.
-func RequireMountNamespace(t *testing.T) {
-	t.Helper()
-	err := exec.Command("unshare", "--map-root-user", "--mount", "true").Run()
-	if err != nil && !strings.Contains(os.Getenv(fixture.RequireEnv), "netns") {
-		t.Skip("needs a mount namespace:", err)
-	}
-}
-
-// smallDisk runs the test again in a mount namespace. There it returns a mounted directory, and outside it returns "".
-func smallDisk(t *testing.T) string {
-	t.Helper()
-	dir := os.Getenv("BACKUP_TEST_DISK")
-	if dir == "" {
-		RequireMountNamespace(t)
-		cmd := exec.Command("unshare", "--map-root-user", "--mount", os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), "BACKUP_TEST_DISK="+t.TempDir())
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("the test failed in its namespace: %v\n%s", err, out)
-		}
-		return ""
-	}
-	if err := syscall.Mount("none", dir, "tmpfs", 0, "size=8m"); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
 func TestNothingIsSavedBeneathAnUnmountedDisk(t *testing.T) {
-	disk := smallDisk(t)
+	disk := diskfault.SmallDisk(t)
 	if disk == "" {
 		return
 	}
@@ -56,7 +25,7 @@ func TestNothingIsSavedBeneathAnUnmountedDisk(t *testing.T) {
 		runFor(t, s, time.Minute)
 		wantProblem(t, s, "no longer mounted")
 		wantBackups(t, dir)
-		smallDisk(t)
+		diskfault.SmallDisk(t)
 		runFor(t, s, time.Second)
 		wantProblem(t, s, "")
 		wantBackups(t, dir, 1)
@@ -64,7 +33,7 @@ func TestNothingIsSavedBeneathAnUnmountedDisk(t *testing.T) {
 }
 
 func TestAFullDiskHarmsNeitherEarlierBackupsNorTheLog(t *testing.T) {
-	dir := smallDisk(t)
+	dir := diskfault.SmallDisk(t)
 	if dir == "" {
 		return
 	}

@@ -42,6 +42,7 @@ func (s backupSource) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backupLeaderWait)
 	defer cancel()
 	if !s.n.store.Sidecar().CannotWrite() { // or it cannot catch up, and saves the leader's state
+		// This limits the wait. SaveSnapshot catches up as well, and Ready is asked again afterward.
 		if _, err := s.n.store.Linearize(ctx); err != nil {
 			return fmt.Errorf("catch up with the leader: %w", err)
 		}

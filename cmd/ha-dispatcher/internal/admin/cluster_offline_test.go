@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,5 +42,29 @@ func TestOfflineCommandsRefuseTheDataOfANewerRelease(t *testing.T) {
 		if code != cli.ExitFailed || !strings.Contains(out, "use the release that the node runs") {
 			t.Errorf("%q: exit code %d and %q, want a refusal", args, code, out)
 		}
+	}
+}
+
+func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
+	n := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{Nodes: 1}).Leader()
+	n.Stop()
+	before, err := raftstore.Inspect(n.Dir, "")
+	must(t, err)
+	t.Chdir(n.Dir) // which an empty --offline would mean
+	for _, line := range []string{
+		"repair --offline .", "repair --node-id n1", "snapshot save backup --offline . --with-files",
+		"recover --offline . --peers n1=h:1", "recover --offline . --yes", "recover --peers n1=h:1 --yes",
+	} {
+		code, out := command(t, strings.Fields("cluster "+line)...)
+		if after, err := raftstore.Inspect(n.Dir, ""); code != cli.ExitUsage || after.LastIndex != before.LastIndex {
+			t.Fatalf("%s: exit code %d and %q, and the node has %+v, %v", line, code, out, after, err)
+		}
+	}
+
+	owner := cmp.Or(os.Geteuid(), 65534) // only root can tell whether the owner is kept
+	must(t, os.Chown(n.Dir, owner, -1))
+	code, out := command(t, "cluster", "recover", "--offline", n.Dir, "--peers", "n1=h:1", "--yes")
+	if st, err := os.Stat("node.json"); code != cli.ExitOK || err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
+		t.Errorf("the recovery: exit code %d and %q; node.json is %+v, %v, want it owned by %d", code, out, st, err, owner)
 	}
 }

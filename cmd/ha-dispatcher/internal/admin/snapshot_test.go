@@ -1,16 +1,23 @@
 package admin
 
 import (
+	"encoding/json"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -53,5 +60,71 @@ func content(data []byte) func(*os.File) error {
 	return func(f *os.File) error {
 		_, err := f.Write(data)
 		return err
+	}
+}
+
+// backupServer starts a leader that counts restores, and whose backups are the query that has asked for them.
+func backupServer(t *testing.T, restores *atomic.Int32) (flag string) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/cluster", func(w http.ResponseWriter, r *http.Request) {
+		json.NewEncoder(w).Encode(api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", REST: "http://" + r.Host}}})
+	})
+	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.URL.RawQuery) })
+	mux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { restores.Add(1) })
+	s := httptest.NewServer(mux)
+	t.Cleanup(s.Close)
+	return "--server=" + s.URL
+}
+
+func TestOnlyAnIntactAndConfirmedBackupIsRestored(t *testing.T) {
+	var restores atomic.Int32
+	server := backupServer(t, &restores)
+	var state strings.Builder
+	_, err := fsm.New().View().WriteTo(&state)
+	must(t, err)
+	archiveOf := func(machine, state string) string {
+		var b strings.Builder
+		must(t, raftstore.WriteArchive(&b, raftstore.ArchiveMeta{Machine: machine, Size: int64(len(state))}, strings.NewReader(state)))
+		return b.String()
+	}
+	intact := archiveOf("", state.String())
+	for name, test := range map[string]struct {
+		backup, flag string
+		code         int
+	}{
+		"intact":             {intact, "--yes", cli.ExitOK},
+		"not confirmed":      {intact, "--yes=false", cli.ExitUsage},
+		"cut off":            {intact[:len(intact)-1], "--yes", cli.ExitFailed},
+		"cut off in a file":  {intact + "HAFILES1", "--yes", cli.ExitFailed},
+		"without a state":    {archiveOf("", ""), "--yes", cli.ExitFailed},
+		"of another program": {archiveOf("other", state.String()), "--yes", cli.ExitFailed},
+	} {
+		code, out := command(t, "cluster", "snapshot", "restore", server, test.flag, clitest.File(t, "backup", test.backup))
+		if sent := restores.Swap(0) > 0; code != test.code || sent != (code == cli.ExitOK) {
+			t.Errorf("%s: exit code %d, want %d; it was sent: %t\n%s", name, code, test.code, sent, out)
+		}
+	}
+}
+
+func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
+	disk, err := simdisk.New(t.TempDir(), simdisk.Options{})
+	must(t, err)
+	defer disk.Close()
+	path := filepath.Join(disk.Dir(), "backup")
+	_, out := command(t, "cluster", "snapshot", "save", backupServer(t, nil), "--with-files", path)
+	outcomes, err := disk.Outcomes()
+	must(t, err)
+	if got, err := outcomes[0].ReadFile("backup"); string(got) != "files=true" {
+		t.Errorf("a power failure leaves %q, %v; want a backup with files\n%s", got, err, out)
+	}
+	wantMode(t, path, 0o600)
+}
+
+func wantMode(t *testing.T, path string, want os.FileMode) {
+	t.Helper()
+	info, err := os.Stat(path)
+	must(t, err)
+	if got := info.Mode().Perm(); got != want {
+		t.Errorf("%s has the mode %v, want %v", path, got, want)
 	}
 }

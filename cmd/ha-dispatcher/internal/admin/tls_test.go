@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 )
 
 // A mistake changes nothing. In particular, it never replaces a CA that certificates
@@ -19,6 +21,9 @@ func TestTLSCreateRefusesBadInputAndWritesNothing(t *testing.T) {
 		{"", "n1=", "not a host name"},
 		{"", "n1=h1:7077", "ports are not part of it"},
 		{"", "../n1=h1", "is not a valid node id"},
+		{"", "a/n1=h1", "is not a valid node id"},
+		{"", ".=h1", "is not a valid node id"},
+		{"", "=h1", "must be NODE=HOST"},
 		{"ca.key", "n1=h1", "only one of ca.pem and ca.key"},
 		{"ca.pem", "n1=h1", "only one of ca.pem and ca.key"},
 	} {
@@ -58,5 +63,25 @@ func TestConcurrentCommandsLeaveMatchingFiles(t *testing.T) {
 	roots.AddCert(ca.Leaf)
 	if _, err := node.Leaf.Verify(x509.VerifyOptions{Roots: roots}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestKeysArePrivateAndADamagedCAIsNotReplaced(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "certs")
+	must(t, createCertificates(dir, []string{"n1=h1"}, time.Hour))
+	for name, mode := range map[string]os.FileMode{".": 0o700, "ca.key": 0o600, "n1": 0o700, "n1/node.key": 0o640} {
+		wantMode(t, filepath.Join(dir, name), mode)
+	}
+	must(t, os.Truncate(filepath.Join(dir, "ca.key"), 10))
+	if err := createCertificates(dir, []string{"n1=h1"}, time.Hour); err == nil || !strings.Contains(err.Error(), "no usable CA") {
+		t.Errorf("got %v, want an error about the CA", err)
+	}
+}
+
+func TestTLSCreateRefusesAnUnusableValidity(t *testing.T) {
+	for _, days := range []string{"0", "826"} {
+		if code, out := command(t, "tls", "create", "--dir", t.TempDir(), "--days", days, "n1=h1"); code != cli.ExitUsage {
+			t.Errorf("--days %s: exit code %d, want %d:\n%s", days, code, cli.ExitUsage, out)
+		}
 	}
 }
