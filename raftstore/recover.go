@@ -121,7 +121,7 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	m, ok := r.machine.(Recoverer)
 	c := r.metadata.Load()
 	repeated := !r.alone && c != nil && c.RecoveredAt == r.index
-	if !ok || repeated || r.whyHalted() != nil {
+	if !ok || repeated || r.whyHalted() != nil { // a halted applier also refuses the snapshot
 		return r.tidySnapshot()
 	}
 	var now time.Time
