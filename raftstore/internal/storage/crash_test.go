@@ -125,7 +125,7 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 	}
 }
 
-func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 25, interruptLife) }
+func TestAFaultAtAnySyncLosesNothing(t *testing.T) { sampleAndAll(t, 13, interruptLife) }
 
 func interruptLife(t *testing.T, sample int) {
 	var after []string // each step
