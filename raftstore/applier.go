@@ -106,6 +106,8 @@ func (a *applier) Apply(l *raft.Log) any {
 	case format.EntryMetadata:
 		if c, err := format.DecodeMetadata(l.Data); err == nil {
 			a.adopt(c)
+		} else {
+			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, l.Index))
 		}
 	case format.EntryTick:
 		a.parts.Store(nil)

@@ -47,6 +47,8 @@ func TestNothingIsAppliedAfterAnEntryThatCannotBeRead(t *testing.T) {
 		"an unknown command":           entryOfKind(format.EntryCommand, []byte("?")),
 		"an unknown command in a list": entryOfKind(format.EntryShared, proposal.Join([][]byte{[]byte("?"), []byte("b")})),
 		"an incomplete list":           entryOfKind(format.EntryShared, []byte{0, 0, 0, 9, 'b'}),
+		"metadata in another format":   entryOfKind(format.EntryMetadata, []byte(`{"cluster":"c","version":"3"}`)),
+		"metadata without a cluster":   entryOfKind(format.EntryMetadata, []byte(`{"version":3}`)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := new(tape)
