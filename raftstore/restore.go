@@ -86,6 +86,10 @@ func (s *Store) replaceState(ctx context.Context, term uint64, state io.WriterTo
 	if err := parts.flush(); err != nil {
 		return err
 	}
+	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
+	if p := s.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
+		return s.node.NotLeader()
+	}
 	s.node.Leadership.Revoke(ctx)
 	s.leader.stamps.close()
 	defer s.leader.stamps.open()
@@ -98,6 +102,7 @@ func (s *Store) replaceState(ctx context.Context, term uint64, state io.WriterTo
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
+		// If an epoch has begun since Revoke, the deferred RenewEpoch ends it too, but WaitConfirmed could see it first.
 		s.node.Leadership.Stop()
 		s.leader.stamps.close() // until the next epoch, by which the entry has been applied
 		s.node.Background.Go(func() {
@@ -174,10 +179,11 @@ func (s *Store) prepare(archive *crypt.File, meta ArchiveMeta, cluster string) (
 
 // partWriter appends its input to the log in parts, as long as this node is the leader in term.
 type partWriter struct {
-	ctx  context.Context
-	s    *Store
-	term uint64
-	buf  []byte
+	ctx   context.Context
+	s     *Store
+	term  uint64
+	buf   []byte
+	count int // of the parts that have been applied
 }
 
 func (w *partWriter) Write(p []byte) (int, error) {
@@ -203,7 +209,10 @@ func (w *partWriter) flush() error {
 		return w.s.node.NotLeader()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed
-	case err == nil, errors.Is(err, ErrClosed), w.ctx.Err() != nil:
+	case err == nil:
+		w.count++
+		return nil
+	case errors.Is(err, ErrClosed), w.ctx.Err() != nil:
 		return err
 	}
 	return fmt.Errorf("raftstore: the restore failed, and nothing has changed: %w", err)
