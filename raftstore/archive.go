@@ -135,7 +135,6 @@ func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, ma
 	return meta, err
 }
 
-// readArchive says early that an archive is cut off. checkSum would refuse it too.
 func readArchive(r io.Reader, state io.Writer, machine string) (meta ArchiveMeta, err error) {
 	sum := sha256.New()
 	in := io.TeeReader(r, sum)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -66,9 +67,12 @@ func TestEncryptedArchivesCannotBeChanged(t *testing.T) {
 		if read(bad) == nil {
 			t.Errorf("byte %d changed", i)
 		}
-		if read(whole.Bytes()[:i]) == nil {
-			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
+		if err := read(whole.Bytes()[:i]); !errors.Is(err, ErrBadSnapshot) && !errors.Is(err, ErrWrongVersion) {
+			t.Errorf("%d of %d bytes: got %v, want it to be called a bad archive", i, whole.Len(), err)
 		}
+	}
+	if _, err := ReadArchive(&whole, io.Discard, "", ""); !errors.As(err, new(*KeyError)) || errors.Is(err, ErrBadSnapshot) {
+		t.Errorf("without the key: got %v, want only a KeyError", err)
 	}
 }
 
@@ -109,8 +113,9 @@ func TestNoByteOfAPlainArchiveCanBeChangedOrCutOff(t *testing.T) {
 		if _, err := ReadArchiveWithTrailer(bytes.NewReader(changed), io.Discard, "", "", trailer); !errors.Is(err, want) {
 			t.Errorf("with byte %d changed: got %v, want %v", i, err, want)
 		}
-		if _, err := ReadArchiveWithTrailer(bytes.NewReader(whole.Bytes()[:i]), io.Discard, "", "", trailer); err == nil {
-			t.Errorf("%d of %d bytes were taken for all", i, whole.Len())
+		_, err := ReadArchiveWithTrailer(bytes.NewReader(whole.Bytes()[:i]), io.Discard, "", "", trailer)
+		if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("%d of %d bytes: got %v, want an early end", i, whole.Len(), err)
 		}
 	}
 }
@@ -139,5 +144,18 @@ func TestAStateThatIsDamagedOrOfAnotherSizeIsNotArchived(t *testing.T) {
 		if writeSnapshot(io.Discard, "", &raft.SnapshotMeta{Size: int64(size)}, strings.NewReader(stream)) == nil {
 			t.Errorf("the snapshot %q was archived with the size %d", stream, size)
 		}
+	}
+}
+
+// The checksum covers only what was read.
+func TestReadingAnArchiveFailsIfItsStateCannotBeCopied(t *testing.T) {
+	var archive bytes.Buffer
+	if err := writeArchive(&archive, ArchiveMeta{Size: 5}, writeState); err != nil {
+		t.Fatal(err)
+	}
+	r, full := io.Pipe()
+	r.CloseWithError(syscall.ENOSPC)
+	if _, err := ReadArchive(&archive, full, "", ""); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got the error %v, want that of the disk", err)
 	}
 }

@@ -48,7 +48,7 @@ func (s *Store) hasEverything(ctx context.Context) bool {
 			continue
 		}
 		r, err := s.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
-		// A node that has lost its data has index 0, and so has the reply to a failed call.
+		// A node with an empty log may have lost its data. A failed call has index 0 too, so that check also covers err.
 		if err == nil && r.Index > 0 && !own.Before(format.Position{Term: r.Term, Index: r.Index}) {
 			agreeing++
 		}
@@ -114,7 +114,7 @@ func (s *Store) serveArchive(conn net.Conn, from string) {
 		return
 	}
 	defer s.node.Gate.Leave()
-	// With a problem, openArchive would not send an outdated state either, but it would ask yet another node.
+	// If this node's disk fails too, it must not pass the request on. openArchive itself never returns an outdated state.
 	if s.storage.Problem() != "" || s.findings.of(s.cfg.NodeID) != "" {
 		return
 	}

@@ -43,7 +43,7 @@ func (s *Store) Close(ctx context.Context) error {
 // node can be opened again.
 func (s *Store) Crash() {
 	s.exit.crashed.Store(true)
-	s.mux.Close() // shutdown does it too, but running calls could still send their answers
+	s.mux.Close() // first, so that running calls cannot send their answers
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
 	s.Close(done)

@@ -1,6 +1,10 @@
 package raftstore
 
-import "testing"
+import (
+	"syscall"
+	"testing"
+	"time"
+)
 
 func TestSnapshotsBecomeRarerAsTheStateGrows(t *testing.T) {
 	const mib = 1 << 20
@@ -25,4 +29,17 @@ func TestSnapshotsBecomeRarerAsTheStateGrows(t *testing.T) {
 			t.Errorf("%s: due is %v", name, got)
 		}
 	}
+}
+
+func TestAnUnreadableSnapshotIsReplacedAtMostOnceASecond(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		for i, want := range []bool{true, false, true} {
+			before := g.latestSnapshotSize()
+			g.want("a command", g.do("x"), nil)
+			g.storage.Snapshots.Unreadable <- syscall.EIO
+			time.Sleep(600 * time.Millisecond)
+			replaced := g.latestSnapshotSize() > before
+			g.must(replaced == want, "report %d: replaced is %v, want %v", i, replaced, want)
+		}
+	})
 }

@@ -31,7 +31,7 @@ func (s *Store) HandOver(ctx context.Context) error {
 
 // handOver transfers leadership to the first voter for which suitable returns nil.
 func (s *Store) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
-	if !s.IsLeader() { // only saves a call: the check in the loop protects the leader
+	if !s.IsLeader() { // the loop checks this again before it transfers anything
 		return s.node.NotLeader()
 	}
 	var why []error

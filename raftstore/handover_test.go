@@ -32,6 +32,11 @@ func TestAHandoverToAnUnfitNodeHoldsUpNoCommand(t *testing.T) {
 			g.n2.play(storesAfter(g.hang))
 			g.want("a command", g.do("x"), nil)
 		},
+		"it has the log, but refuses appends": func(g *rig) {
+			g.n2.play(refusesEmptyAppends)
+			g.want("a command", g.do("x"), nil)
+			time.Sleep(LAN.Heartbeat)
+		},
 		"it has just died": func(g *rig) { g.n2.die() },
 		"it has no vote":   func(g *rig) { g.want("taking its vote", g.Join(g.ctx(), g.n2.Peer, false), nil) },
 	}, func(g *rig, fault func(*rig)) {

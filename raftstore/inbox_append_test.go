@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Leaders before release 0.3.0 send their whole commit index.
@@ -111,5 +113,27 @@ func TestARecoveredNodeDropsItsEntriesBeforeItStoresTheLeadersSnapshot(t *testin
 		}
 		g.must(g.inbox.Install(&q, strings.NewReader("")).Error != nil, "an incomplete snapshot was installed")
 		g.must(g.node.Position() == base, "its log ends at %v, want %v", g.node.Position(), base)
+
+		// Only the leader's snapshot may replace a later one.
+		sink, err := g.storage.Snapshots.Create(1, base.Index-1, base.Term, configuration(g.config.Peers), 1, g.transport)
+		g.want("beginning an earlier snapshot", err, nil)
+		g.want("storing it", errors.Join(format.WriteSnapshot(sink, nil, writeState), sink.Close()), nil)
+		list, err := g.storage.Snapshots.List()
+		g.must(err == nil && list[0].Index == base.Index, "the latest snapshot is gone (%v)", err)
+	})
+}
+
+// raft would handle further messages, and believe in entries that may be gone.
+func TestRaftDoesNotGoOnIfItsNodeStopsDuringAFailingTruncation(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.n2.replicate(raft.Log{})
+		g.diskFull.Store(true)
+		log, end := workaround.NewLog(g.transport, g.storage, nil), g.Status().LastIndex
+		go func() {
+			err := log.DeleteRange(end, end)
+			g.t.Errorf("the truncation has returned %v", err)
+		}()
+		synctest.Wait()
+		g.Crash()
 	})
 }

@@ -69,7 +69,8 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 		term, err := s.tick(ep.Ctx)
 		if err == nil {
 			s.node.Background.Go(func() { s.membership.MaintainMembers(ep) })
-			if s.membership.AwaitFounders(ep.Ctx) { // otherwise ep has ended, and Watch would ignore it even if it were confirmed
+			// AwaitFounders fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
+			if s.membership.AwaitFounders(ep.Ctx) {
 				s.log.Info("raftstore: leading", "term", term)
 				s.node.Leadership.Confirm(ep, term)
 			}

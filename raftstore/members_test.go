@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"io"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -234,6 +235,7 @@ func TestAMemberOfAReleaseWithoutMetadataGetsOnlyEntriesThatItKnows(t *testing.T
 		g.want("commands", g.doMany(), nil)
 		g.must(g.MinVersion() == rigVersion, "the version is %d, want that of the others", g.MinVersion())
 		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, true), ErrTooOld)
+		g.want("a restore", g.restore(), ErrTooOld)
 	})
 }
 
@@ -257,6 +259,7 @@ func TestJoinOnANewLeaderWaitsUntilThatKnowsItsCluster(t *testing.T) {
 		g.play(storesAfter(func() { time.Sleep(LAN.Heartbeat / 4) }))
 		g.open()
 		g.until("the election", g.IsLeader)
+		g.want("a Join that cannot wait", g.Join(g.within(time.Millisecond), Peer(realNode), true), context.DeadlineExceeded)
 		g.want("Join", g.Join(g.ctx(), g.addStandIn("n4").Peer, false), nil)
 	})
 }
@@ -300,5 +303,51 @@ func TestJoinEndsWhenItsNodeIsRemoved(t *testing.T) {
 		joined := g.begin(func() error { return g.Join(g.ctx(), n4.Peer, true) })
 		g.want("Remove", g.Remove(g.ctx(), "n4"), nil)
 		g.want("Join", joined(), ErrUnknownMember)
+	})
+}
+
+func TestJoinTellsAnEarlierReleaseFromANodeThatHangs(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		ln, err := g.config.Transport.Listen("n4")
+		g.want("listening", err, nil)
+		defer ln.Close()
+		for patience, want := range map[time.Duration]string{time.Millisecond: "upgrade it", time.Minute: "does not answer"} {
+			joined := g.begin(func() error { return g.Join(lateContext{g.within(LAN.Heartbeat)}, Peer{"n4", "n4"}, true) })
+			conn, err := ln.Accept()
+			g.want("accepting", err, nil)
+			conn.SetDeadline(time.Now().Add(patience))
+			io.Copy(io.Discard, conn)
+			conn.Close()
+			g.wantText("Join", joined(), want)
+		}
+	})
+}
+
+func TestTheVersionRisesAlthoughAHandoverRefusesTheFirstAttempt(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.n3.play(script{hello: func(h *liveness.Hello) { h.Version = 1 }})
+		g.open()
+		g.awaitOffice()
+		time.Sleep(LAN.Heartbeat)
+		handover := g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		g.n3.play(script{hello: func(h *liveness.Hello) { h.Incarnation = "upgraded" }})
+		g.n3.monitor.RenewHello()
+		g.want("the handover", handover(), ErrNotTransferred)
+		g.until("the version to rise", func() bool { return g.MinVersion() == rigVersion })
+	})
+}
+
+func TestANodeThatLosesItsDataWhileItJoinsMustCatchUpWithLaterCommands(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		n4 := g.addStandIn("n4")
+		n4.play(appliesNothing)
+		g.want("Join", g.Join(g.within(LAN.Heartbeat), n4.Peer, true), context.DeadlineExceeded)
+		joinedAt := g.AppliedIndex()
+		g.want("a command", g.do("x"), nil)
+		for _, lost := range []bool{true, false} {
+			n4.play(script{hello: func(h *liveness.Hello) { h.LostData, h.Applied = lost, joinedAt }})
+			time.Sleep(LAN.Heartbeat)
+		}
+		g.must(!g.statusOf("n4").Voter, "it got its vote without the command")
 	})
 }

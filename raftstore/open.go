@@ -238,7 +238,7 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	// Callers have their own timeouts, so raft's enqueue timeout needn't be exact.
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
-	// This concerns only a leader, and makeWay hands over before a removal anyway.
+	// raft would only shut down a leader that removes itself, which makeWay prevents by handing over first.
 	c.ShutdownOnRemove = false
 	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, noSnapshotThreshold // see compact.go
 	c.NoLegacyTelemetry = true

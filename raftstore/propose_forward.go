@@ -103,7 +103,7 @@ func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte,
 			return nil, refuse(group, ErrTooLarge)
 		}
 	}
-	if !s.IsLeader() { // raft refuses the entry too, and proposeLocal never forwards
+	if !s.IsLeader() {
 		return nil, s.node.NotLeader()
 	}
 	if m := s.applier.typed; m != nil {

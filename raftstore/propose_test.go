@@ -208,3 +208,10 @@ func TestTheDeadlineOfACallTravelsWithIt(t *testing.T) {
 		g.wantText("a call from this node", g.Remove(g.within(3*time.Second), "n3"), "3s were left")
 	})
 }
+
+// The leader may know the command, but its sender would not try again after ErrTooOld.
+func TestAFormerLeaderDoesNotJudgeAForwardedCommand(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.want("the command", errOnly(g.n3.call("Propose", wire.Request{Data: []byte("?")})), ErrNotLeader)
+	})
+}

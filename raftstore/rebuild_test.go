@@ -158,3 +158,20 @@ func TestStatesAreComparedOnRequestAndRegularlyWithBackgroundSnapshots(t *testin
 		}
 	}
 }
+
+func TestACopyThatDiffersDoesNotPostponeTheSnapshot(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, log := unchecked(t, (*draws).draw, 1, func(cfg *raftstore.Config) {
+			cfg.BackgroundSnapshots = true
+			cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, time.Second
+		})
+		n := c.Leader()
+		do(t, n.Inside(), "state")
+		c.Until("the copy to be dropped", func() bool { return strings.Contains(log.String(), "instead of a copy") })
+		time.Sleep(time.Second / 2)
+		n.Stop()
+		if info, err := raftstore.Inspect(n.Dir, ""); info.SnapshotIndex != info.LastIndex || err != nil {
+			t.Errorf("got %+v, %v; want a snapshot of the whole log", info, err)
+		}
+	})
+}

@@ -131,7 +131,8 @@ func TestAFailedRecoveryLeavesNoSnapshotBehind(t *testing.T) {
 		c, n := stoppedNode(t, raftstore.WAL)
 		var m unwritableList
 		err := raftstore.RecoverPeers(n.Dir, "", &m, peersOf(c.Nodes))
-		if left, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*.tmp")); err == nil || len(left) > 0 || !m.released {
+		left, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*.tmp"))
+		if !strings.Contains(fmt.Sprint(err), errMachine.Error()) || len(left) > 0 || !m.released {
 			t.Errorf("got the error %v and the files %q; released: %t", err, left, m.released)
 		}
 	})
@@ -195,6 +196,22 @@ func TestARecoveryFailsUnlessItsTermIsSaved(t *testing.T) {
 		disk, err := simdisk.New(t.TempDir(), simdisk.Options{OnSync: func(path string) {
 			opened = opened || path == "/log.db"
 			if opened && path == "/votes.db" {
+				disk.FailNextSync()
+			}
+		}})
+		wantError(t, "the disk", err, nil)
+		defer disk.Close()
+		wantError(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
+		wantError(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
+	})
+}
+
+func TestARecoveryFailsUnlessWhatItHasReadIsDurable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, n := stoppedNode(t, raftstore.Bolt)
+		var disk *simdisk.Disk
+		disk, err := simdisk.New(t.TempDir(), simdisk.Options{OnSync: func(path string) {
+			if path == "/log.db" {
 				disk.FailNextSync()
 			}
 		}})

@@ -45,6 +45,8 @@ type script struct {
 	calls   replies
 	// abstains keeps the real node from beginning a term, which it tries right after a restart.
 	abstains bool
+	// refusedSnapshots is how many snapshots it refuses before it stores one.
+	refusedSnapshots int
 }
 
 // replies has a function for each method whose reply is changed.
@@ -154,15 +156,19 @@ func (p *standIn) serveRaft() {
 	for {
 		select {
 		case rpc := <-p.trans.Consumer():
-			go func() { rpc.Respond(p.answerRaft(rpc.Command), nil) }()
+			go func() { rpc.Respond(p.answerRaft(rpc), nil) }()
 		case <-p.rig.t.Context().Done():
 			return
 		}
 	}
 }
 
-func (p *standIn) answerRaft(command any) any {
-	switch q := command.(type) {
+func (p *standIn) answerRaft(rpc raft.RPC) any {
+	switch q := rpc.Command.(type) {
+	case *raft.InstallSnapshotRequest:
+		_, err := io.Copy(io.Discard, rpc.Reader)
+		s := p.receive("InstallSnapshot")
+		return &raft.InstallSnapshotResponse{Term: q.Term, Success: err == nil && p.count("InstallSnapshot") > s.refusedSnapshots}
 	case *raft.RequestPreVoteRequest:
 		return &raft.RequestPreVoteResponse{Term: q.Term, Granted: !p.receive("RequestPreVote").abstains}
 	case *raft.RequestVoteRequest:
@@ -184,7 +190,7 @@ func (p *standIn) answerRaft(command any) any {
 		}
 		return r
 	}
-	panic(fmt.Sprintf("a stand-in cannot answer a %T", command))
+	panic(fmt.Sprintf("a stand-in cannot answer a %T", rpc.Command))
 }
 
 func (p *standIn) answer(method string, q *wire.Request, r *wire.Reply) error {

@@ -36,3 +36,12 @@ func TestASilentMemberIsNotHealthyAlthoughItsConnectionIsOpen(t *testing.T) {
 		t.Error("it is called healthy")
 	}
 }
+
+func TestAMemberIsNotHealthyWhileItsConnectionIsBeingReopened(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n3.play(script{hello: func(*liveness.Hello) { g.hang() }})
+		g.n3.hangUp()
+		synctest.Wait()
+		g.must(!g.statusOf("n3").Healthy, "it is called healthy")
+	})
+}

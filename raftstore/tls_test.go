@@ -165,35 +165,38 @@ func TestANewCAWaitsForAMajorityButNotForEveryMember(t *testing.T) {
 }
 
 func TestANewCertificateWaitsUntilAMajorityTrustsIt(t *testing.T) {
-	ca, dir := storetest.NewAuthority(t), t.TempDir()
-	c := newCluster(t, storetest.Options{TCP: true, Tune: func(cfg *raftstore.Config) {
-		cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID)
-	}})
-	c.Leader()
-	first := c.Nodes[0]
-	old, _ := first.Store().Certificates()
-	renewed := func() bool {
-		now, _ := first.Store().Certificates()
-		return !now.Equal(old)
-	}
-	next := storetest.NewAuthority(t).Issue(filepath.Join(dir, "next"), "n1")
-	add := func(from, to string, mode int) {
-		data, err := os.ReadFile(from)
-		wantError(t, "reading", err, nil)
-		f, err := os.OpenFile(filepath.Join(dir, to, filepath.Base(from)), os.O_WRONLY|mode, 0)
-		wantError(t, "opening", err, nil)
-		_, err = f.Write(data)
-		wantError(t, "writing", errors.Join(err, f.Close()), nil)
-	}
-	add(next.CAFile, "n1", os.O_APPEND)
-	add(next.KeyFile, "n1", os.O_TRUNC)
-	add(next.CertFile, "n1", os.O_TRUNC)
-	c.Until("a decision", func() bool {
-		return renewed() || strings.Contains(fmt.Sprint(first.Store().CertificatesError()), "no majority trusts")
+	inVirtualTime(t, func(t *testing.T) {
+		ca, dir := storetest.NewAuthority(t), t.TempDir()
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.TLS = ca.Issue(filepath.Join(dir, cfg.NodeID), cfg.NodeID)
+		}})
+		c.Leader()
+		first := c.Nodes[0]
+		old, _ := first.Store().Certificates()
+		renewed := func() bool {
+			now, _ := first.Store().Certificates()
+			return !now.Equal(old)
+		}
+		next := storetest.NewAuthority(t).Issue(filepath.Join(dir, "next"), "n1")
+		add := func(from, to string, mode int) {
+			data, err := os.ReadFile(from)
+			wantError(t, "reading", err, nil)
+			f, err := os.OpenFile(filepath.Join(dir, to, filepath.Base(from)), os.O_WRONLY|mode, 0)
+			wantError(t, "opening", err, nil)
+			_, err = f.Write(data)
+			wantError(t, "writing", errors.Join(err, f.Close()), nil)
+		}
+		add(next.CAFile, "n1", os.O_APPEND)
+		add(next.KeyFile, "n1", os.O_TRUNC)
+		add(next.CertFile, "n1", os.O_TRUNC)
+		c.Until("a decision", func() bool {
+			return renewed() || strings.Contains(fmt.Sprint(first.Store().CertificatesError()), "no majority trusts")
+		})
+		if renewed() {
+			t.Fatal("n1 has taken a certificate that nobody else trusts")
+		}
+		add(next.CAFile, "n2", os.O_APPEND)
+		c.Until("the new certificate", renewed)
+		c.Until("n3 to complain", func() bool { return strings.Contains(c.Nodes[2].Store().Status().Members[0].Problem, "certificate") })
 	})
-	if renewed() {
-		t.Fatal("n1 has taken a certificate that nobody else trusts")
-	}
-	add(next.CAFile, "n2", os.O_APPEND)
-	c.Until("the new certificate", renewed)
 }

@@ -80,3 +80,18 @@ func TestALeaderThatDiffersHandsOverOnlyToANodeThatIsAble(t *testing.T) {
 		g.must(g.successors() == "n3", "it has handed over to %s, want n3", g.successors())
 	})
 }
+
+func TestOnlyAReplicatedOfTheSameVersionGivesItsResults(t *testing.T) {
+	eachCase(t, withRig, map[string]bool{"a Replicated": true, "another machine": false}, func(g *rig, replicated bool) {
+		if replicated {
+			g.openReplicated()
+		} else {
+			g.open()
+			g.awaitOffice()
+		}
+		for _, version := range []uint32{g.cfg.Version, g.cfg.Version + 1} {
+			_, err := g.n2.call("Results", wire.Request{Version: version})
+			g.must((err == nil) == (replicated && version == g.cfg.Version), "for version %d: got the error %v", version, err)
+		}
+	})
+}

@@ -207,3 +207,20 @@ func TestTheStatusReportsUnusableFilesAndSilentMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestAJoinThatLosesItsLeaderWhileTheNodeCatchesUpMayTakeEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lan := func(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }
+		c := storetest.Replicate(t, add, storetest.Options{Nodes: 2, Loopback: simnet.Loopback(t), Tune: lan})
+		leader := c.Leader()
+		voter := c.Others(leader)[0]
+		joiner := c.Add()
+		joiner.Disk.Slow(time.Second)
+		time.AfterFunc(time.Second/2, voter.Crash)
+		h := loggingHandler(t, leader.Store(), writeFile(t, "ann:"+token), io.Discard)
+		w := serve(h, "POST /cluster/members", "Bearer "+token, `{"id":"n3","address":"`+joiner.Addr+`"}`)
+		if members := len(leader.Store().Status().Members); w.Code != http.StatusGatewayTimeout || members != 3 {
+			t.Errorf("got %d %s with %d members, want 504 with 3", w.Code, w.Body, members)
+		}
+	})
+}

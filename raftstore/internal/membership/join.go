@@ -16,7 +16,7 @@ import (
 // Join records in the metadata whether the node should have a vote, and adds
 // it as a non-voter. MaintainMembers does the rest, as for every member.
 func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
-	if _, _, err := m.node.WaitConfirmed(ctx); err != nil { // changeMembers would fail too
+	if _, _, err := m.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
 	if p.ID != m.node.ID {

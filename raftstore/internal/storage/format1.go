@@ -97,7 +97,7 @@ func decodeSlot(b []byte) (seq uint64, r voteRecord, ok bool) {
 		return 0, r, false
 	}
 	n := int(binary.BigEndian.Uint16(b[28:]))
-	if n > maxCandidate { // Votes.Set refuses such a candidate, and the checksum finds damage
+	if n > maxCandidate { // Votes.Set never writes such a length, and the checksum above catches a damaged one
 		return 0, r, false
 	}
 	r = voteRecord{true, binary.BigEndian.Uint64(b[12:]), binary.BigEndian.Uint64(b[20:]), b[slotHeader : slotHeader+n]}

@@ -60,7 +60,7 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 		}
 		if confirmed := c.confirmedBy(voters, t.node.ID, want); len(confirmed) > len(voters)/2 {
 			c.quickest = confirmed
-			return t.leads(term) // the majority is the proof; this only repeats the check above
+			return t.leads(term) // already checked above; stepping down since then makes no read stale
 		}
 		select {
 		case <-c.changed:

@@ -102,12 +102,14 @@ func (in *Inbox) conflicts(q *raft.AppendEntriesRequest) bool {
 	for _, e := range q.Entries {
 		found = found || differs(e.Term, e.Index)
 	}
+	// The term is checked again in refuse, where raft rejects the heartbeat of a former leader.
 	return found && q.Term >= in.raft.CurrentTerm()
 }
 
 // refuse tells the leader that this node has no entries at all, so that it sends its snapshot.
 func (in *Inbox) refuse(q *raft.AppendEntriesRequest, rpc raft.RPC) {
 	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	// conflicts has already ruled out earlier terms. A leader that was deposed since steps down at the term in the response.
 	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); ok && r.Success { // raft has accepted the term
 		in.conflict = q.Term
 		r.Success, r.LastLog = false, 0

@@ -1,0 +1,34 @@
+package raftstore
+
+import (
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// Only n1 and n2 had stored the last command, so n3 agrees with what is left on n1.
+func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.want("the snapshot", g.SaveSnapshot(g.ctx(), io.Discard), nil)
+		lost := g.node.Position()
+		lost.Index++
+		ahead := reports(func(r *wire.Reply) { r.Index = lost.Index })
+		ahead.hello = func(h *liveness.Hello) { h.CallerLog = lost }
+		g.n2.play(ahead)
+		g.open()
+		g.want("the backup", errOnly(g.archiveWithoutDisk(g.ctx())), ErrNoLeader)
+	})
+}
+
+func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
+	s := Store{applier: newApplier(new(tape), Hooks{}, nil)}
+	s.applier.Apply(new(entryOfKind(format.EntryShared, proposal.Join([][]byte{[]byte("a"), []byte("?")}))))
+	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
+		t.Errorf("got the error %v, want ErrTooOld", err)
+	}
+}

@@ -1,0 +1,91 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// openReplicated starts the node as a Replicated, and waits until it leads.
+func (g *rig) openReplicated() *Replicated[int, string, int] {
+	node, err := Replicate(g.ctx(), g.config, func(*int, string) (int, error) { return 0, nil })
+	g.want("Replicate", err, nil)
+	g.Store = node.Store
+	g.t.Cleanup(node.Crash)
+	g.awaitOffice()
+	return node
+}
+
+// answersInTurn is the script of a leader that gives each proposal the next answer, which is an error or a text. It repeats the last.
+func answersInTurn(answers ...any) script {
+	var asked atomic.Int32
+	next := func(_ *wire.Request, r *wire.Reply) {
+		switch answer := answers[min(int(asked.Add(1)), len(answers))-1].(type) {
+		case error:
+			fail(r, answer)
+		case string:
+			r.Data = []byte(answer)
+		}
+	}
+	return script{calls: replies{"Propose": next, "ProposeBatch": next}}
+}
+
+const (
+	answerExecuted  = `{"result":0,"index":1}`
+	answerForgotten = `{"forgotten":true,"index":1}`
+)
+
+func TestAnOutcomeIsUnknownExactlyIfAnAttemptMayHaveExecutedTheCommand(t *testing.T) {
+	withRig(t, func(g *rig) {
+		node := g.openReplicated()
+		g.n2.lead()
+		for name, c := range map[string]struct {
+			answers []any
+			want    []error
+		}{
+			"both were in doubt": {[]any{ErrOutcomeUnknown, errs.ErrOneByOne, answerExecuted, ErrTooLarge}, []error{nil, ErrOutcomeUnknown}},
+			"one was in doubt":   {[]any{errs.ErrOneByOne, ErrOutcomeUnknown, answerExecuted, ErrTooLarge}, []error{nil, ErrTooLarge}},
+			"forgotten once":     {[]any{answerForgotten, answerExecuted}, []error{nil}},
+			"forgotten twice":    {[]any{answerForgotten, answerForgotten, answerExecuted}, []error{ErrOutcomeUnknown}},
+		} {
+			g.n2.play(answersInTurn(c.answers...))
+			outcomes, _ := node.DoAll(g.ctx(), make([]string, len(c.want)))
+			for i, want := range c.want {
+				g.want(fmt.Sprint(name, ", command ", i), outcomes[i].Err, want)
+			}
+		}
+	})
+}
+
+func TestCommandsThatAreTooLargeTogetherAreSentSeparately(t *testing.T) {
+	withRig(t, func(g *rig) {
+		node := g.openReplicated()
+		g.n2.lead()
+		s := answersInTurn(answerExecuted)
+		s.calls["ProposeBatch"] = failsWith(ErrTooLarge)
+		g.n2.play(s)
+		commands := []string{strings.Repeat("x", 2000), strings.Repeat("x", proposal.MaxBytes-1000)}
+		g.want("DoAll", errOnly(node.DoAll(g.ctx(), commands)), nil)
+	})
+}
+
+func TestWaitSeesItsNodesCommandsAlthoughTheLeaderReportsNoIndex(t *testing.T) {
+	withRig(t, func(g *rig) {
+		node := g.openReplicated()
+		look := func() error { return node.Wait(g.within(LAN.Heartbeat), func(*int) bool { return true }) }
+		g.want("Wait before the command", look(), nil)
+		g.n2.lead()
+		at := g.node.Position()
+		s := answersInTurn(`{"result":0}`)
+		s.calls["ReadIndex"] = func(_ *wire.Request, r *wire.Reply) { r.Term, r.Index = at.Term, at.Index+1 }
+		g.n2.play(s)
+		g.want("the command", errOnly(node.Do(g.ctx(), "")), nil)
+		g.want("Wait on a state without the command", look(), context.DeadlineExceeded)
+	})
+}
