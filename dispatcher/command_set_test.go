@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
@@ -72,6 +73,14 @@ func TestEveryOptionIsRefusedUntilAllMembersKnowIt(t *testing.T) {
 			{"record of an import", 8, func() error { return s.svc.RecordLeftOut(ctx, "fw", api.ImportLeftOut{}) }},
 			{"file of a driver", 8, func() error { return errorOf(s.svc.Submit(ctx, uploads(1), r)) }},
 			{"file of a schedule", 8, func() error { return errorOf(s.svc.SetSchedule(ctx, "t", daily, uploads(1), 0, r)) }},
+			{"time limit of a schedule", fsm.TimeLimitsSince, func() error {
+				return errorOf(s.svc.SetSchedule(ctx, "u", daily, commandWith(sparkconf.MaxRunTime.Name, "1h"), 0, r))
+			}},
+			{"placeholder in an argument", 7, func() error {
+				sub := uploads(0)
+				sub.Args = []string{"{{HA_DISPATCHER_SCHEDULED_DATE}}"}
+				return errorOf(s.svc.SetSchedule(ctx, "v", daily, sub, 0, r))
+			}},
 			{"many files", 9, func() error { return errorOf(s.svc.Submit(ctx, uploads(500), r)) }},
 		} {
 			synctest.Wait()
@@ -161,16 +170,34 @@ func TestARecoveryIsSettledOnlyWithCommandsThatAllMembersKnow(t *testing.T) {
 		})
 		m = s.subscribed()
 		m.Update(id, "agent", mesos.TASK_RUNNING)
-		m.Update(run, "", mesos.TASK_UNKNOWN)
+		reportAll(m)
 		time.Sleep(time.Minute)
 		entries := s.log.Entries()
 		time.Sleep(time.Minute)
 		if !s.in(id, fsm.DriverRunning).Unconfirmed || s.log.Entries() != entries {
 			t.Error("the leader has written commands that an old member does not know")
 		}
-		s.in(run, fsm.DriverQueued)
+		s.in(run, fsm.DriverKilled)
 		if restored, _ := s.state.View().Schedule("idle"); restored.DoubtfulMs == 0 {
 			t.Errorf("the time that fell due meanwhile is not uncertain: %+v", restored)
+		}
+	})
+}
+
+func TestALeaderWritesNoEventsOrPrioritiesThatAMemberDoesNotKnow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fake.Log{State: fsm.New()}
+		log.Clocked.Store(true)
+		log.Version.Store(fsm.NumberRecordEvent.Since() - 1)
+		s := newStageOn(t, log, declaringETL)
+		time.Sleep(5 * time.Second)
+		for e := range s.state.View().Journal {
+			if e.What == fsm.JournalLeaderElected {
+				t.Error("the election was recorded with a command that would stop the old member")
+			}
+		}
+		if got := s.state.Policy().QueuePriorities; got != nil {
+			t.Errorf("the policy has the priorities %v, which the old member would drop", got)
 		}
 	})
 }

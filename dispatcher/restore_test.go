@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
@@ -86,5 +87,34 @@ func TestTheFrameworkThatABackupReplacesIsTornDown(t *testing.T) {
 		if m.Gate(t.Context()) == nil {
 			t.Error("a deposed leader could do the same")
 		}
+	})
+}
+
+func TestARestoredScheduleGoesOnBesideAnOldMember(t *testing.T) {
+	onStage(t, declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		_, err := s.svc.SetSchedule(t.Context(), "other", daily, command, 0, dispatcher.Request{})
+		must(t, err)
+		adopted, err := s.svc.RunSchedule(t.Context(), "other", nil, dispatcher.Request{})
+		must(t, err)
+		schedule := s.everyMinute()
+		first := schedule().Runs[0]
+		s.depose()
+		s.state.Recover(time.Now())
+		s.log.Version.Store(7)
+		s = newStageOn(t, s.log, declaringETL)
+		m := s.subscribed()
+		time.Sleep(90 * time.Second)
+		s.in(first, fsm.DriverQueued)
+
+		m.Update(adopted, "agent", mesos.TASK_RUNNING)
+		reportAll(m)
+		time.Sleep(5 * time.Second)
+		if got := schedule(); len(got.Runs) != 2 {
+			t.Fatalf("got the runs %q, want another one for the time after the recovery", got.Runs)
+		}
+		if d := s.in(first, fsm.DriverKilled); !d.Run.Uncertain || d.Reason != scheduleoutcome.UncertainReason {
+			t.Errorf("the old run does not say that it may have run: %+v", d)
+		}
+		s.in(adopted, fsm.DriverRunning)
 	})
 }

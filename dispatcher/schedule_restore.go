@@ -38,14 +38,30 @@ func (l *Leader) settleRestore(ctx context.Context, w *framework.Writer) {
 			awaitChange(ctx, feed, seen, time.Hour, func(c *fsm.Change) bool { return awaitsAdoption(c.Driver) })
 			continue
 		}
-		if !backoff.Wait(ctx) || l.unreconciled.Load() != 0 || l.svc.commandSet() < commandset.OutcomesSince {
+		if !backoff.Wait(ctx) || l.unreconciled.Load() != 0 {
 			continue
 		}
 		for _, s := range open {
-			step := &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()}
-			if _, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step); err != nil {
+			if err := l.settle(ctx, w, s); err != nil {
 				break // the next round tries again
 			}
 		}
 	}
+}
+
+// settle ends the runs of a schedule that await adoption. If a member is too old to do that in one entry, it kills each of them.
+func (l *Leader) settle(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
+	if l.svc.commandSet() >= commandset.OutcomesSince {
+		_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()})
+		return err
+	}
+	for _, id := range s.Runs {
+		if d, _ := l.svc.state.Driver(id); !awaitsAdoption(d) {
+			continue
+		}
+		if _, err := w.Write(ctx, fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
@@ -202,7 +203,7 @@ func (t *txn) wait(next *Driver, ms int64) {
 
 func (t *txn) endReason(d *Driver, a *Attempt, st *Status) string {
 	if d.Run.Uncertain {
-		return uncertainReason
+		return scheduleoutcome.UncertainReason
 	}
 	if t.retryable(d, TaskState(st.State)) && t.exhausted(d, a) {
 		return fmt.Sprintf("gave up after %d retries: %s", d.Retries, st.Message)

@@ -6,9 +6,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
-// uncertainReason is the reason of a run that ends as Run.Uncertain.
-const uncertainReason = "it may have run after the restored backup was made, and Mesos does not have it"
-
 // markSchedulesRestored marks schedules as restored from an archive. Their pending runs may have happened since the
 // archive was made, so an operator decides whether to start them.
 func (s *State) markSchedulesRestored(now Present) {
@@ -50,7 +47,7 @@ func (t *txn) settleRestore(s *Schedule, atMs int64) *fsmpb.Result {
 	t.setSchedule(&next)
 	for _, id := range s.Runs {
 		if d, found := t.records.driver(id); found && d.Run.Uncertain && d.Held() {
-			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: uncertainReason})
+			applyKillDriver(t, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason})
 		}
 	}
 	return ok()

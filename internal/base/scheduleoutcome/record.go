@@ -10,6 +10,9 @@ import (
 	"slices"
 )
 
+// UncertainReason is the reason of a run that ends as Uncertain.
+const UncertainReason = "it may have run after the restored backup was made, and Mesos does not have it"
+
 // Outcome is how a time has ended. The values are stored.
 type Outcome uint8
 
