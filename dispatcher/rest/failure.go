@@ -166,7 +166,10 @@ func classifyRefusal(r *fsm.RefusedError) *failure {
 func classifyWrite(err error) *failure {
 	switch {
 	case errors.Is(err, raftstore.ErrRemoved) && !errors.Is(err, raftstore.ErrOutcomeUnknown):
-		return &failure{status: http.StatusServiceUnavailable, outcome: notExecuted, message: "The request was not executed: " + err.Error()}
+		return &failure{
+			status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
+			message: "The request was not executed: " + err.Error(),
+		}
 	case errors.Is(err, raftstore.ErrOutcomeUnknown), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &failure{
 			status: http.StatusServiceUnavailable, outcome: outcomeUnknown, retryAfter: "1",
@@ -190,7 +193,7 @@ func classifyWrite(err error) *failure {
 
 func classifyRead(err error) *failure {
 	if errors.Is(err, raftstore.ErrRemoved) {
-		return &failure{status: http.StatusServiceUnavailable, message: err.Error()}
+		return &failure{status: http.StatusServiceUnavailable, retryAfter: "1", message: err.Error()}
 	}
 	for _, transient := range []error{
 		raftstore.ErrNoLeader, raftstore.ErrNotLeader, raftstore.ErrClosed, raftstore.ErrOutcomeUnknown,

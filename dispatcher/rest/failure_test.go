@@ -34,7 +34,8 @@ func TestFailedWritesSayWhetherTheyWereExecuted(t *testing.T) {
 		"not handed over":   {raftstore.ErrNotTransferred, 503, api.OutcomeNotExecuted, true, ""},
 		"outcome unknown":   {raftstore.ErrOutcomeUnknown, 503, api.OutcomeUnknown, true, ""},
 		"unknown wins":      {fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, raftstore.ErrClosed), 503, api.OutcomeUnknown, true, drivers},
-		"removed later":     {errors.Join(raftstore.ErrOutcomeUnknown, raftstore.ErrRemoved), 503, api.OutcomeUnknown, true, drivers},
+		"removed":           {raftstore.ErrRemoved, 503, api.OutcomeNotExecuted, true, ""},
+		"removed later":     {errors.Join(raftstore.ErrOutcomeUnknown, raftstore.ErrRemoved), 503, api.OutcomeUnknown, true, ""},
 		"client went away":  {context.Canceled, 503, api.OutcomeUnknown, true, ""},
 		"too late":          {context.DeadlineExceeded, 503, api.OutcomeUnknown, true, ""},
 		"too large":         {raftstore.ErrTooLarge, 413, api.OutcomeNotExecuted, false, apps},
@@ -170,18 +171,10 @@ func TestUnsupportedRoutesReturn501(t *testing.T) {
 	}
 }
 
-func TestARemovedNodeSaysWhetherAWriteMayHaveHappened(t *testing.T) {
-	h := newHost()
-	h.app(t, "a", 1)
-	s := newServer(t, hostConfig(h), h.node)
-	for want, err := range map[api.Outcome]error{
-		notExecuted: raftstore.ErrRemoved, outcomeUnknown: errors.Join(raftstore.ErrOutcomeUnknown, raftstore.ErrRemoved),
-	} {
-		h.fail(err)
-		for path, body := range map[string]string{"/v1/submissions/create": minimal, "/v1/apps/a/exclude": `{"host":"h"}`} {
-			w := httptest.NewRecorder()
-			s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(body)))
-			wantEqual(t, path, errorOf(t, w.Body.Bytes()).Outcome, want)
-		}
-	}
+func TestARemovedNodeSaysWhenToRetryARead(t *testing.T) {
+	n := newNode()
+	n.fail(raftstore.ErrRemoved)
+	w := do(newServer(t, testConfig(), n), "GET", "/v1/drivers", "")
+	wantEqual(t, "status", w.Code, 503)
+	wantEqual(t, "Retry-After", w.Header().Get("Retry-After"), "1")
 }
