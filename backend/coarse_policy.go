@@ -78,6 +78,7 @@ func (p *coarsePolicy) Leave(ctx context.Context, agents map[string]time.Time) (
 
 // Close withdraws the demand, and ends the registrations with shuffle services.
 func (p *coarsePolicy) Close() {
+	// This only saves wake-ups: the planner reads the demand for executors from the state, and skips refused applications.
 	p.app.wantNothing()
 	p.shuffles.close()
 }

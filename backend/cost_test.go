@@ -64,7 +64,7 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 	apps, total := make([]application, 50), 0
 	for i := range apps {
 		apps[i].forget("")
-		apps[i].member.Store(board.Join(ctx, fmt.Sprint(i), planner.App{}, func() {}))
+		apps[i].member.Store(board.Join(ctx, fmt.Sprint(i), planner.App{}, func() {}, func() bool { return false }))
 		apps[i].remember(&plan)
 		total += len(apps[i].agents)
 	}

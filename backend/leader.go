@@ -24,9 +24,11 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	var tokens sync.WaitGroup
 	tokens.Go(func() { c.renewTokens(ctx) })
-	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake))
+	refused := func() bool { return framework.Refused(c.engine.Status().Err) }
+	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake, refused))
 	c.engine.Run(ctx, term)
 	c.forget("")
+	// This frees memory. The planner also ignores a stopped application, and each term begins with an empty board.
 	c.member.Swap(nil).Leave()
 	cancel()
 	tokens.Wait()
@@ -89,7 +91,6 @@ func (c *application) vacant() bool {
 	vacant, forgotten := true, a.NextEnd-1
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		// A live executor also upsets the count of forgotten ones.
 		vacant = e.State.Terminal() && !mayReturn(e)
 		forgotten--
 		next = max(next, e.Number+1)

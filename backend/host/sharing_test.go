@@ -340,3 +340,23 @@ func TestNoRoomIsKeptForASessionThatMesosRefuses(t *testing.T) {
 		s.wantLive("busy", 7)
 	})
 }
+
+func TestRoomIsKeptForAnExecutorOnlyWhileMesosAcceptsItsApplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSharing(t, 8, 64000)
+		synctest.Wait()
+		s.cfg.Tune = nil // for the default pause after a refusal
+		s.fine("busy", 1e6)
+		s.run(2 * step)
+		s.coarse("new", 1, "4")
+		s.apps = s.apps[:1] // it gets no offers
+		s.run(2 * step)
+		s.mesosOf("new").End <- scheduler.ErrRefused
+		s.run(5 * time.Second)
+		s.wantLive("busy", 7)
+
+		s.apps = append(s.apps, "new")
+		s.run(45 * time.Second)
+		s.wantLive("new", 1)
+	})
+}

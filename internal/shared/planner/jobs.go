@@ -274,7 +274,7 @@ func lacking(a *fsm.App, settings *App, live map[uint32]int64) (all launches) {
 		}
 		task.Size, task.Audience = task.Plus(settings.Task), settings.Audience
 		all = launches{{launch{Need: task}, 1}}
-	case !a.FineGrained:
+	case !a.FineGrained && !settings.Refused:
 		for _, t := range a.Totals {
 			if n := t.Total - live[t.Profile]; n > 0 {
 				executor, elastic := settings.Executor(t)

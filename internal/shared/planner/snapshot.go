@@ -106,6 +106,8 @@ type App struct {
 	// fine-grained mode, the profile is nil and the size excludes tasks.
 	Executor          func(*fsm.ProfileTotal) (n Need, elastic bool)
 	MaxCores, MaxGPUs int64 // 0: no limit
+	// Refused means that Mesos has refused its subscription, so it cannot launch the executors that it has asked for.
+	Refused bool
 
 	// Only for fine-grained mode.
 	Task     room.Size

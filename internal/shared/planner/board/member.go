@@ -18,9 +18,10 @@ const ReasonClaimed = "left to an application that has nothing running"
 // Member is one application on a board. Its methods are safe for concurrent use. A nil Member, which is that
 // of an application that is not hosted, may launch everything.
 type Member struct {
-	board *Board
-	id    string
-	wake  func()
+	board   *Board
+	id      string
+	wake    func()
+	refused func() bool
 
 	// The board's mutex guards the rest.
 	app     planner.App
@@ -55,14 +56,14 @@ func NewContext(ctx context.Context, b *Board) context.Context {
 }
 
 // Join returns a new member of the context's board, or nil if it has none. The role of app is its name in Mesos.
-// wake must not block.
-func Join(ctx context.Context, id string, app planner.App, wake func()) *Member {
+// refused reports whether Mesos has refused its subscription. Neither function may block.
+func Join(ctx context.Context, id string, app planner.App, wake func(), refused func() bool) *Member {
 	b, found := ctx.Value(boardKey{}).(*Board)
 	if !found {
 		return nil
 	}
 	app.Role = b.RoleOf(app.Role)
-	m := &Member{board: b, id: id, app: app, wake: wake}
+	m := &Member{board: b, id: id, app: app, wake: wake, refused: refused}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.members[id] = m
@@ -92,6 +93,7 @@ func (b *Board) describe(a *fsm.App) *planner.App {
 		return nil
 	}
 	app := m.app
+	app.Refused = m.refused()
 	app.HasTasks = len(m.want.Sizes) > 0
 	for _, t := range a.Totals {
 		app.AcceptsGPUs = app.AcceptsGPUs || t.Gpus > 0
