@@ -53,9 +53,14 @@ func TestTheLossOfAnExecutorIsReportedBeforeItsAgentIsUsedAgain(t *testing.T) {
 		s.cfg.Log.(*fake.Log).BeforeNext(func() error {
 			s.executorExits()
 			s.offer(offerOf("1", 2*execMem, 8))
+			s.cfg.Log.(*fake.Log).Intercept(nil, func() error {
+				time.Sleep(200 * time.Millisecond) // outlasts the agent's back-off
+				return nil
+			})
 			return nil
 		})
 		s.status(1, "1", mesos.TASK_FINISHED)
+		pass(time.Second)
 		s.told("executors lost", lostTo, "s1: executor lost")
 	})
 }

@@ -138,6 +138,13 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 			s.commitState("app", 1, fsm.TaskUnreachable)
 		},
 		"launched after the backup": func(s *suite) { fake.Restore(s.cfg.State, s.cfg.State) },
+		"one live and one forgotten": func(s *suite) {
+			for n := uint64(1); n <= 200; n++ {
+				s.commitLaunch("app", n)
+				s.commitState("app", n, fsm.TaskFinished)
+			}
+			s.commitLaunch("app", 201)
+		},
 		"forgotten": func(s *suite) {
 			for n := uint64(1); n < 210; n++ {
 				s.commitLaunch("app", n)
@@ -157,6 +164,9 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 	withTask(t, "idle in fine-grained mode", func(s *fineSuite) {
 		s.commitStatus(1, mesos.TASK_FINISHED)
 		wantEqual(s.t, "vacant", s.Fine.vacant(), false)
+		s.executorExits()
+		pass(time.Minute)
+		wantEqual(s.t, "vacant without its executor, although no task had the number 0", s.Fine.vacant(), true)
 	})
 }
 

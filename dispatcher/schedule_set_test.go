@@ -133,3 +133,48 @@ func TestADiffTellsThatTheOwnerMayNotUseTheQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestADiffAcceptsAndRefusesWhatAChangeWould(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		ctx, sub := t.Context(), commandWith("spark.day", "day={{HA_DISPATCHER_SCHEDULED_DATE}}")
+		must(t, errorOf(s.svc.SetSchedule(ctx, "s", daily, sub, 0, dispatcher.Request{User: "ann"})))
+		must(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
+		for _, when := range []dispatcher.ScheduleTimes{{Cron: "never"}, {Cron: "@daily", Overlap: "sometimes"}} {
+			if errorOf(s.svc.DiffSchedule(ctx, "s", when, sub)) == nil {
+				t.Errorf("%+v was accepted", when)
+			}
+		}
+		s.log.Version.Store(commandset.ScheduleRunsSince - 1)
+		if _, err := s.svc.DiffSchedule(ctx, "s", dispatcher.ScheduleTimes{Cron: "@hourly"}, sub); err != nil {
+			t.Errorf("the owner may use the queue, and the placeholder is not new, but: %v", err)
+		}
+	})
+}
+
+func TestAChangeOfAScheduleShowsNoSecretThatItRepeatsElsewhere(t *testing.T) {
+	onStage(t, configured(t, nil), func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s.members("n1")
+		const secret = "hunter2_conf"
+		also := func(key, value string) launch.Submission {
+			sub := commandWith("spark.db.password", secret)
+			sub.Properties[key] = value
+			return sub
+		}
+		for name, sub := range map[string]launch.Submission{
+			"moved":   commandWith("spark.plain", secret),
+			"invalid": also("spark.driver.memory", secret),
+			"warning": also("spark.plain", "{{HA_DISPATCHER_"+secret+"}}"),
+		} {
+			must(t, errorOf(s.svc.SetSchedule(t.Context(), name, daily, also("spark.plain", "x"), 0, dispatcher.Request{})))
+			old, _ := s.state.View().Schedule(name)
+			diff, _ := s.svc.DiffSchedule(t.Context(), name, daily, sub)
+			shown, _ := json.Marshal(diff)
+			warnings, err := s.svc.SetSchedule(t.Context(), name, daily, sub, old.Revision, dispatcher.Request{})
+			text := fmt.Sprint(string(shown), warnings, err, slices.Collect(s.state.View().Journal))
+			if strings.Contains(text, "hunter2") || (err != nil) != (name == "invalid") {
+				t.Errorf("%s: got %s", name, text)
+			}
+		}
+	})
+}

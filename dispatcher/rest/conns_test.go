@@ -97,3 +97,15 @@ func TestSilentConnectionsAreClosedAfterTheirTimeouts(t *testing.T) {
 		wantEqual(t, "bytes for a client that reads too late", n, 0)
 	})
 }
+
+func TestAServerAtItsLimitClosesTheOldestIdleConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Limits.MaxConnections = 1
+		addr := listenPipe(t, newServer(t, cfg, newNode()))
+		first, began := dial(t, addr), time.Now()
+		dial(t, addr)
+		_, _ = io.Copy(io.Discard, first)
+		wantEqual(t, "how long it stayed open", time.Since(began), 0)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -374,5 +375,33 @@ func TestDriversShareMetrics(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatalf("metrics (-want +got):\n%s", diff)
+	}
+}
+
+func TestRunOutlastsTheCallsInFlight(t *testing.T) {
+	m := startMaster(t)
+	m.script(nil, func(w http.ResponseWriter, _ *scheduler.Call) bool {
+		w.WriteHeader(http.StatusBadRequest)
+		return true
+	})
+	var d *running
+	stopped := false
+	stopDuringCall := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Value.String() == "call failed" {
+			stopped = true
+			d.cancel()
+			select {
+			case <-d.done:
+				t.Fatal("Run has returned during a call")
+			case <-time.After(100 * time.Millisecond):
+			}
+		}
+		return a
+	}
+	d, _ = subscribed(t, m, func(c *Config) {
+		c.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: stopDuringCall}))
+	})
+	if err := d.Revive(bg); !stopped {
+		t.Fatalf("the call has ended with %v, and logged no failure", err)
 	}
 }

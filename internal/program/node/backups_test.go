@@ -146,18 +146,21 @@ func TestAnAutomaticBackupIsReadBackWithItsFiles(t *testing.T) {
 func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 	t.Parallel()
 	job := launch.Submission{Properties: map[string]string{"spark.app.name": "job", "spark.mesos.dispatcher.command": "true"}}
-	for what, use := range map[string]func(context.Context, *dispatcher.Service) (any, error){
-		"a driver": func(ctx context.Context, s *dispatcher.Service) (any, error) {
-			return s.Submit(ctx, job, dispatcher.Request{})
+	for what, use := range map[string]func(context.Context, *node.Node) (any, error){
+		"a driver": func(ctx context.Context, n *node.Node) (any, error) {
+			return n.Service().Submit(ctx, job, dispatcher.Request{})
 		},
-		"a quota": func(ctx context.Context, s *dispatcher.Service) (any, error) {
-			return nil, s.SetQuota(ctx, api.QuotaChange{User: "ann", Running: new(uint32(1))}, dispatcher.Request{})
+		"an application": func(ctx context.Context, n *node.Node) (any, error) {
+			return propose.Until(ctx, n.Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""), &fsmpb.RegisterApp{AppId: "a"})
 		},
-		"a token": func(ctx context.Context, s *dispatcher.Service) (any, error) {
-			return s.CreateToken(ctx, &fsm.Token{Name: "ann", Role: "submit"}, 0)
+		"a quota": func(ctx context.Context, n *node.Node) (any, error) {
+			return nil, n.Service().SetQuota(ctx, api.QuotaChange{User: "ann", Running: new(uint32(1))}, dispatcher.Request{})
 		},
-		"a schedule": func(ctx context.Context, s *dispatcher.Service) (any, error) {
-			return s.SetSchedule(ctx, "leap", dispatcher.ScheduleTimes{Cron: "0 0 29 2 *"}, job, 0, dispatcher.Request{})
+		"a token": func(ctx context.Context, n *node.Node) (any, error) {
+			return n.Service().CreateToken(ctx, &fsm.Token{Name: "ann", Role: "submit"}, 0)
+		},
+		"a schedule": func(ctx context.Context, n *node.Node) (any, error) {
+			return n.Service().SetSchedule(ctx, "leap", dispatcher.ScheduleTimes{Cron: "0 0 29 2 *"}, job, 0, dispatcher.Request{})
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -169,7 +172,7 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 			subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id, Master: "master"}
 			_, err := propose.Until(c.Ctx(), c.Leader().Store(), fsm.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
 			must(t, err)
-			_, err = use(c.Ctx(), c.Leader().Inside().Service())
+			_, err = use(c.Ctx(), c.Leader().Inside())
 			must(t, err)
 			c.wantSaving("n1", "with "+what, true)
 		})

@@ -71,11 +71,22 @@ func TestTheUseOfATokenIsRecordedOnlyIfAllMembersKnowTheCommand(t *testing.T) {
 	}
 }
 
-func TestExecutorsFetchFilesOnlyIfAllMembersServeThem(t *testing.T) {
-	for set, want := range map[uint32]int{8: 0, 9: 1} {
+func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
+	for name, test := range map[string]struct {
+		set    uint32
+		secret string
+		change func(*guardedNode)
+		want   int
+	}{
+		"as usual":             {9, "x", nil, 1},
+		"with an old member":   {8, "x", nil, 0},
+		"without a secret":     {9, "", nil, 0},
+		"after their loss":     {9, "x", (*guardedNode).loseFiles, 0},
+		"after failed fetches": {9, "x", (*guardedNode).failFetches, 0},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var hosting *host.Config
-			n := startAtSet(t, set, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *host.Config) { hosting = h } })
+			n := startAtSet(t, test.set, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *host.Config) { hosting = h } })
 			hash := fmt.Sprintf("%x", sha256.Sum256([]byte("x")))
 			must(t, n.Uploads().Put(t.Context(), "", hash, 1, strings.NewReader("x")))
 			r, err := n.Service().Submit(t.Context(), launch.Submission{AppResource: "app.jar", MainClass: "Main", Properties: map[string]string{
@@ -84,14 +95,47 @@ func TestExecutorsFetchFilesOnlyIfAllMembersServeThem(t *testing.T) {
 			must(t, err)
 			attempt := &fsmpb.Launch{DriverId: r.DriverID, TaskId: r.DriverID, FrameworkId: "fw-" + r.DriverID}
 			n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
-			n.commit(fsm.NumberHostApp, &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: "a"}, FailoverTimeoutMs: 60_000, SecretHash: []byte{1}})
+			n.commit(fsm.NumberHostApp, &fsmpb.HostApp{
+				App: &fsmpb.RegisterApp{AppId: "a", FrameworkId: "fw-a"}, FailoverTimeoutMs: 60_000, SecretHash: []byte(test.secret),
+			})
+			if test.change != nil {
+				test.change(n)
+			}
 
 			app, executor := backend.Config{AppID: "a"}, backend.ExecutorSpec{AppID: attempt.FrameworkId, ExecutorID: "0"}
 			hosting.Tune(&app)
 			app.TuneExecutor(&executor)
-			wantEqual(t, "files to fetch", len(executor.URIs), want)
+			wantEqual(t, "files to fetch "+name, len(executor.URIs), test.want)
 		})
 	}
+}
+
+func (n *guardedNode) loseFiles() {
+	synctest.Wait() // or a check that is under way would find them again
+	for f := range n.State().View().Files {
+		n.commit(fsm.NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: []*fsmpb.File{{Sha256: f.SHA256, UsedMs: f.UsedMs, Lost: true}}})
+	}
+}
+
+// failFetches drops two executors of the application "a", half a minute apart.
+func (n *guardedNode) failFetches() {
+	subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw-a"}
+	n.commit(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: "a", Event: subscribed})
+	n.commit(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: "a", Totals: []*fsm.ProfileTotal{{Total: 1}}})
+	for i, pause := range []time.Duration{0, 30 * time.Second} {
+		time.Sleep(pause)
+		launches := []*fsmpb.ExecutorLaunch{{Number: uint64(i), Uploads: true}}
+		n.commit(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "a", Launches: launches})
+		dropped := []*fsm.Status{{TaskId: fmt.Sprint(i), State: int32(fsm.TaskDropped)}}
+		n.commit(fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: "a", Statuses: dropped})
+	}
+}
+
+func TestAMemberCanBeRemovedFromAClusterThatIsTooOldForUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAtSet(t, 7, func(*node.Config) {})
+		must(t, n.Uploads().CheckRemoval(t.Context(), n.ID()))
+	})
 }
 
 func TestANodeAnnouncesItsNewFieldsWhenAnotherOneIsUpgraded(t *testing.T) {

@@ -2,15 +2,19 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -66,5 +70,32 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 	code, out := command(t, "cluster", "recover", "--offline", n.Dir, "--peers", "n1=h:1", "--yes")
 	if st, err := os.Stat("node.json"); code != cli.ExitOK || err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
 		t.Errorf("the recovery: exit code %d and %q; node.json is %+v, %v, want it owned by %d", code, out, st, err, owner)
+	}
+}
+
+func TestRecoveringARemovedNodeWarnsOfItsCluster(t *testing.T) {
+	dirs := map[bool]string{true: t.TempDir(), false: t.TempDir()} // by whether the node was removed
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} },
+			storetest.Options{Nodes: 2, Loopback: simnet.Loopback(t)})
+		c.Nodes[0].Lead()
+		c.Try("the removal", func(ctx context.Context) error { return c.Nodes[0].Store().Remove(ctx, "n2") })
+		time.Sleep(time.Second)
+		for _, n := range c.Nodes {
+			n.Stop()
+			must(t, os.CopyFS(dirs[n.ID == "n2"], os.DirFS(n.Dir)))
+		}
+	})
+	for removed, dir := range dirs {
+		warnings, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+		must(t, err)
+		stderr := os.Stderr
+		os.Stderr = warnings
+		command(t, "cluster", "recover", "--offline", dir, "--peers", "n1=h:1,n2=h:2", "--yes")
+		os.Stderr = stderr
+		must(t, warnings.Close())
+		if out, _ := os.ReadFile(warnings.Name()); strings.Contains(string(out), "was removed from its cluster") != removed {
+			t.Errorf("got %q, want a warning about a removal: %t", out, removed)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,14 +12,18 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestABackupReplacesOnlyABackup(t *testing.T) {
@@ -63,14 +68,19 @@ func content(data []byte) func(*os.File) error {
 	}
 }
 
-// backupServer starts a leader that counts restores, and whose backups are the query that has asked for them.
+// backupServer starts a leader without keys that counts restores, and whose backups are the query that has asked for them.
 func backupServer(t *testing.T, restores *atomic.Int32) (flag string) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/cluster", func(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", REST: "http://" + r.Host}}})
 	})
 	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.URL.RawQuery) })
-	mux.HandleFunc("POST /v1/cluster/restore", func(http.ResponseWriter, *http.Request) { restores.Add(1) })
+	mux.HandleFunc("POST /v1/cluster/restore", func(w http.ResponseWriter, r *http.Request) {
+		restores.Add(1)
+		if _, err := raftstore.DecryptArchive(r.Body, ""); errors.As(err, new(*raftstore.KeyError)) {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		}
+	})
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	return "--server=" + s.URL
@@ -126,5 +136,20 @@ func wantMode(t *testing.T, path string, want os.FileMode) {
 	must(t, err)
 	if got := info.Mode().Perm(); got != want {
 		t.Errorf("%s has the mode %v, want %v", path, got, want)
+	}
+}
+
+func TestAnEncryptedBackupIsRestoredIntoAClusterWithoutItsKey(t *testing.T) {
+	keys := clitest.File(t, "keys", strings.Repeat("A", 43)+"=")
+	var backup strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{
+			Nodes: 1, Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = keys },
+		})
+		must(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &backup))
+	})
+	server, path := backupServer(t, new(atomic.Int32)), clitest.File(t, "backup", backup.String())
+	if code, out := command(t, "cluster", "snapshot", "restore", server, "--yes", "--"+keyFileFlag, keys, path); code != cli.ExitOK {
+		t.Errorf("got exit code %d, want 0:\n%s", code, out)
 	}
 }

@@ -1,9 +1,21 @@
 package board
 
 import (
+	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 func TestOnlyChangesThatFreeSomethingConcernWaitingMembers(t *testing.T) {
@@ -27,4 +39,103 @@ func TestOnlyChangesThatFreeSomethingConcernWaitingMembers(t *testing.T) {
 			t.Errorf("%s: mayFree = %v, want any accounts: %t", name, accounts, tc.frees)
 		}
 	}
+}
+
+// leader has a board, whose drivers need two cores each, and a subscribed framework.
+type leader struct {
+	*Board
+	t   *testing.T
+	log *fake.Log
+}
+
+func withLeader(t *testing.T, test func(*testing.T, leader)) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &fake.Log{State: fsm.New()}
+		log.Clocked.Store(true)
+		l := leader{t: t, log: log, Board: New(Config{
+			Rules: DefaultRules(), State: log.State, Clock: time.Now, LogTime: time.Now, Logger: slog.New(slog.DiscardHandler),
+			Driver: func(*fsm.Driver) (planner.Needs, error) {
+				return planner.Needs{Driver: planner.Need{Size: room.Of(2, 100, 0)}}, nil
+			},
+		})}
+		l.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
+		test(t, l)
+	})
+}
+
+func (l leader) inTerm() *framework.Writer {
+	_, term, _ := l.log.Leader()
+	return &framework.Writer{Log: l.log, Term: term, Clock: time.Now}
+}
+
+func (l leader) write(n fsm.Number, body proto.Message) {
+	l.t.Helper()
+	if err := l.inTerm().Do(l.t.Context(), n, body); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l leader) join(id string) *Member {
+	return Join(NewContext(l.t.Context(), l.Board), id, planner.App{}, func() {}, func() bool { return false })
+}
+
+// offer offers an agent with eight cores.
+func (l leader) offer() []mesos.Offer {
+	offers := []mesos.Offer{{ID: mesos.OfferID{Value: "o"}, AgentID: mesos.AgentID{Value: "a"}, Resources: []mesos.Resource{
+		mesosutil.NewScalarResource("cpus", 8, "", nil), mesosutil.NewScalarResource("mem", 8000, "", nil),
+	}}}
+	l.Offered(offers)
+	return offers
+}
+
+func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: "ann", TotalCores: 3}})
+		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: 2})
+		defer l.Begin(l.inTerm(), true)()
+		launches := func() int { return len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
+		done := l.join("app").Launch(&fsm.App{ID: "app", Owner: &fsm.AppOwner{User: "ann"}}, func(planner.Allowance) []planner.Room {
+			return []planner.Room{{Size: room.Of(2, 100, 0)}}
+		})
+		if launches() != 0 {
+			t.Error("the driver and the executor together exceed their user's limit")
+		}
+		done()
+		if launches() != 1 {
+			t.Error("the driver still waits for a launch that was given up")
+		}
+	})
+}
+
+// The drivers' part of the program may begin a term before the applications' part has ended the last one.
+func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		endEarlier := l.Begin(l.inTerm(), true)
+		l.log.Term.Store(2)
+		defer l.Begin(l.inTerm(), false)()
+		endEarlier()
+		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
+		synctest.Wait()
+		before := l.log.Entries()
+		plan := l.Round(t.Context(), planner.Round{Offers: l.offer()}) // it stays the latest plan while its driver is being launched
+		l.mu.Lock()
+		plan.Enforce = &fsmpb.EnforceGuarantees{}
+		l.mu.Unlock()
+		time.Sleep(launchesWithin / 2)
+		if got := l.log.Entries() - before; got != 1 {
+			t.Errorf("it was committed %d times, want once", got)
+		}
+	})
+}
+
+func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		first, second := l.join("first"), l.join("second")
+		if !first.Remember(AgentsEach+sharedAgents) || !second.Remember(AgentsEach) || second.Remember(AgentsEach+1) {
+			t.Error("at the limit, a member must get its own part and no more")
+		}
+		if !first.Remember(0) || !second.Remember(AgentsEach+1) {
+			t.Error("what one member forgets is not free for another")
+		}
+	})
 }
