@@ -154,7 +154,7 @@ func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
 	// A late status does not apply to an executor that was started since.
 	e, found := f.fine.cfg.State.Executor(f.fine.cfg.AppID, st.TaskID.Value)
 	if a, known := f.fine.app(); found && known {
-		// The check of code covers this too, because tasks end in the log with their executor.
+		// Such a status also has CodeStale, because Apply ends the tasks of an executor together with it.
 		if x := a.OnAgent(e.AgentID); x != nil && x.First == e.First {
 			f.lose(e.AgentID, reason, f.fine.cfg.LossWait)
 		}
@@ -193,7 +193,7 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 	}
 	f.endUnresponsive(ctx, a)
 	for agent, l := range f.losses {
-		// Apply compares First too.
+		// Apply also ignores the end of an executor that is gone or has been replaced.
 		if x := a.OnAgent(agent); x == nil || x.First != l.first {
 			delete(f.losses, agent)
 			continue
@@ -217,7 +217,7 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 			err = fsm.ResultError(r)
 		}
 		if err != nil {
-			// The loss is then forgotten, and checkExecutors finds it at the next offer.
+			// The next session does not know of this loss. checkExecutors finds it again when the agent is offered.
 			return fmt.Errorf("commit the end of the executor on %s: %w", agent, err)
 		}
 		delete(f.losses, agent)

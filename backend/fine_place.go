@@ -68,7 +68,6 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 	}
 	f.fine.cfg.Logger.Debug(fmt.Sprintf("Received %d resource offers.", len(offers)))
 	logTime := f.fine.cfg.LogTime()
-	// The back-off after the end of an executor also keeps its agent free until that is reported.
 	p := sortOffers(a, f.fine.settings, offers, logTime, func(agent string) bool { return f.losses[agent] != nil || f.fine.reporter.lossUnreported(a, agent) })
 	problem := f.fine.needs(fsm.NumberLaunchTasks.Since())
 	if problem != nil {

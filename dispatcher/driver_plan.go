@@ -47,7 +47,7 @@ func (p *driverPolicy) awaitsPlan() bool {
 		return true
 	}
 	p.planning = nil
-	// stillOffered would drop its launches too.
+	// An obsolete plan uses the offers of an earlier subscription, so stillOffered would drop its launches too.
 	if next.obsolete {
 		p.leader.board.Launched()
 	} else {

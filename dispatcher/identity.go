@@ -81,7 +81,7 @@ func (l *Leader) confirm(ctx context.Context, w *framework.Writer, open map[stri
 	}
 	var launches []*fsmpb.Launch
 	for _, t := range tasks {
-		// Apply ignores the others too.
+		// Apply also ignores a task that is not the current attempt of an unconfirmed driver.
 		if open[t.ID] {
 			launches = append(launches, launchOf(frameworkID, t))
 		}

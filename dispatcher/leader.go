@@ -98,7 +98,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 	}
 	l.hold.Store(nil)
 	end := l.board.Begin(w, false)
-	// driverPolicy.Subscribed does this again, just after the engine reports the subscription.
+	// This covers the moment between the engine reporting a subscription and driverPolicy.Subscribed doing the same.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)
 	var work sync.WaitGroup

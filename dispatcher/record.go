@@ -76,7 +76,7 @@ func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 
 func (r record) Task(id string) framework.Task {
 	if d, found := r.svc.state.Driver(fsm.DriverOfTask(id)); found {
-		// TaskOf also ends the calls about an earlier attempt.
+		// When an attempt ends, the engine also drops its pending calls, because TaskOf reports that change.
 		if t, ok := taskOf(d); ok && t.ID == id {
 			return t
 		}

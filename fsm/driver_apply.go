@@ -52,7 +52,7 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 	d.ID, d.Seq, d.State, d.WaitingMs = id, seq, DriverQueued, t.clockMs
 	d.Origin, d.Run, d.TimeLimits = t.origin, run, c.TimeLimits
 	if d.scheduled() && d.hasRetention() { // the schedule's Keep decides retention
-		// submissionOf has also copied the schedule's submission.
+		// The schedule's own limits must not change. submissionOf also protects them, by making a deep copy.
 		d.TimeLimits = proto.CloneOf(c.TimeLimits)
 		d.TimeLimits.KeepMs = 0
 	}

@@ -94,7 +94,7 @@ func (t *txn) trimOriginal(d *Driver) bool {
 		return false
 	}
 	old, found := t.records.driver(d.ResubmissionOf)
-	// Delete below would not find an unfinished driver either.
+	// An unfinished driver has no FinishSeq, so Delete below would not find it either.
 	if !found || !old.State.Terminal() {
 		return false
 	}

@@ -120,6 +120,7 @@ func (t *txn) preemptible(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue)
 // outranks reports whether a queue may take executors that are within the guarantee of another.
 func (t *txn) outranks(queue, other string) bool {
 	firm := func(name string) bool { return t.records.quotaOf(Account{Queue: name}).GetFirm() }
+	// Below this command set, Apply also drops Firm from every quota that is set.
 	return t.set >= commandset.FirmSince && firm(queue) && !firm(other)
 }
 

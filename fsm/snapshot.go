@@ -322,7 +322,7 @@ func (s *State) mismatch(h *fsmpb.Header) string {
 		return "the number of nodes differs from the count in the header"
 	case uint64(t.tokens.Len()) != h.Tokens:
 		return "the number of tokens differs from the count in the header"
-	// A wrong number of events also makes one of the other counts differ.
+	// The total number of records is fixed, so a missing or extra event also shows in another count.
 	case uint64(len(s.scalars.journal)) != h.Events, h.Events > maxJournal:
 		return "the number of events differs from the count in the header"
 	case uint64(t.schedules.Len()) != h.Schedules:

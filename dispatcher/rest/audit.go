@@ -89,7 +89,7 @@ func (x *exchange) result() api.Outcome {
 	switch {
 	case x.outcome != "":
 		return x.outcome
-	// A fallback: the failures of writes set their own outcome.
+	// This is a fallback, because classifyWrite gives every failed write an outcome.
 	case x.status == 0 || x.status >= http.StatusInternalServerError:
 		return outcomeUnknown
 	case x.status >= http.StatusBadRequest:

@@ -281,7 +281,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 			}
 			continue
 		case ctx.Err() != nil:
-			// The session ends in either of the other cases too, because nothing more can be committed.
+			// The code below would end the session too, with a fence or with a write that fails.
 			return ctx.Err()
 		case !errors.As(err, &call) || !call.NoEffect():
 			s.log.Warn("mesos may not have received a launch; resubscribing to be safe", "agent", a.AgentID, "error", err)

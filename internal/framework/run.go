@@ -210,7 +210,7 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 
 // notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
 func (l *leadership) notSubscribed(ctx context.Context, why error) {
-	// Apply ignores or refuses the event in any other state.
+	// In any other state, Apply would refuse the event or only replace its message.
 	if l.engine.cfg.Record.Framework().State != fsm.FrameworkSubscribed {
 		return
 	}

@@ -226,7 +226,7 @@ func (s *Session) step(ctx context.Context) error {
 		return err
 	}
 	s.settle(ctx, demand)
-	// Apart from failpoints, it fails only if ctx is done, which ends the loop too.
+	// Apart from failpoints, run fails only if ctx is done. The loop checks that too.
 	if err := s.calls.run(ctx); err != nil {
 		return err
 	}
