@@ -163,10 +163,10 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 	}
 	withTask(t, "idle in fine-grained mode", func(s *fineSuite) {
 		s.commitStatus(1, mesos.TASK_FINISHED)
-		wantEqual(s.t, "vacant", s.Fine.vacant(), false)
+		wantEqual(s.t, "vacant", s.vacant(), false)
 		s.executorExits()
 		pass(time.Minute)
-		wantEqual(s.t, "vacant without its executor, although no task had the number 0", s.Fine.vacant(), true)
+		wantEqual(s.t, "vacant without its executor, although no task had the number 0", s.vacant(), true)
 	})
 }
 

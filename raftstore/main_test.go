@@ -148,9 +148,6 @@ func withProfile(p raftstore.Profile, opts storetest.Options) storetest.Options 
 	return opts
 }
 
-// wan is for tests that wait for raft's timers, or that outlast them on purpose.
-func wan(cfg *raftstore.Config) { cfg.Profile = raftstore.WAN }
-
 // meters holds the metrics of each node by its id.
 type meters map[string]*prometheus.Registry
 

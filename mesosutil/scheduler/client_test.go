@@ -399,6 +399,7 @@ func TestRunOutlastsTheCallsInFlight(t *testing.T) {
 		return a
 	}
 	d, _ = subscribed(t, m, func(c *Config) {
+		//nolint:sloglint // slog.DiscardHandler would not call ReplaceAttr
 		c.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: stopDuringCall}))
 	})
 	if err := d.Revive(bg); !stopped {
