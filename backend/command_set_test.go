@@ -38,6 +38,19 @@ func TestTotalsContainNothingThatAnOldMemberWouldDrop(t *testing.T) {
 	})
 }
 
+func TestResourcesAndTasksPerHostBeginWithCommandSet6(t *testing.T) {
+	for set, want := range map[uint32]bool{4: false, 5: false, 6: true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := suiteWith(t, atCommandSet(set))
+			s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1, Hosts: map[string]int{"h": 2}, ExcludedHosts: []string{"x"}}))
+			a, _ := s.cfg.State.App(s.cfg.AppID)
+			wantEqual(t, fmt.Sprint("tasks per host at command set ", set), len(a.Totals[0].Hosts) > 0, want)
+			err := s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 1, Total: 1, Resources: "fpga:1"}}})
+			wantEqual(t, fmt.Sprint("resources at command set ", set), !errors.Is(err, ErrOldMember), want)
+		})
+	}
+}
+
 func TestAMaintenanceIsRecordedOnlyIfAllMembersKnowTheCommand(t *testing.T) {
 	for set, want := range map[uint32]bool{3: false, 4: true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -153,6 +153,28 @@ func TestAFailureIsRecordedAsAnOldMemberUnderstandsIt(t *testing.T) {
 	}
 }
 
+func TestLaunchesAreConfirmedFromCommandSet8On(t *testing.T) {
+	for set, want := range map[uint32]bool{7: true, 8: false} {
+		onStage(t, nil, func(t *testing.T, before *stage, m *fake.Mesos) {
+			id := before.submit(nil)
+			before.start(m, id)
+			before.depose()
+			before.state.Recover(time.Now())
+			before.log.Version.Store(set)
+			s := newStageOn(t, before.log, func(c *dispatcher.Config) {
+				c.LiveTasks = func(context.Context, string) ([]operator.Task, error) { return []operator.Task{{ID: id}}, nil }
+			})
+			m = s.subscribed()
+			m.Update(id, "agent", mesos.TASK_RUNNING)
+			reportAll(m)
+			time.Sleep(time.Minute)
+			if got := s.in(id, fsm.DriverRunning).Unconfirmed; got != want {
+				t.Errorf("command set %d: Unconfirmed is %t, want %t", set, got, want)
+			}
+		})
+	}
+}
+
 func TestARecoveryIsSettledOnlyWithCommandsThatAllMembersKnow(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, before *stage, m *fake.Mesos) {
 		id := before.submit(nil)

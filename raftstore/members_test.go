@@ -113,7 +113,7 @@ func TestJoinRefusesANodeThatDoesNotFit(t *testing.T) {
 			hello func(*liveness.Hello)
 			want  error
 		}{
-			"an earlier protocol":      {func(h *liveness.Hello) { h.Protocol = 0 }, ErrTooOld},
+			"an earlier protocol":      {func(h *liveness.Hello) { h.Protocol-- }, ErrTooOld},
 			"an earlier version":       {func(h *liveness.Hello) { h.Version-- }, ErrTooOld},
 			"another cluster":          {func(h *liveness.Hello) { h.Cluster = "other" }, ErrWrongCluster},
 			"a cluster without an id":  {func(h *liveness.Hello) { h.LostData = false }, ErrWrongCluster},

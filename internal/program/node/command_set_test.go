@@ -43,7 +43,7 @@ func (n *guardedNode) commit(number fsm.Number, body proto.Message) {
 }
 
 func TestKeysAndCertificatesAreStoredAsAllMembersWouldStoreThem(t *testing.T) {
-	for set, upgraded := range map[uint32]bool{3: false, 6: true} {
+	for set := uint32(3); set <= 8; set++ {
 		synctest.Test(t, func(t *testing.T) {
 			pair, _ := nodeFiles(t, "127.0.0.1")
 			file := privateFile(t, pair)
@@ -51,9 +51,10 @@ func TestKeysAndCertificatesAreStoredAsAllMembersWouldStoreThem(t *testing.T) {
 			for _, token := range []string{annsSecret, bobsSecret} {
 				wantEqual(t, "status", n.status("POST", n.RESTURL()+"/v1/submissions/create", token, create), 200)
 			}
-			wantEqual(t, "users have their own keys", n.State().View().Len() == 2, upgraded)
+			wantEqual(t, "users have their own keys", n.State().View().Len() == 2, set >= 4)
 			self, _ := n.State().Node(n.ID())
-			wantEqual(t, "certificates are announced", len(self.Certificates) > 0, upgraded)
+			wantEqual(t, "certificates are announced", len(self.Certificates) > 0, set >= 6)
+			wantEqual(t, "its storage is announced", self.Storage != nil, set >= 8)
 		})
 	}
 }

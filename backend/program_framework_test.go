@@ -1,0 +1,100 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+type idleFramework = *Framework[int, TaskEvent, int]
+
+var idleProgram = Program[int, TaskEvent, int]{Apply: func(*int, TaskEvent) (int, error) { return 0, nil }, OnTask: asCommand}
+
+// withIdleProgram runs a test on two nodes, whose clocks are an hour ahead. Their backends are not started, so there is no Mesos.
+func withIdleProgram(t *testing.T, test func(*testing.T, *storetest.Cluster[idleFramework])) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // raft's goroutines finish their backoff after a shutdown
+		c := storetest.Start(t, func(ctx context.Context, node raftstore.Config) (storetest.Process[idleFramework], error) {
+			node.Profile, node.Clock = raftstore.LAN, func() time.Time { return time.Now().Add(time.Hour) }
+			f, err := Replicate(ctx, node, Config{
+				AppID: "app", Master: "127.0.0.1:5050", Dialer: new(raftstore.MemNetwork),
+				Context: Context{AppName: "idle"}, Worker: &Worker{Args: []string{"/worker"}},
+			}, idleProgram)
+			if err != nil {
+				return storetest.Process[idleFramework]{}, err
+			}
+			return storetest.Process[idleFramework]{Inside: f, Store: f.Store, Close: f.Close, Crash: f.Crash}, nil
+		}, storetest.Options{Nodes: 2})
+		c.Leader()
+		time.Sleep(time.Second)
+		_, err := c.Others(c.Leader())[0].Inside().log.Propose(c.Ctx(), encodeCommand(t, fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}))
+		wantEqual(t, "the registration", err, nil)
+		c.Applied()
+		test(t, c)
+	})
+}
+
+func TestAProgramForwardsNoDecisionOfADeposedLeader(t *testing.T) {
+	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
+		try := func(f idleFramework, want error) {
+			_, err := f.log.ProposeLocal(c.Ctx(), encodeCommand(t, fsm.NumberStopApp, &fsmpb.StopApp{AppId: "app"}))
+			c.Applied()
+			if a, _ := f.app.app(); !errors.Is(err, want) || a.Stopped != (want == nil) {
+				t.Errorf("got %v, want %v; stopped is %t", err, want, a.Stopped)
+			}
+		}
+		try(c.Others(c.Leader())[0].Inside(), raftstore.ErrNotLeader)
+		try(c.Leader().Inside(), nil)
+	})
+}
+
+func TestAProgramsBackendHasTheTimeAndTheCommandSetOfItsLog(t *testing.T) {
+	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
+		f := c.Leader().Inside()
+		wantEqual(t, "the log time is ahead by", time.Until(f.app.cfg.LogTime()).Round(time.Minute), time.Hour)
+		wantEqual(t, "that of the state by", time.Until(time.UnixMilli(f.app.cfg.State.ClockMs())).Round(time.Minute), time.Hour)
+		wantEqual(t, "the state's command set", f.app.cfg.State.CommandSet(), fsm.CommandVersion)
+		for members, want := range map[uint32]uint32{0: 8, 8: 8, 9: 9} {
+			log := f.log
+			log.host.Version = func() uint32 { return members }
+			wantEqual(t, "MinVersion", log.MinVersion(), want)
+			wantEqual(t, "MinVersion in the status", log.Status().MinVersion, want)
+		}
+	})
+}
+
+func TestAProgramDoesNotStartBesideAMemberWithoutABackend(t *testing.T) {
+	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
+		f := c.Leader().Inside()
+		f.log.host.Version = func() uint32 { return 0 }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := f.Start(ctx); !errors.Is(err, ErrOldMember) {
+			t.Errorf("got %v, want ErrOldMember", err)
+		}
+	})
+}
+
+func TestARecoveredProgramSkipsTheNumbersThatItMayHaveMissed(t *testing.T) {
+	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
+		for _, n := range c.Nodes {
+			n.Crash()
+		}
+		time.Sleep(24 * time.Hour)
+		n := c.Nodes[0]
+		cfg := n.Config()
+		wantEqual(t, "the recovery", raftstore.RecoverPeers(cfg.DataDir, "", idleProgram.MachineFor(cfg), cfg.Peers[:1]), nil)
+		n.Start()
+		c.Applied()
+		if a, _ := n.Inside().app.app(); a.NextNumber < 5_000_000 {
+			t.Errorf("the next number is %d, want it beyond what a day can use", a.NextNumber)
+		}
+	})
+}

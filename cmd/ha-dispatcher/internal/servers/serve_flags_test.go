@@ -1,0 +1,106 @@
+package servers
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestTheFlagsForAccessReachTheNode(t *testing.T) {
+	cleanEnv(t)
+	cfg, _ := mustServe(t, strings.Fields("--rest-cert rc --rest-key rk --rest-client-ca ca --webui-cert wc --webui-key wk "+
+		"--auth-tokens tokens --allow-from 10.0.0.0/8 --trust-from 10.1.0.0/16 --spark-port 1 --pprof 127.0.0.1:2")...)
+	wantEqual(t, "TLS", cfg.REST.TLS, rest.TLSConfig{CertFile: "rc", KeyFile: "rk", ClientCAFile: "ca"})
+	wantEqual(t, "TLS of the web UI", cfg.WebTLS, rest.TLSConfig{CertFile: "wc", KeyFile: "wk", ClientCAFile: "ca"})
+	wantEqual(t, "tokens", cfg.REST.Auth.TokenFile, "tokens")
+	wantEqual(t, "allowed networks", fmt.Sprint(cfg.REST.Auth.AllowedNetworks), "[10.0.0.0/8]")
+	wantEqual(t, "trusted networks", fmt.Sprint(cfg.REST.Auth.TrustedNetworks), "[10.1.0.0/16]")
+	wantEqual(t, "address for Spark", cfg.SparkAddr, "127.0.0.1:1")
+	wantEqual(t, "address of profiles", cfg.PprofAddr, "127.0.0.1:2")
+	wantEqual(t, "profiles on the web UI", cfg.Profiling, false)
+}
+
+func TestEachSwitchChangesOnlyItsOwnSetting(t *testing.T) {
+	cleanEnv(t)
+	for _, given := range []string{
+		"--auth-reads", "--allow-unauthenticated", "--allow-plain-http", "--pprof=true", "--pprof=false", "--backends=false", "--peers=none",
+	} {
+		cfg, _ := mustServe(t, "--auth-tokens", "tokens", given)
+		for flag, got := range map[string]bool{
+			"--auth-reads":            cfg.REST.Auth.Reads,
+			"--allow-unauthenticated": cfg.REST.Auth.AllowUnauthenticated,
+			"--allow-plain-http":      cfg.REST.Auth.AllowPlainHTTP,
+			"--pprof=true":            cfg.Profiling,
+			"--backends=false":        !cfg.Backends,
+			"--peers=none":            len(cfg.Peers) == 0,
+			"--spark-port":            cfg.SparkAddr != "",
+		} {
+			wantEqual(t, given+" has the effect of "+flag, got, flag == given)
+		}
+	}
+}
+
+func TestTheFlagsForDataReachTheNode(t *testing.T) {
+	cleanEnv(t)
+	cfg, _ := mustServe(t, strings.Fields("--node-id n2 --data-dir /data --peers n1=127.0.0.1:1,n2=127.0.0.1:2 --profile wan "+
+		"--raft-cert c --raft-key k --raft-ca ca --encryption-key-file keys --log-store bolt "+
+		"--backup-dir /backups --backup-interval 1s --backup-keep 99 --backup-with-files")...)
+	wantEqual(t, "id", cfg.ID, "n2")
+	wantEqual(t, "directory", cfg.DataDir, "/data")
+	wantEqual(t, "peers", len(cfg.Peers), 2)
+	wantEqual(t, "address", cfg.RaftAddr, "127.0.0.1:2")
+	wantEqual(t, "profile", cfg.Profile, raftstore.WAN)
+	wantEqual(t, "TLS", fmt.Sprint(cfg.RaftTLS), fmt.Sprint(&raftstore.TLSConfig{CertFile: "c", KeyFile: "k", CAFile: "ca"}))
+	wantEqual(t, "keys", cfg.EncryptionKeyFile, "keys")
+	wantEqual(t, "log store", cfg.LogStore, raftstore.Bolt)
+	wantEqual(t, "backups", cfg.Backup, backup.Options{Dir: "/backups", Interval: time.Second, Keep: 99, WithFiles: true})
+}
+
+func TestFlagsThatWouldLeaveANodeUnprotectedAreRefused(t *testing.T) {
+	cleanEnv(t)
+	for want, cases := range map[string][]string{
+		"must be set together": {
+			"--rest-cert c", "--rest-key k", "--webui-cert c", "--webui-key k", "--raft-cert c", "--raft-key k", "--raft-ca ca",
+			"--raft-cert c --raft-key k", "--raft-cert c --raft-ca ca", "--raft-key k --raft-ca ca",
+		},
+		"can write to the log": {
+			"--host 0.0.0.0", "--raft-addr :1 --allow-plain-http --auth-tokens t", "--raft-addr :1 --raft-advertise 127.0.0.1:1",
+			"--peers n1=10.0.0.1:1 --public-host h1",
+		},
+		"must be a network":       {"--allow-from 10.0.0.1", "--trust-from 10.0.0.1"},
+		"needs --":                {"--spark-port 1", "--rest-client-ca ca", "--auth-reads", "--backup-with-files"},
+		"does not list this node": {"--peers n2=127.0.0.1:1"},
+		"--peers":                 {"--peers n1"},
+		"must be at least 1":      {"--backup-dir /b --backup-keep 0", "--backup-dir /b --backup-interval 999ms"},
+		"must be outside":         {"--data-dir /d --backup-dir /d", "--data-dir d --backup-dir d/b"},
+	} {
+		for _, args := range cases {
+			if _, _, err := serveConfig(t, strings.Fields("--master mesos://m:1 "+args)...); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%s: got %v, want %q", args, err, want)
+			}
+		}
+	}
+}
+
+func TestTheFlagsOfTheShuffleServiceReachIt(t *testing.T) {
+	cleanEnv(t)
+	var f shuffleFlags
+	c := newShuffleService()
+	c.ResetFlags()
+	f.register(c)
+	must(t, c.ParseFlags(strings.Fields("--host 127.0.0.1 --data-dir /data --conf spark.authenticate=true")))
+	if _, err := f.config(c); err == nil {
+		t.Error("authentication without a secret was accepted")
+	}
+	must(t, c.ParseFlags([]string{"--conf", "spark.authenticate.secret=0123456789abcdef"}))
+	cfg, err := f.config(c)
+	must(t, err)
+	wantEqual(t, "addresses", cfg.Addr+" "+cfg.HTTPAddr, "127.0.0.1:7337 127.0.0.1:7338")
+	wantEqual(t, "directory", cfg.DataDir, "/data")
+	wantEqual(t, "it authenticates", cfg.Auth != nil, true)
+}

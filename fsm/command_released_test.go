@@ -1,0 +1,67 @@
+package fsm
+
+import "testing"
+
+// Released nodes have these rows. They stop at a command that is written too early, and their snapshots have the remembered requests.
+func TestReleasedCommandsNeverChange(t *testing.T) {
+	type row struct {
+		number     Number
+		since      uint32
+		remembered bool
+	}
+	for n, want := range map[Number]row{
+		NumberSubmitDriver:           {1, 1, remembered},
+		NumberKillDriver:             {2, 1, remembered},
+		NumberLaunchDrivers:          {3, 1, idempotent},
+		NumberRejectDriver:           {4, 1, idempotent},
+		NumberRecordStatuses:         {5, 1, idempotent},
+		NumberSetPolicy:              {6, 1, idempotent},
+		NumberFrameworkEvent:         {7, 1, idempotent},
+		NumberUpsertNode:             {8, 1, idempotent},
+		NumberRemoveNode:             {9, 1, idempotent},
+		NumberImportDriver:           {10, 1, idempotent},
+		NumberImportDrivers:          {11, 2, idempotent},
+		NumberRecordFailure:          {12, 3, idempotent},
+		NumberCreateToken:            {13, 4, remembered},
+		NumberRevokeToken:            {14, 4, remembered},
+		NumberRecordEvent:            {15, 4, remembered},
+		NumberSetSchedule:            {16, 6, remembered},
+		NumberPauseSchedule:          {17, 6, remembered},
+		NumberDeleteSchedule:         {18, 6, remembered},
+		NumberAdvanceSchedule:        {19, 6, idempotent},
+		NumberRunSchedule:            {20, 6, remembered},
+		NumberSetQuota:               {21, 6, remembered},
+		NumberExpireDrivers:          {22, 6, idempotent},
+		NumberCancelBackfill:         {23, 7, remembered},
+		NumberGiveSchedule:           {24, 7, remembered},
+		NumberConfirmLaunches:        {25, 8, idempotent},
+		NumberSetRetired:             {26, 9, idempotent},
+		NumberAddFile:                {30, 8, idempotent},
+		NumberUpdateFiles:            {31, 8, idempotent},
+		NumberMarkTokens:             {35, 8, idempotent},
+		NumberRegisterApp:            {64, 1, remembered},
+		NumberAppFrameworkEvent:      {65, 1, idempotent},
+		NumberSetTotals:              {66, 1, remembered},
+		NumberLaunchExecutors:        {67, 1, idempotent},
+		NumberRecordExecutorStatuses: {68, 1, idempotent},
+		NumberKillExecutors:          {69, 1, remembered},
+		NumberExcludeHost:            {70, 1, remembered},
+		NumberStopApp:                {71, 1, remembered},
+		NumberHostApp:                {72, 2, remembered},
+		NumberKeepApp:                {73, 2, idempotent},
+		NumberExpireApp:              {74, 2, idempotent},
+		NumberAnnounceMaintenance:    {76, 4, idempotent},
+		NumberEnforceGuarantees:      {77, 8, idempotent},
+		NumberLaunchTasks:            {80, 2, idempotent},
+		NumberEndAgentExecutor:       {81, 2, idempotent},
+	} {
+		wantEqual(t, n.Name(), row{n, n.Since(), commands[n].remembered}, want)
+	}
+}
+
+func TestTheExportedCommandSetsNeverChange(t *testing.T) {
+	wantEqual(t, "set 4", [...]int{SecretsSince, ExcludedHostsSince}, [...]int{4, 4})
+	wantEqual(t, "set 6", [...]int{AwaySince, TimeLimitsSince, HostTasksSince, ProfileResourcesSince, RegisteredBySince},
+		[...]int{6, 6, 6, 6, 6})
+	wantEqual(t, "set 7", BootstrapSince, 7)
+}

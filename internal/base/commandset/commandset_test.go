@@ -1,0 +1,35 @@
+package commandset
+
+import "testing"
+
+// Released nodes have these values. With any other, the nodes of a mixed cluster would compute different states.
+func TestReleasedValuesNeverChange(t *testing.T) {
+	for want, features := range map[int][]int{
+		2: {HostedAppsSince},
+		3: {ClockSince},
+		4: {SetSince, SecretsSince, ExcludedHostsSince, KeysByUserSince},
+		6: {
+			OriginsSince, TimeLimitsSince, AwaySince, HostTasksSince, ProfileResourcesSince, RegisteredBySince, HostedFineSince,
+			CertificatesSince,
+		},
+		7: {BootstrapSince, ImportedLimitsSince, SharingSince, ScheduleRunsSince, ResubmissionsSince, UnusableFilesSince},
+		8: {
+			PortableArchivesSince, TaskMemorySince, AgentRestartsSince, LeavingSince, LenientCronSince, IgnorePauseSince,
+			OutcomesSince, AdoptedIdentitySince, QuotaRequestsSince, ProgramsSince, JournalChangesSince, ReplaceSince,
+			ImportRecordSince, UploadsSince, NodeStorageSince, GuaranteesSince, QueueAccessSince,
+		},
+		9: {
+			PeriodBackfillSince, DirectoryFormatSince, SkippedNumbersSince, RestoredFromSince, FirmSince, FaultsSince,
+			AppOptionsSince, TaskDevicesSince, ForcedStopSince, BundlesSince, CostSince,
+		},
+	} {
+		for i, got := range features {
+			if got != want {
+				t.Errorf("feature %d of command set %d has moved to set %d", i+1, want, got)
+			}
+		}
+	}
+	if MaxTaskPorts != 64 {
+		t.Errorf("MaxTaskPorts is %d, but released nodes accept 64", MaxTaskPorts)
+	}
+}
