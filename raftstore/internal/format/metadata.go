@@ -70,8 +70,11 @@ const maxMetadata = 1 << 20
 // DecodeMetadata reads the metadata in a log entry or a snapshot.
 func DecodeMetadata(data []byte) (*Metadata, error) {
 	c := new(Metadata)
-	if err := json.Unmarshal(data, c); err != nil || c.Cluster == "" {
+	if err := json.Unmarshal(data, c); err != nil {
 		return nil, fmt.Errorf("%w: unreadable metadata: %w", errs.ErrBadSnapshot, err)
+	}
+	if c.Cluster == "" {
+		return nil, fmt.Errorf("%w: unreadable metadata: it names no cluster", errs.ErrBadSnapshot)
 	}
 	return c, nil
 }

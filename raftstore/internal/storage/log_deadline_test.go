@@ -252,6 +252,7 @@ func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
 				c.disk.Change(func(d *simdisk.Condition) { d.Full = full })
 				go write(c.node)
 				time.Sleep(time.Second)
+				synctest.Wait()
 				if got := c.Problem(); (got != "") != full {
 					t.Errorf("after %s, the problem is %q; the disk is full: %t", name, got, full)
 				}
