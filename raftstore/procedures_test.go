@@ -181,20 +181,23 @@ func TestARepeatedRecoveryChangesTheStateOnce(t *testing.T) {
 		c.Leader().Propose([]byte("before"))
 		c.Nodes[0].Lead()
 		c.Try("a removal", func(ctx context.Context) error { return c.Nodes[0].Store().Remove(ctx, "n3") }) // no command ends the log
-		time.Sleep(time.Second)
-		for _, n := range c.Nodes {
-			n.Crash()
-		}
 		survivors := c.Nodes[:2]
-		for _, n := range []int{0, 0, 1} {
-			wantError(t, "the recovery", raftstore.RecoverPeers(c.Nodes[n].Dir, "", &recoveringList{}, peersOf(survivors)), nil)
-			time.Sleep(time.Second) // snapshots are named after the time
-		}
-		for _, n := range survivors {
-			n.Start()
-		}
-		for _, n := range survivors {
-			wantCommands(t, c, n, "before together")
+		// Once the nodes have run, a recovery is a new one.
+		for _, want := range []string{"before together", "before together together"} {
+			time.Sleep(time.Second)
+			for _, n := range c.Nodes {
+				n.Crash()
+			}
+			for _, n := range []int{0, 0, 1} {
+				wantError(t, "the recovery", raftstore.RecoverPeers(c.Nodes[n].Dir, "", &recoveringList{}, peersOf(survivors)), nil)
+				time.Sleep(time.Second) // snapshots are named after the time
+			}
+			for _, n := range survivors {
+				n.Start()
+			}
+			for _, n := range survivors {
+				wantCommands(t, c, n, want)
+			}
 		}
 	})
 }
