@@ -345,7 +345,7 @@ func TestEveryKindOfChangeIsRetriedUnderItsKey(t *testing.T) {
 	} {
 		first, second := serve(t, unknown), serve(t, accepted)
 		if err := change(connect(t, Config{Servers: []string{first.URL, second.URL}})); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: got %v, want the second server to accept it", name, err)
 		}
 		if a, b := first.requests()[0], second.requests()[0]; a.key == "" || a != b {
 			t.Errorf("%s sent %+v and then %+v, want the same request with a key", name, a, b)
