@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -43,6 +44,10 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		n := api.ClusterNode{ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(), Problem: m.Problem, Warning: wrongClock(m.ClockAhead, st.NodeID)}
 		if m.Differs {
 			n.Differs, n.Problem = true, m.Problem+"; "+wording.RepairDifference
+		}
+		n.CannotLead = m.CannotLead
+		if m.Warning != "" {
+			n.Warning = strings.TrimPrefix(n.Warning+"; also, "+m.Warning, "; also, ")
 		}
 		if meta, found := s.state.Node(m.ID); found {
 			n.REST, n.WebUI, n.Version = meta.RestUrl, meta.WebuiUrl, meta.Version

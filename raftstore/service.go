@@ -70,6 +70,7 @@ func (v *service) Position(_ *wire.Request, r *wire.Reply) error {
 	p := v.s.node.Position()
 	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
 	v.s.election.Describe(r)
+	r.Warning = v.s.warning()
 	return nil
 }
 

@@ -33,6 +33,11 @@ type Member struct {
 	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
 	// it still stores the log and votes.
 	Differs bool
+	// CannotLead is why it could not take over as the leader now, or "". A health check should fail on it. It does not
+	// affect Healthy, which is only about the log.
+	CannotLead string
+	// Warning describes what needs attention, but should fail no health check.
+	Warning string
 }
 
 // Role is a node's role in the current term.
@@ -111,7 +116,7 @@ func (s *Store) member(srv raft.Server) Member {
 		if err := s.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
-		m.Healthy = m.Problem == ""
+		m.Healthy, m.Warning = m.Problem == "", s.warning()
 		if why := s.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
 			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
 		}
@@ -125,6 +130,7 @@ func (s *Store) member(srv raft.Server) Member {
 		return m
 	}
 	m.LastContact, m.Version, m.ClockAhead = st.Contact, st.Hello.Version, st.ClockAhead(s.cfg.Clock())
+	m.Warning = st.Warning
 	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: s.node.ID, Addr: s.node.AddrOf(s.node.ID)}, !m.Voter && s.membership.ShouldVote(m.ID))
 	return m
 }

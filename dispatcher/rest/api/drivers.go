@@ -314,6 +314,8 @@ type ClusterNode struct {
 	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
 	// LacksFiles is how many uploaded files it lacks that another node has.
 	LacksFiles int `json:"lacksFiles,omitempty"`
+	// CannotLead is why it could not take over as the leader now. It does not affect Healthy, which is only about Raft.
+	CannotLead string `json:"cannotLead,omitempty"`
 }
 
 // Backup describes a node's latest automatic backup. Failures are reported in ClusterNode.Warning.

@@ -46,7 +46,7 @@ func (s *Store) survey(ctx context.Context) (all inventories) {
 				p.Close()
 				n.reply, n.responded = r, true
 			case r.Error != "":
-				n.Warning = "it cannot list its uploaded files: " + r.Error
+				n.reply.Warning = "it cannot list its uploaded files: " + r.Error
 			}
 		})
 	}
@@ -93,8 +93,8 @@ func assess(files []fsm.File, nodes inventories) *health {
 		if n.responded && h.lacking[n.ID] > 0 {
 			h.warnings[n.ID] = []string{"too few copies: it has yet to fetch " + count(h.lacking[n.ID])}
 		}
-		if n.Warning != "" {
-			h.warnings[n.ID] = append(h.warnings[n.ID], n.Warning)
+		if n.reply.Warning != "" {
+			h.warnings[n.ID] = append(h.warnings[n.ID], n.reply.Warning)
 		}
 	}
 	return h

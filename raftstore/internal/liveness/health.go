@@ -30,6 +30,7 @@ type Member struct {
 	better   int // consecutive polls in which it would have been a better leader
 	clock    clockReading
 	echoes   echoes
+	Warning  string
 }
 
 // Connects reports whether the member can connect to this node.

@@ -54,7 +54,7 @@ func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64
 	better := m.node.IsLeader() && m.cfg.CouldServeMore(st.peer.ID, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st.reported = r.Detail
+	st.reported, st.Warning = r.Detail, r.Warning
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	if st.better++; !better {
 		st.better = 0

@@ -41,4 +41,7 @@ type Reply struct {
 	Stage    int           // the callee's part in an election
 	LedTerm  uint64        // the latest term whose leader it has known
 	SyncTime time.Duration // how long its disk needs for a sync
+
+	// Position, since release 0.7.0.
+	Warning string // what needs attention on the callee
 }
