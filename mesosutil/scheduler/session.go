@@ -73,11 +73,17 @@ func (s *subscription) cause(err error) error {
 
 // subscribe opens a stream at endpoint, following redirects.
 func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription, error) {
+	labels, err := d.labels(ctx, endpoint)
+	if err != nil {
+		return nil, fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
+	}
+	call := d.subscribeCall()
+	addLabels(call.Subscribe.FrameworkInfo, labels)
 	for range maxRedirects + 1 {
 		if err := d.gate(ctx); err != nil {
 			return nil, err
 		}
-		s, next, err := d.subscribeAt(ctx, endpoint)
+		s, next, err := d.subscribeAt(ctx, endpoint, call)
 		if err != nil {
 			return nil, fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
 		}
@@ -92,11 +98,11 @@ func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription,
 
 // subscribeAt sends one SUBSCRIBE. It returns a subscription, the endpoint of a
 // redirect, or an error.
-func (d *Client) subscribeAt(ctx context.Context, endpoint string) (*subscription, string, error) {
+func (d *Client) subscribeAt(ctx context.Context, endpoint string, call *scheduler.Call) (*subscription, string, error) {
 	s := &subscription{run: ctx, endpoint: endpoint, offers: map[string]offerUse{}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.watchdog = time.AfterFunc(d.cfg.CallTimeout, func() { s.cancel(errNoAnswer) })
-	req, err := d.masters.request(s.ctx, endpoint, "", d.subscribeCall())
+	req, err := d.masters.request(s.ctx, endpoint, "", call)
 	if err != nil {
 		s.close()
 		return nil, "", err

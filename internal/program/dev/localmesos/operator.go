@@ -30,6 +30,8 @@ func (m *Mesos) operatorAPI(w http.ResponseWriter, r *http.Request) {
 	}
 	var err error
 	switch {
+	case call.Type == "GET_FRAMEWORKS":
+		m.getFrameworks(w)
 	case call.Type == "DRAIN_AGENT" && !call.Leave.MarkGone:
 		err = m.withAgent(call.Leave.ID.Value, func(a *agent) { a.startDraining(call.Leave.MaxGracePeriod) })
 	case call.Type == "DEACTIVATE_AGENT":
@@ -45,7 +47,8 @@ func (m *Mesos) operatorAPI(w http.ResponseWriter, r *http.Request) {
 	case call.Type == "MARK_AGENT_GONE":
 		err = m.RemoveAgent(call.Gone.ID.Value)
 	default:
-		writeText(w, http.StatusNotImplemented, "The embedded Mesos only supports DRAIN_AGENT without mark_gone, DEACTIVATE_AGENT, REACTIVATE_AGENT and MARK_AGENT_GONE here")
+		writeText(w, http.StatusNotImplemented, "The embedded Mesos only supports GET_FRAMEWORKS, DRAIN_AGENT without mark_gone, "+
+			"DEACTIVATE_AGENT, REACTIVATE_AGENT and MARK_AGENT_GONE here")
 		return
 	}
 	if err != nil {
@@ -67,4 +70,15 @@ func (a *agent) startDraining(most *mesos.DurationInfo) {
 		}
 		r.kill(policy)
 	}
+}
+
+// getFrameworks lists the frameworks that have not been removed.
+func (m *Mesos) getFrameworks(w http.ResponseWriter) {
+	var all []object
+	m.mu.Lock()
+	for _, f := range m.master.frameworks {
+		all = append(all, object{"framework_info": f.info, "active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered})
+	}
+	m.mu.Unlock()
+	writeJSON(w, object{"type": "GET_FRAMEWORKS", "get_frameworks": object{"frameworks": all}})
 }
