@@ -18,7 +18,7 @@ import (
 
 // An archive is a portable snapshot: magic number, length and JSON of
 // ArchiveMeta, the state as the machine wrote it, and the SHA-256 of everything
-// before. If the node has keys, all of it is encrypted.
+// before. If the node has keys, all of it is encrypted; but see labeledWriter.
 var archiveMagic = [8]byte{'R', 'S', 'A', 'R', 'C', 'H', 0, 1}
 
 const maxArchiveMeta = 64 << 10
@@ -34,6 +34,17 @@ type ArchiveMeta struct {
 	// Version is the lowest Config.Version that supports everything in the state; 0
 	// means 1.
 	Version uint32 `json:"version,omitempty"`
+	// RestoredAt is the entry at which that cluster last restored an archive, or 0 if none is known. An archive from
+	// before that entry may have data that this one lacks.
+	RestoredAt uint64 `json:"restoredAt,omitempty"`
+}
+
+// setCluster copies what an archive says about its cluster. c may be nil.
+func (m *ArchiveMeta) setCluster(c *format.Metadata) {
+	if c != nil {
+		m.Cluster, m.Version = c.Cluster, c.Version
+		m.RestoredAt = c.RestoredAt
+	}
 }
 
 // WriteArchive writes an archive of a state that was created elsewhere, so that
@@ -57,7 +68,7 @@ func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) er
 	sum := sha256.New()
 	out := io.MultiWriter(w, sum)
 	head := binary.BigEndian.AppendUint32(archiveMagic[:], uint32(len(b)))
-	if _, err := out.Write(append(head, b...)); err != nil {
+	if _, err := out.Write(append(head, b...)); err != nil { // in one piece, for labeledWriter
 		return err
 	}
 	if err := state(out); err != nil {
@@ -74,9 +85,7 @@ func writeSnapshot(w io.Writer, machine string, meta *raft.SnapshotMeta, state i
 		return err
 	}
 	out := ArchiveMeta{Machine: machine, Index: meta.Index, Term: meta.Term, Size: meta.Size - h.Overhead()}
-	if h.Metadata != nil {
-		out.Cluster, out.Version = h.Metadata.Cluster, h.Metadata.Version
-	}
+	out.setCluster(h.Metadata)
 	return writeArchive(w, out, func(w io.Writer) error {
 		n, err := io.Copy(w, state)
 		if err == nil && n != out.Size {
@@ -135,9 +144,8 @@ func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, ma
 	return meta, err
 }
 
-func readArchive(r io.Reader, state io.Writer, machine string) (meta ArchiveMeta, err error) {
-	sum := sha256.New()
-	in := io.TeeReader(r, sum)
+// readArchiveHead reads what precedes the state.
+func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	var head [12]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
@@ -156,13 +164,39 @@ func readArchive(r io.Reader, state io.Writer, machine string) (meta ArchiveMeta
 	if err := json.Unmarshal(b, &meta); err != nil || meta.Size < 0 {
 		return meta, fmt.Errorf("%w: description unreadable", ErrBadSnapshot)
 	}
+	return meta, nil
+}
+
+func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
+	sum := sha256.New()
+	in := io.TeeReader(r, sum)
+	meta, err := readArchiveHead(in)
+	if err != nil {
+		return meta, err
+	}
 	if machine != "" && meta.Machine != "" && machine != meta.Machine {
 		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
 	}
-	if _, err := io.CopyN(state, in, meta.Size); err != nil {
+	out := &watchedWriter{to: state}
+	_, err = io.CopyN(out, in, meta.Size)
+	switch {
+	case out.err != nil: // a full disk says nothing about the archive
+		return meta, fmt.Errorf("raftstore: copy the archive's state: %w", out.err)
+	case err != nil:
 		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
 	}
 	return meta, checkSum(r, sum)
+}
+
+// watchedWriter remembers the error of its latest write.
+type watchedWriter struct {
+	to  io.Writer
+	err error
+}
+
+func (w *watchedWriter) Write(p []byte) (n int, _ error) {
+	n, w.err = w.to.Write(p)
+	return n, w.err
 }
 
 func checkSum(r io.Reader, sum hash.Hash) error {

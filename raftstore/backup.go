@@ -28,10 +28,7 @@ func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWr
 		return err
 	}
 	defer archive.close()
-	out, err := s.storage.Dir.Keys.Writer(cancelableWriter{ctx, w})
-	if err != nil {
-		return err
-	}
+	out := &labeledWriter{keys: s.storage.Dir.Keys, to: cancelableWriter{ctx, w}}
 	if err := archive.write(out); err != nil {
 		return err
 	}

@@ -76,9 +76,7 @@ func (s *Store) archiveFromMemory(ctx context.Context) (archiveSource, error) {
 		return archiveSource{}, err
 	}
 	meta := ArchiveMeta{Machine: s.cfg.MachineName, Index: a.applied.get(), Term: a.appliedTerm.get(), Size: int64(state.Len())}
-	if c := a.metadata.Load(); c != nil {
-		meta.Cluster, meta.Version = c.Cluster, c.Version
-	}
+	meta.setCluster(a.metadata.Load())
 	return archiveOf(meta, state.Bytes()), nil
 }
 

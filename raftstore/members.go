@@ -30,6 +30,36 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 	return s.onLeader(ctx, "Join", q, func() error { return s.joinLocal(ctx, p, voter) })
 }
 
+// CheckJoin returns an error if Join would put a node in the place of another: if p has the address of another member,
+// or the id of one that still runs elsewhere. It goes by this node's list of members, so call Linearize first.
+func (s *Store) CheckJoin(ctx context.Context, p Peer) error {
+	for _, m := range s.Status().Members {
+		switch {
+		case m.ID != p.ID && m.Addr == p.Addr:
+			return fmt.Errorf("the member %s has the address %s; remove it first, or give the new node another address", m.ID, m.Addr)
+		case m.ID != p.ID, m.Addr == p.Addr, !m.Healthy, p == Peer{s.cfg.NodeID, s.Address()}:
+			continue
+		}
+		if running := s.processAt(ctx, Peer{m.ID, m.Addr}); running != "" && running != s.processAt(ctx, p) {
+			return fmt.Errorf("%s is already running at %s; give the new node another id", m.ID, m.Addr)
+		}
+	}
+	return nil
+}
+
+// processAt returns the incarnation of the node that answers at an address, or "". One process may have several addresses.
+func (s *Store) processAt(ctx context.Context, p Peer) string {
+	h, err := s.liveness.Probe(ctx, raftnode.Peer(p))
+	if err != nil {
+		return ""
+	}
+	return h.Incarnation
+}
+
+// ShouldVote reports whether a member is meant to have a vote. Unlike Member.Voter, it stays true while the member
+// catches up. Pass it to Join to change only a member's address.
+func (s *Store) ShouldVote(id string) bool { return s.membership.ShouldVote(id) }
+
 func (s *Store) joinLocal(ctx context.Context, p Peer, voter bool) error {
 	if p.ID != s.cfg.NodeID || voter {
 		return s.membership.Join(ctx, raftnode.Peer(p), voter)

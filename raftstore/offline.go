@@ -117,10 +117,7 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 		return err
 	}
 	defer o.Close()
-	out, err := o.Dir.Keys.Writer(w)
-	if err != nil {
-		return err
-	}
+	out := &labeledWriter{keys: o.Dir.Keys, to: w}
 	if err := o.export(machineName, m, out); err != nil {
 		return err
 	}
@@ -140,9 +137,7 @@ func (o *offline) export(machineName string, m Machine, w io.Writer) error {
 	}
 	defer snap.Release()
 	out := ArchiveMeta{Machine: machineName, Index: meta.Index, Term: meta.Term}
-	if c := f.metadata.Load(); c != nil {
-		out.Cluster, out.Version = c.Cluster, c.Version
-	}
+	out.setCluster(f.metadata.Load())
 	// The size precedes the state, so the state is written twice, the first time
 	// only to count.
 	return writeCounted(w, out, snap, func() (Snapshot, error) { return f.machine.Snapshot() })

@@ -253,6 +253,11 @@ func (a *applier) replace(l *raft.Log) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
+	if c := a.metadata.Load(); c != nil {
+		next := *c
+		next.RestoredAt = l.Index
+		a.metadata.Store(&next)
+	}
 	a.restored.Add(1)
 	return nil
 }

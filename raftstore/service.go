@@ -117,6 +117,7 @@ func (s *Store) hello(to string) liveness.Hello {
 	for _, srv := range s.node.Servers() {
 		h.Members = append(h.Members, string(srv.ID))
 	}
+	h.Encrypts = !s.storage.Dir.Keys.Empty()
 	if s.applier.typed != nil {
 		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
 		h.Kinds = s.applier.typed.KindHashes()

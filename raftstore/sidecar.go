@@ -78,6 +78,23 @@ func (c Sidecar) Decrypt(path string) (_ io.ReadCloser, current bool, err error)
 	return f, f.Current, nil
 }
 
+// Encrypts reports whether a member, which may be this node, is known to have encryption keys. Releases up to 0.6.0 don't say.
+func (c Sidecar) Encrypts(id string) bool {
+	if id == c.s.cfg.NodeID {
+		return !c.s.storage.Dir.Keys.Empty()
+	}
+	known, _ := c.s.liveness.Member(id)
+	return known.Hello.Encrypts
+}
+
+// StateIsEmpty reports whether the node is a Replicated whose state is known to hold no data.
+func (c Sidecar) StateIsEmpty() bool {
+	return c.s.applier.typed != nil && c.s.applier.typed.HoldsNothing()
+}
+
+// Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.
+func (c Sidecar) Warn(warning func() string) { c.s.sidecarWarning.Store(&warning) }
+
 // SaveSnapshot is Store.SaveSnapshot with a trailer, which may be nil.
 func (c Sidecar) SaveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) error {
 	return c.s.saveSnapshot(ctx, w, trailer)

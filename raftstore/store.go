@@ -52,7 +52,8 @@ type Store struct {
 	snapshotFailure atomic.Pointer[error]     // of the latest snapshot for an archive
 	diskErrors      telemetry.RecentMessages
 
-	sidecar atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
+	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
+	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

@@ -1,9 +1,16 @@
 package raftstore
 
-import "strings"
+import (
+	"strings"
+)
 
 // warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
 func (s *Store) warning() string {
 	var all []string
+	if warn := s.sidecarWarning.Load(); warn != nil {
+		if text := (*warn)(); text != "" {
+			all = append(all, text)
+		}
+	}
 	return strings.Join(all, "; also, ")
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 )
 
 // The operator requests, named by the last segment of their paths.
@@ -32,7 +33,7 @@ func (c *Client) Journal(ctx context.Context) (*api.Journal, error) {
 }
 
 // Join adds a node to the cluster, and returns once the node has caught up. It
-// is safe to repeat.
+// is safe to repeat. A non-voter whose address changes stays a non-voter; a further call can give it a vote.
 func (c *Client) Join(ctx context.Context, id, raftAddr string, voter bool) (*api.Cluster, error) {
 	return c.clusterChange(ctx, changeJoin, api.ClusterChange{ID: id, Raft: raftAddr, NonVoter: !voter})
 }
@@ -221,6 +222,7 @@ func (c *Client) transfer(ctx context.Context, server, method, path string, in i
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
 	req.Header.Set("Content-Type", "application/octet-stream")
+	req.Header.Set("Accept", checksummed.MediaType+", */*")
 	reply, err := c.http.Do(req)
 	if err != nil {
 		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), progress.sent.Load() && in != nil)
@@ -230,7 +232,12 @@ func (c *Client) transfer(ctx context.Context, server, method, path string, in i
 		body, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
 		return apiError(server, reply, body)
 	}
-	if _, err := io.Copy(out, reply.Body); err != nil {
+	if reply.Header.Get("Content-Type") == checksummed.MediaType {
+		err = checksummed.Copy(out, reply.Body)
+	} else {
+		_, err = io.Copy(out, reply.Body)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: the archive is incomplete: %w", server, err)
 	}
 	return nil

@@ -7,11 +7,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -52,12 +55,18 @@ func (x *exchange) verify() {
 
 func (x *exchange) join() {
 	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
+		err := a.Join(ctx, c.ID, c.Raft, !c.NonVoter)
 		x.changed = "voter at " + c.Raft
-		if c.NonVoter {
+		if c.NonVoter || (err == nil && x.lacksVote(ctx, c.ID)) { // a non-voter that has moved stays one
 			x.changed = "non-voter at " + c.Raft
 		}
-		return a.Join(ctx, c.ID, c.Raft, !c.NonVoter)
+		return err
 	}, "id", "raft")
+}
+
+func (x *exchange) lacksVote(ctx context.Context, id string) bool {
+	c, err := x.s.service.Cluster(ctx)
+	return err == nil && slices.ContainsFunc(c.Nodes, func(n api.ClusterNode) bool { return n.ID == id && !n.Voter })
 }
 
 func (x *exchange) remove() {
@@ -146,7 +155,11 @@ func (x *exchange) saveSnapshot() {
 		return
 	}
 	w := &streamWriter{x: x}
-	err := x.writeBackup(a, w)
+	save := func(w io.Writer) error { return x.writeBackup(a, w) }
+	if strings.HasPrefix(x.r.Header.Get("Accept"), checksummed.MediaType) {
+		w.mediaType, save = checksummed.MediaType, checksummed.Appending(save)
+	}
+	err := save(w)
 	switch {
 	case err == nil:
 	case w.begun:
@@ -160,15 +173,16 @@ func (x *exchange) saveSnapshot() {
 
 // streamWriter sends a body of unknown length and extends the deadline for each part.
 type streamWriter struct {
-	x     *exchange
-	begun bool
+	x         *exchange
+	begun     bool
+	mediaType string // optional
 }
 
 func (w *streamWriter) Write(p []byte) (int, error) {
 	if !w.begun {
 		w.begun = true
 		w.x.status = http.StatusOK
-		w.x.w.Header().Set("Content-Type", "application/octet-stream")
+		w.x.w.Header().Set("Content-Type", cmp.Or(w.mediaType, "application/octet-stream"))
 	}
 	w.x.setWriteDeadline()
 	return w.x.w.Write(p)

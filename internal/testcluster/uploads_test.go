@@ -25,6 +25,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -156,7 +157,8 @@ func TestUploadNeedsAMajorityAndHealthNamesTheNodeWithoutACopy(t *testing.T) {
 		c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
 		cluster, err := cl.Cluster(c.Ctx())
 		c.Do(err)
-		if _, _, canLose := query.Voters(cluster.Nodes); canLose != 0 || cluster.Nodes[2].LacksFiles != 1 || cluster.Nodes[2].Problem == "" {
+		if canLose := node.ViewOf(cluster).Health().CanLose; canLose != 0 || cluster.Nodes[2].LacksFiles != 1 ||
+			cluster.Nodes[2].Problem == "" {
 			t.Errorf("it can lose %d nodes, with %+v", canLose, cluster.Nodes[2])
 		}
 		c.Do(os.Remove(dir(2)))

@@ -35,12 +35,14 @@ type CLI struct {
 	Machine func() raftstore.Machine
 	// Stdout and Stderr default to those of the process.
 	Stdout, Stderr io.Writer
+	// Version is the program's Config.Version. If it is set, the commands refuse to replay the log of a later release.
+	Version uint32
 }
 
 // NewCLI returns the command line for a program that passes this apply function to raftstore.Replicate. base has the
 // program's own settings, as for Flags.Config.
 func NewCLI[S, C, R any](name string, base raftstore.Config, apply func(*S, C) (R, error)) *CLI {
-	return &CLI{Name: name, MachineName: base.MachineName, Machine: func() raftstore.Machine {
+	return &CLI{Name: name, MachineName: base.MachineName, Version: base.Version, Machine: func() raftstore.Machine {
 		return raftstore.MachineFor(base, apply)
 	}}
 }

@@ -13,13 +13,12 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
@@ -112,83 +111,41 @@ func into(v any) func(io.Reader) error {
 	return func(r io.Reader) error { return json.NewDecoder(r).Decode(v) }
 }
 
-// answer is a server's answer to a request for its status.
-type answer struct {
-	server string
-	status *status
-	err    error
-}
-
-// othersLimit is how long the other servers may take once one has said that it can serve.
-const othersLimit = time.Second
-
-// askAll returns the servers' answers, in their order.
-func (c *client) askAll(ctx context.Context) []answer {
+func (c *client) askStatus(ctx context.Context, server string) (*status, nodeadmin.View, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	hurry := sync.OnceFunc(func() { time.AfterFunc(othersLimit, cancel) })
-	answers := make([]answer, len(c.servers))
-	var asking sync.WaitGroup
-	for i, server := range c.servers {
-		asking.Go(func() {
-			st := new(status)
-			err := c.send(ctx, server, request{method: http.MethodGet, path: "/cluster/status", readOnly: true, read: into(st)})
-			if err == nil && (st.Node == "" || st.Role == "") {
-				err = fmt.Errorf("%s responds, but is not a raftstore node; check the address", server)
-			}
-			if err == nil && st.NotReady == "" {
-				hurry()
-			}
-			answers[i] = answer{server, st, err}
-		})
+	st := new(status)
+	err := c.send(ctx, server, request{method: http.MethodGet, path: "/cluster/status", readOnly: true, read: into(st)})
+	if err == nil && (st.Node == "" || st.Role == "") {
+		err = fmt.Errorf("%s responds, but is not a raftstore node; check the address", server)
 	}
-	asking.Wait()
-	return answers
+	return st, st.view(), err
 }
 
-// choose returns the answer of the first server among those that are best suited. It may not be able to serve.
-func (c *client) choose(ctx context.Context) (best answer, err error) {
-	var failures []error
-	var answers []answer
-	for _, a := range c.askAll(ctx) {
-		if a.err != nil {
-			failures = append(failures, a.err)
-			continue
+// choose returns the answer of the best suited server. It may not be able to serve.
+func (c *client) choose(ctx context.Context) (best nodeadmin.Answer[*status], _ error) {
+	answers, err := nodeadmin.Choose(ctx, c.servers, c.askStatus)
+	if failures, ok := errors.AsType[nodeadmin.NoAnswerError](err); ok {
+		for _, err := range failures {
+			if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
+				return best, err
+			}
 		}
-		answers = append(answers, a)
+		return best, exitError{exitUnavailable, err}
 	}
-	if err := checkOneCluster(answers); err != nil {
-		return answer{}, err
+	if err != nil {
+		return best, err
 	}
-	if len(answers) > 0 {
-		best = slices.MaxFunc(answers, func(a, b answer) int { return a.status.rank() - b.status.rank() })
-		for _, a := range answers {
-			best.status.addProblemOf(a.status)
-		}
-		return best, nil
+	for _, a := range answers[1:] {
+		answers[0].Reply.addProblemOf(a.Reply)
 	}
-	for _, err := range failures {
-		if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
-			return best, err
-		}
-	}
-	return best, exitError{exitUnavailable, errors.Join(failures...)}
+	return answers[0], nil
 }
 
-// checkOneCluster returns an error if the nodes belong to several clusters, whether or not those can serve.
-func checkOneCluster(answers []answer) error {
-	var first *status
-	for _, a := range answers {
-		switch {
-		case a.status.Cluster == "":
-		case first == nil:
-			first = a.status
-		case a.status.Cluster != first.Cluster:
-			return fmt.Errorf("the servers belong to different clusters: %s, and %s; back up both, and decide which to keep; "+
-				"then empty the data directories of the other's nodes, and start them with -join", first.describe(), a.status.describe())
-		}
-	}
-	return nil
+// save writes a backup of the cluster.
+func (c *client) save(ctx context.Context, w io.Writer) error {
+	read := func(archive io.Reader) error { return checksummed.Copy(w, archive) }
+	return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup?" + withChecksum, readOnly: true, read: read})
 }
 
 // call sends a request to a node that can serve it. It repeats only a request that surely was not executed, and whose
@@ -201,10 +158,10 @@ func (c *client) call(ctx context.Context, q request) error {
 		switch {
 		case err != nil:
 			return err
-		case best.status.NotReady != "":
-			return best.status.check()
+		case !best.CanServe():
+			return best.Reply.check()
 		}
-		err = c.send(ctx, best.server, q)
+		err = c.send(ctx, best.Server, q)
 		cutOff = errors.Is(err, errCutOff)
 		return err
 	})

@@ -1,12 +1,13 @@
 // Package operator turns a program on package raftstore into a service that can be run in production.
 //
 //   - [Flags] give a node its [raftstore.Config], with TLS and encryption. [Flags.Serve] serves the program's own
-//     HTTP API beside the operator's routes, and makes a new node join the cluster.
+//     HTTP API beside the operator's routes, and makes a new node join the cluster. With [Flags.WithBackups], it saves backups.
 //   - [CLI] is a command line for the program's own binary. It creates certificates, changes the members, backs
 //     up and restores, and prints the commands and the state of a stopped node.
 //   - [HTTPStatus] and [Respond] turn the outcome of a command into an HTTP response.
 //
-// A program with its own HTTP server mounts [Flags.Handler] or [NewHandler] instead, and calls [Flags.Join].
+// A program with its own HTTP server mounts [Flags.Handler] or [NewHandler] instead, and calls [Flags.Join] and
+// [Flags.SaveBackups].
 //
 // docs/services.md in the repository is the manual, and examples/library/ledger a complete service.
 package operator

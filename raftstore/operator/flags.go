@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -27,6 +28,7 @@ type Flags struct {
 	tls                     raftstore.TLSConfig
 	keyFile                 string
 	insecure                bool
+	backupFlags, backups    backup.Options // as parsed, and as Config has resolved them
 
 	set    *flag.FlagSet
 	own    []string          // the names of these flags
@@ -36,14 +38,21 @@ type Flags struct {
 // NewFlags defines the flags of a node in set. Parse that, and then call Config.
 func NewFlags(set *flag.FlagSet) *Flags {
 	f := &Flags{set: set}
-	own := flag.NewFlagSet("", flag.ContinueOnError)
-	f.define(own)
-	own.VisitAll(func(one *flag.Flag) {
-		set.Var(one.Value, one.Name, one.Usage)
-		f.own = append(f.own, one.Name)
-	})
+	f.add(f.define)
 	return f
 }
+
+// add defines flags, and remembers that they are not the program's.
+func (f *Flags) add(define func(*flag.FlagSet)) {
+	own := flag.NewFlagSet("", flag.ContinueOnError)
+	define(own)
+	own.VisitAll(func(one *flag.Flag) {
+		f.set.Var(one.Value, one.Name, one.Usage)
+		f.own = append(f.own, one.Name)
+	})
+}
+
+func (f *Flags) isOwn(name string) bool { return slices.Contains(f.own, name) }
 
 func (f *Flags) define(set *flag.FlagSet) {
 	set.StringVar(&f.nodeID, "node-id", "", "`name` of this node, which must never change")
@@ -86,8 +95,7 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 		cfg.Registerer = prometheus.NewRegistry()
 	}
 	wrong := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
-	isOwn := func(name string) bool { return slices.Contains(f.own, name) }
-	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg), checkNotEmpty(f.set, isOwn))
+	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg), f.setBackups(cfg), checkNotEmpty(f.set, f.isOwn))
 	err := errors.Join(wrong...)
 	if err == nil {
 		err = cmp.Or(f.checkExposure(cfg), cfg.Check())
@@ -165,8 +173,7 @@ func parsePeers(text string) (peers []raftstore.Peer, err error) {
 
 // isReachable reports whether an address names one host and one port.
 func isReachable(addr string) bool {
-	host, port, _ := net.SplitHostPort(addr)
-	return address.HasPort(addr) && host != "" && port != "0" && !address.IsUnspecified(host)
+	return address.HasPort(addr) && nodeadmin.CheckAddress(addr) == nil
 }
 
 // checkAccess checks the flags for the HTTP port and for -join, so that a mistake shows before the node starts.

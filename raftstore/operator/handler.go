@@ -9,14 +9,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -105,7 +103,7 @@ func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 }
 
 func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
-	if checkReady(r.Context(), h.node) != nil {
+	if nodeadmin.CheckReady(r.Context(), h.node) != nil {
 		http.Error(w, "not ready", http.StatusServiceUnavailable) // the reason would tell strangers about the cluster
 		return
 	}
@@ -120,6 +118,7 @@ func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	if err := h.node.CertificatesError(); err != nil {
 		st.addOwnProblem("it keeps its old certificates: " + err.Error())
 	}
+	st.addExpiry(h.node)
 	writeJSON(w, http.StatusOK, st)
 }
 
@@ -153,9 +152,9 @@ func (h *handler) audit(r *http.Request, subject string, err error) {
 func fail(w http.ResponseWriter, err error) {
 	status, outcome := http.StatusConflict, notExecuted
 	switch {
-	case isAny(err, raftstore.ErrOutcomeUnknown, context.DeadlineExceeded, context.Canceled):
+	case nodeadmin.IsAny(err, raftstore.ErrOutcomeUnknown, context.DeadlineExceeded, context.Canceled):
 		status, outcome = http.StatusGatewayTimeout, unknown
-	case isUnavailable(err), errors.Is(err, raftstore.ErrNotTransferred):
+	case nodeadmin.IsUnavailable(err), errors.Is(err, raftstore.ErrNotTransferred):
 		status = http.StatusServiceUnavailable
 	case errors.As(err, new(nodeadmin.UsageError)):
 		status = http.StatusBadRequest
@@ -182,6 +181,9 @@ func readChange(r *http.Request) (c memberChange, err error) {
 	return c, nil
 }
 
+// keepVote is the query parameter for nodeadmin.Joiner.KeepVote. Release 0.6.0 would refuse another field in the body.
+const keepVote = "keepVote"
+
 func (h *handler) join(r *http.Request) (string, error) {
 	c, err := readChange(r)
 	if err != nil {
@@ -190,63 +192,9 @@ func (h *handler) join(r *http.Request) (string, error) {
 	if c.ID == "" || !isReachable(c.Address) {
 		return c.ID, nodeadmin.Usagef("a member needs an id, and the host:port at which the others reach its Raft port")
 	}
-	if err := checkReady(r.Context(), h.node); err != nil { // or the members below may be outdated
-		return c.ID, fmt.Errorf("%w: %w", raftstore.ErrNoLeader, err)
-	}
-	if err := h.checkJoiner(c); err != nil {
-		return c.ID, err
-	}
-	// Join may report a lost leadership after it has made its change, so only a repetition tells the outcome.
-	err = raftstore.Retry(r.Context(), briefly{h.node}, func() error {
-		if c.NonVoter && c.ID == h.node.LeaderID() { // a leader cannot give up its vote
-			return cmp.Or(h.node.Transfer(r.Context(), ""), raftstore.ErrNoLeader)
-		}
-		return h.node.Join(r.Context(), raftstore.Peer{ID: c.ID, Addr: c.Address}, !c.NonVoter)
+	return c.ID, nodeadmin.Join(r.Context(), h.node, nodeadmin.Joiner{
+		Peer: raftstore.Peer{ID: c.ID, Addr: c.Address}, NonVoter: c.NonVoter, KeepVote: r.URL.Query().Has(keepVote),
 	})
-	if isUnavailable(err) {
-		return c.ID, fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, err)
-	}
-	if err == nil {
-		h.settle(r.Context(), func(st raftstore.Status) bool {
-			return slices.ContainsFunc(st.Members, func(m raftstore.Member) bool { return m.ID == c.ID && m.Healthy && m.Voter != c.NonVoter })
-		})
-	}
-	return c.ID, err
-}
-
-// briefly waits for a leader only as long as an election may take.
-type briefly struct{ node *raftstore.Store }
-
-func (b briefly) WaitLeader(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, defaultWait)
-	defer cancel()
-	return b.node.WaitLeader(ctx)
-}
-
-// checkJoiner refuses a node that would take the place of another.
-func (h *handler) checkJoiner(c memberChange) error {
-	st := h.node.Status()
-	hasMoved := c.ID == st.NodeID && c.Address == h.node.Address()
-	for _, m := range st.Members {
-		switch {
-		case m.ID == c.ID && m.Addr != c.Address && m.Healthy && !hasMoved:
-			return fmt.Errorf("%s is already running at %s; give the new node another id", m.ID, m.Addr)
-		case m.ID != c.ID && m.Addr == c.Address:
-			return fmt.Errorf("the member %s has the address %s; remove it first, or give the new node another address", m.ID, m.Addr)
-		}
-	}
-	return nil
-}
-
-// settle waits briefly until this node's status shows a change, so that the reply does too.
-func (h *handler) settle(ctx context.Context, shows func(raftstore.Status) bool) {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
-	defer cancel()
-	for !shows(h.node.Status()) {
-		if !retry.Sleep(ctx, 20*time.Millisecond) {
-			return
-		}
-	}
 }
 
 func (h *handler) remove(r *http.Request) (string, error) {
@@ -258,11 +206,7 @@ func (h *handler) transfer(r *http.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	before := h.node.LeaderID()
-	if err = h.node.Transfer(r.Context(), c.ID); err == nil && c.ID != before {
-		h.settle(r.Context(), func(st raftstore.Status) bool { return st.LeaderID != "" && st.LeaderID != before })
-	}
-	return c.ID, err
+	return c.ID, nodeadmin.Transfer(r.Context(), h.node, c.ID)
 }
 
 func (h *handler) verify(w http.ResponseWriter, r *http.Request) {

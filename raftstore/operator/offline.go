@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -23,52 +22,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// stopped is a node that is not running.
-type stopped struct{ dataDir, keyFile string }
+// files returns the core of the verbs that work on backups.
+func (s *session) files() nodeadmin.Files {
+	return nodeadmin.Files{Program: nodeadmin.Program{MachineName: s.MachineName, Machine: s.Machine, Version: s.Version}, Notes: s.messages}
+}
 
-func stoppedFlags(set *flag.FlagSet) *stopped {
-	node := new(stopped)
-	set.StringVar(&node.dataDir, "data-dir", "", "data `directory` of a stopped node")
-	set.StringVar(&node.keyFile, nodeadmin.KeyFileFlag, "", "`file` with that node's keys, if its data is encrypted")
+// stoppedFlags defines the flags that name a stopped node.
+func (s *session) stoppedFlags(set *flag.FlagSet) *nodeadmin.Stopped {
+	node := &nodeadmin.Stopped{Files: s.files()}
+	set.StringVar(&node.DataDir, "data-dir", "", "data `directory` of a stopped node")
+	set.StringVar(&node.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with that node's keys, if its data is encrypted")
 	return node
 }
 
-// with calls use if the directory is that of a stopped node.
-func (n *stopped) with(use func(raftstore.Info) error) error {
-	if err := required("data-dir", n.dataDir); err != nil {
-		return err
+// offline defines a verb that needs a stopped node.
+func (s *session) offline(set *flag.FlagSet, run func(*nodeadmin.Stopped) error) action {
+	node := s.stoppedFlags(set)
+	return func(context.Context, []string) error {
+		if err := required("data-dir", node.DataDir); err != nil {
+			return err
+		}
+		return run(node)
 	}
-	info, err := raftstore.Inspect(n.dataDir, n.keyFile)
-	if errors.Is(err, raftstore.ErrLocked) {
-		return fmt.Errorf("%w; stop the node first", err)
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(use(info), nodeadmin.KeepOwner(n.dataDir))
-}
-
-// withMachine is like with, for a verb that replays the log.
-func (s *session) withMachine(n *stopped, use func(raftstore.Info, raftstore.Machine) error) error {
-	if s.Machine == nil {
-		return errors.New("this command needs the program's state machine; set CLI.Machine")
-	}
-	return n.with(func(info raftstore.Info) (err error) {
-		defer func() {
-			if why := recover(); why != nil {
-				err = fmt.Errorf("the log cannot be replayed: %v; use a release that handles the command, "+
-					"and to keep the node's data until then, copy its directory", why)
-			}
-		}()
-		return use(info, s.Machine())
-	})
 }
 
 func (s *session) log(set *flag.FlagSet) action {
-	node := stoppedFlags(set)
 	only := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
-	return func(context.Context, []string) error {
-		return node.with(func(info raftstore.Info) error {
+	return s.offline(set, func(node *nodeadmin.Stopped) error {
+		return node.Inspect(func(info raftstore.Info) error {
 			if *only == 0 {
 				return printLog(s.out, node, info.FirstIndex, info.LastIndex)
 			}
@@ -77,7 +58,7 @@ func (s *session) log(set *flag.FlagSet) action {
 			}
 			return printLog(s.out, node, *only, *only)
 		})
-	}
+	})
 }
 
 // logLine is a line of the log command.
@@ -87,8 +68,8 @@ type logLine struct {
 	typed.Description
 }
 
-func printLog(to io.Writer, node *stopped, first, last uint64) (err error) {
-	files, err := storage.OpenStopped(node.dataDir, node.keyFile, slog.New(slog.DiscardHandler))
+func printLog(to io.Writer, node *nodeadmin.Stopped, first, last uint64) (err error) {
+	files, err := storage.OpenStopped(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
@@ -130,10 +111,9 @@ func describe(entry *raft.Log) (all []typed.Description) {
 }
 
 func (s *session) state(set *flag.FlagSet) action {
-	node := stoppedFlags(set)
 	before := set.Uint64("before", 0, "print the state that the commands in the log entry with this `index` find")
-	return func(context.Context, []string) error {
-		return s.withMachine(node, func(info raftstore.Info, m raftstore.Machine) error {
+	return s.offline(set, func(node *nodeadmin.Stopped) error {
+		return node.Replay(func(info raftstore.Info, m raftstore.Machine) error {
 			if *before != 0 && *before <= info.SnapshotIndex {
 				return fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", info.SnapshotIndex)
 			}
@@ -143,7 +123,7 @@ func (s *session) state(set *flag.FlagSet) action {
 			}
 			return s.show(true, state, nil)
 		})
-	}
+	})
 }
 
 // replay is a machine that ignores the log from one command on, and keeps its own snapshot.
@@ -155,14 +135,14 @@ type replay struct {
 	snapshot bytes.Buffer
 }
 
-func (r *replay) run(node *stopped) (state json.RawMessage, err error) {
+func (r *replay) run(node *nodeadmin.Stopped) (state json.RawMessage, err error) {
 	defer func() {
 		if r.applying != 0 {
 			err = fmt.Errorf("log entry %d cannot be applied: %v; to see the state before that entry, "+
 				"add -before %[1]d", r.applying, recover())
 		}
 	}()
-	if err := raftstore.ExportSnapshot(node.dataDir, node.keyFile, "", r, io.Discard); err != nil {
+	if err := raftstore.ExportSnapshot(node.DataDir, node.KeyFile, "", r, io.Discard); err != nil {
 		return nil, err
 	}
 	return typed.StateIn(r.snapshot.Bytes())
@@ -206,10 +186,9 @@ func (noSnapshot) WriteTo(io.Writer) (int64, error) { return 0, nil }
 func (noSnapshot) Release()                         {}
 
 func (s *session) recover(set *flag.FlagSet) action {
-	node := stoppedFlags(set)
 	list := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
 	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
-	return func(context.Context, []string) error {
+	return s.offline(set, func(node *nodeadmin.Stopped) error {
 		if err := required("peers", *list); err != nil {
 			return err
 		}
@@ -217,16 +196,16 @@ func (s *session) recover(set *flag.FlagSet) action {
 		if err != nil {
 			return err
 		}
-		return s.withMachine(node, func(info raftstore.Info, m raftstore.Machine) error {
-			if !*yes {
+		if !*yes {
+			return node.Inspect(func(info raftstore.Info) error {
 				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, and whatever only other nodes have will be lost; "+
 					"use the survivor with the highest term and entry, and add -yes", info.NodeID, info.LastIndex, info.LastTerm)
-			}
-			if err := raftstore.RecoverPeers(node.dataDir, node.keyFile, m, peers); err != nil {
-				return err
-			}
-			fmt.Fprintf(s.out, "%s: the members are now %s\n", node.dataDir, *list)
-			return nil
-		})
-	}
+			})
+		}
+		if err := node.Recover(peers); err != nil {
+			return err
+		}
+		fmt.Fprintf(s.out, "%s: the members are now %s\n", node.DataDir, *list)
+		return nil
+	})
 }

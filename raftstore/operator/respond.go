@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"slices"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -42,9 +42,9 @@ func classify(err error) (status int, outcome string) {
 		return http.StatusInternalServerError, executed
 	case errors.Is(err, raftstore.ErrOutcomeUnknown):
 		return http.StatusGatewayTimeout, unknown
-	case isUnavailable(err), isAny(err, raftstore.ErrTooOld, context.DeadlineExceeded, context.Canceled):
+	case nodeadmin.IsUnavailable(err), nodeadmin.IsAny(err, raftstore.ErrTooOld, context.DeadlineExceeded, context.Canceled):
 		return http.StatusServiceUnavailable, notExecuted
-	case isAny(err, raftstore.ErrInvalidKey, raftstore.ErrDataLoss):
+	case nodeadmin.IsAny(err, raftstore.ErrInvalidKey, raftstore.ErrDataLoss):
 		return http.StatusBadRequest, notExecuted
 	case errors.Is(err, raftstore.ErrTooLarge):
 		return http.StatusRequestEntityTooLarge, notExecuted
@@ -52,15 +52,6 @@ func classify(err error) (status int, outcome string) {
 		return http.StatusGone, notExecuted
 	}
 	return http.StatusInternalServerError, unknown
-}
-
-// isUnavailable reports whether another node, or this one later, may do what this one could not.
-func isUnavailable(err error) bool {
-	return isAny(err, raftstore.ErrNoLeader, raftstore.ErrNotLeader, raftstore.ErrClosed, raftstore.ErrRemoved, raftstore.ErrNotAdmitted)
-}
-
-func isAny(err error, targets ...error) bool {
-	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // Respond writes a result as JSON. If err is not nil, it writes the HTTPStatus of that instead, with a body such as

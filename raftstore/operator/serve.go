@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -27,7 +28,7 @@ const drainLimit = 5 * time.Second
 var errNoConfig = errors.New("operator: call Flags.Config first")
 
 // Serve listens on -http-addr, with TLS if the node has a certificate. It serves the routes of NewHandler, and passes all
-// other requests to api, which may be nil and does its own authentication. Meanwhile, it calls Join.
+// other requests to api, which may be nil and does its own authentication. Meanwhile, it calls Join and SaveBackups.
 //
 // Serve returns nil when ctx ends or the process gets SIGINT or SIGTERM, and an error if the node fails or cannot
 // join. Running requests get five seconds before their contexts end. Close the node afterward, so that it hands leadership over.
@@ -49,7 +50,14 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
 	defer endRequests()
 	server.BaseContext = func(net.Listener) context.Context { return requests }
-	failed := make(chan error, 2)
+	failed := make(chan error, 3)
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	saving.Go(func() {
+		if err := f.SaveBackups(ctx, node); err != nil {
+			failed <- err
+		}
+	})
 	go func() { failed <- server.Serve(listener) }()
 	go func() {
 		if err := f.Join(ctx, node); err != nil && ctx.Err() == nil {
@@ -145,7 +153,7 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
 	for {
 		attempt, cancel := context.WithTimeout(ctx, requestLimit)
-		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members", self))
+		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members?"+keepVote, self))
 		cancel()
 		if err == nil {
 			f.logger().Info("operator: joined the cluster")

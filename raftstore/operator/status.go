@@ -3,12 +3,15 @@ package operator
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -24,6 +27,8 @@ type status struct {
 	Applied    uint64   `json:"applied"`
 	MinVersion uint32   `json:"minVersion"`
 	Members    []member `json:"members"`
+	// Outside is why this node takes no part in a cluster, or empty.
+	Outside string `json:"outside,omitempty"`
 }
 
 type member struct {
@@ -33,33 +38,22 @@ type member struct {
 	Healthy     bool      `json:"healthy"`
 	Version     uint32    `json:"version"`
 	LastContact time.Time `json:"lastContact,omitzero"`
-	Problem     string    `json:"problem,omitempty"`
-}
-
-// readyLimit is how long a node may take to prove that it is up to date.
-const readyLimit = 2 * time.Second
-
-// checkReady returns an error unless a node reaches a leader with a majority, and has applied all that was acknowledged.
-func checkReady(ctx context.Context, node *raftstore.Store) error {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
-	defer cancel()
-	_, err := node.Linearize(ctx)
-	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("it has not caught up with a leader within %v", readyLimit)
-	}
-	return err
+	Problem     string    `json:"problem,omitempty"` // includes CannotLead, for the command lines of earlier releases
+	CannotLead  string    `json:"cannotLead,omitempty"`
+	Warning     string    `json:"warning,omitempty"`
 }
 
 func statusOf(ctx context.Context, node *raftstore.Store) status {
-	notReady := checkReady(ctx, node)
+	notReady := nodeadmin.CheckReady(ctx, node)
 	st := node.Status()
 	out := status{
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
 		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st),
 	}
 	if notReady != nil {
-		out.NotReady = cmp.Or(st.Waiting, notReady.Error())
+		out.NotReady, out.Outside = cmp.Or(st.Waiting, notReady.Error()), st.Waiting
 	}
+	out.addOwnWarning(replicaOf(node).KeyWarning(st.NodeID, st.Members))
 	return out
 }
 
@@ -69,7 +63,10 @@ func membersOf(st raftstore.Status) []member {
 		if !m.Healthy && m.Problem == "" {
 			m.Problem = "it does not respond"
 		}
-		members = append(members, member{m.ID, m.Addr, m.Voter, m.Healthy, m.Version, m.LastContact, m.Problem})
+		if m.Healthy {
+			m.Problem = nodeadmin.Member{Member: m}.Trouble()
+		}
+		members = append(members, member{m.ID, m.Addr, m.Voter, m.Healthy, m.Version, m.LastContact, m.Problem, m.CannotLead, m.Warning})
 	}
 	return members
 }
@@ -80,22 +77,45 @@ func (s *status) addOwnProblem(problem string) {
 	}
 }
 
+func (s *status) addOwnWarning(warning string) {
+	if own := s.own(); own != nil {
+		own.Warning = nodeadmin.JoinWarnings(own.Warning, warning)
+	}
+}
+
+// addExpiry reports the node's certificates that are due for renewal.
+func (s *status) addExpiry(node *raftstore.Store) {
+	pair := node.Sidecar().Certificate()
+	if pair == nil {
+		return
+	}
+	_, ca := node.Certificates()
+	for _, c := range []*x509.Certificate{nodeadmin.FirstToExpire(pair), ca} {
+		if c == nil || time.Now().Before(nodeadmin.Renewal(c)) {
+			continue
+		}
+		text := fmt.Sprintf("the certificate %q is valid only until %s; renew it", c.Subject.CommonName, c.NotAfter.Format(time.RFC3339))
+		if time.Now().After(c.NotAfter) {
+			s.addOwnProblem(text)
+		} else {
+			s.addOwnWarning(text)
+		}
+	}
+}
+
 // addProblemOf adds what only another node knows about itself, such as that it cannot read its token file.
 func (s *status) addProblemOf(other *status) {
 	own := other.own()
 	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
-	if own != nil && i >= 0 && s.Members[i].Problem == "" {
-		s.Members[i].Problem = own.Problem
+	if own != nil && i >= 0 {
+		m := &s.Members[i]
+		m.Problem = cmp.Or(m.Problem, own.Problem)
+		if strings.Contains(own.Warning, m.Warning) {
+			m.Warning = own.Warning
+		} else if !strings.Contains(m.Warning, own.Warning) {
+			m.Warning = nodeadmin.JoinWarnings(m.Warning, own.Warning)
+		}
 	}
-}
-
-// describe names the node and its cluster.
-func (s *status) describe() string {
-	ids := make([]string, len(s.Members))
-	for i, m := range s.Members {
-		ids[i] = m.ID
-	}
-	return printable(fmt.Sprintf("%s is in %s with the members %v", s.Node, s.Cluster, ids))
 }
 
 // own returns the member whose view this is, or nil if the node is none.
@@ -106,17 +126,18 @@ func (s *status) own() *member {
 	return nil
 }
 
-// rank says how well the node is suited to serve a request. Higher is better.
-func (s *status) rank() int {
-	switch own := s.own(); {
-	case s.NotReady == "" && own != nil && own.Voter:
-		return 3
-	case s.NotReady == "":
-		return 2
-	case s.Role != raftstore.Stopped && s.Cluster != "":
-		return 1
+// view translates the status for package nodeadmin. The members keep their order.
+func (s *status) view() nodeadmin.View {
+	v := nodeadmin.View{Node: s.Node, Cluster: s.Cluster, Leader: s.Leader, Outside: s.Outside, NotReady: s.NotReady}
+	if s.Role == raftstore.Stopped || s.Cluster == "" {
+		v.Outside = s.NotReady
 	}
-	return 0
+	for _, m := range s.Members {
+		v.Members = append(v.Members, nodeadmin.Member{Member: raftstore.Member{
+			ID: m.ID, Voter: m.Voter, Healthy: m.Healthy, Problem: m.Problem, CannotLead: m.CannotLead, Warning: m.Warning,
+		}})
+	}
+	return v
 }
 
 // check returns an error with the exit code for a cluster that is not entirely well.
@@ -124,10 +145,11 @@ func (s *status) check() error {
 	if s.NotReady != "" {
 		return exitError{exitUnavailable, fmt.Errorf("%s cannot serve: %s", s.Node, s.NotReady)}
 	}
-	for _, m := range s.Members {
-		if m.Problem != "" {
-			return fmt.Errorf("%s has a problem: %s", m.ID, m.Problem)
-		}
+	switch h := s.view().Health(); {
+	case len(h.Troubled) > 0:
+		return fmt.Errorf("%s has a problem: %s", h.Troubled[0].ID, h.Troubled[0].Trouble())
+	case h.Outage != "":
+		return errors.New(h.Outage)
 	}
 	return nil
 }
@@ -135,14 +157,9 @@ func (s *status) check() error {
 // print writes a table with tabs between its columns.
 func (s *status) print(w io.Writer) {
 	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tADDRESS\tVERSION\tPROBLEM")
-	for _, m := range s.Members {
-		role := "follower"
-		switch {
-		case m.ID == s.Leader:
-			role = "leader"
-		case !m.Voter:
-			role = "non-voter"
-		}
+	v := s.view()
+	for i, m := range s.Members {
+		role := v.Role(v.Members[i])
 		fmt.Fprintf(w, "%s\t%s\t%t\t%s\t%d\t%s\n", m.ID, role, m.Healthy, m.Address, m.Version, printable(m.Problem))
 	}
 }

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -92,8 +91,7 @@ func unlessStuck(ctx context.Context, run func() error) error {
 }
 
 const (
-	// defaultWait outlasts an election.
-	defaultWait = 15 * time.Second
+	defaultWait = nodeadmin.ElectionLimit
 	// requestLimit is enough to copy a state that fills a machine's memory.
 	requestLimit = 10 * time.Minute
 )
@@ -106,7 +104,7 @@ func (s *session) status(set *flag.FlagSet) action {
 		problem := c.patiently(ctx, mayPass, func() error {
 			best, err := c.choose(ctx)
 			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
-				st = best.status
+				st = best.Reply
 			}
 			if st == nil {
 				return err
@@ -115,6 +113,9 @@ func (s *session) status(set *flag.FlagSet) action {
 		})
 		if st == nil {
 			return problem
+		}
+		for _, warning := range st.view().Health().Warnings { // not on stdout, where scripts expect one line per member
+			fmt.Fprintln(s.messages, "warning:", printable(warning))
 		}
 		return cmp.Or(s.show(*asJSON, st, st.print), problem)
 	})
@@ -134,7 +135,7 @@ func (s *session) change(set *flag.FlagSet, newRequest func(args []string) reque
 		}
 		if st.NotReady != "" || st.own() == nil { // it may have removed itself, and the others then know better
 			if best, err := c.choose(ctx); err == nil {
-				st = *best.status
+				st = *best.Reply
 			}
 		}
 		return printTable(s.out, st.print)
@@ -181,65 +182,50 @@ func (s *session) verify(set *flag.FlagSet) action {
 }
 
 func (s *session) backup(set *flag.FlagSet) action {
-	node := stoppedFlags(set)
+	node := s.stoppedFlags(set)
 	fromCluster := online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
-		return nodeadmin.WriteBackup(args[0], func(f *os.File) error {
-			save := func(archive io.Reader) error { return copyChecked(f, archive) }
-			return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup?" + withChecksum, readOnly: true, read: save})
-		})
+		return node.Save(args[0], func(w io.Writer) error { return c.save(ctx, w) })
 	})
 	return func(ctx context.Context, args []string) error {
 		switch {
-		case node.dataDir == "":
+		case node.DataDir == "":
 			return fromCluster(ctx, args)
 		case set.Lookup("server").Value.String() != "":
 			return nodeadmin.Usagef("use -server for a running cluster or -data-dir for a stopped node, but not both")
 		}
-		return s.withMachine(node, func(_ raftstore.Info, m raftstore.Machine) error {
-			return nodeadmin.WriteBackup(args[0], func(f *os.File) error {
-				return raftstore.ExportSnapshot(node.dataDir, node.keyFile, s.MachineName, m, f)
-			})
-		})
+		return node.Backup(args[0])
 	}
 }
 
 func (s *session) restore(set *flag.FlagSet) action {
 	yes := set.Bool("yes", false, "confirm that you want to replace the state")
-	keyFile := set.String(nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
+	discard := set.Bool(nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
+	files := s.files()
+	set.StringVar(&files.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
 	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
-		if st, err := os.Stat(args[0]); err == nil && !st.Mode().IsRegular() {
-			return nodeadmin.Usagef("%s is not a regular file; save the backup in one, so that it can be checked first", args[0])
-		}
-		f, err := os.Open(args[0])
+		b, err := files.Open(args[0], files.Verify)
 		if err != nil {
 			return err
 		}
-		defer f.Close()
-		_, err = raftstore.ReadArchive(io.NewSectionReader(f, 0, math.MaxInt64), io.Discard, s.MachineName, *keyFile)
-		if nodesMayHaveTheKey := *keyFile == "" && errors.As(err, new(*raftstore.KeyError)); err != nil && !nodesMayHaveTheKey {
-			return fmt.Errorf("%s: %w", args[0], err)
-		}
+		defer b.Close()
 		if !*yes {
 			return nodeadmin.Usagef("this replaces the state of the whole cluster, and forgets every command and key since the backup; " +
 				"add -yes to continue")
 		}
-		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/restore", body: archiveIn(f, *keyFile)}); err != nil {
+		err = b.Restore(nodeadmin.Target{
+			Discard: *discard,
+			Save:    func(w io.Writer) error { return c.save(ctx, w) },
+			Send: func() (bool, error) {
+				err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/restore", body: b.Reader})
+				return exitCode(err) == exitFailed, err
+			},
+		})
+		if err != nil {
 			return err
 		}
 		fmt.Fprintln(s.out, "restored")
 		return nil
 	})
-}
-
-// archiveIn returns a function that reads an archive from its start, decrypted if there is a key file.
-func archiveIn(f *os.File, keyFile string) func() (io.Reader, error) {
-	return func() (io.Reader, error) {
-		archive := io.NewSectionReader(f, 0, math.MaxInt64)
-		if keyFile == "" {
-			return archive, nil
-		}
-		return raftstore.DecryptArchive(archive, keyFile)
-	}
 }
 
 func (s *session) certs(set *flag.FlagSet) action {

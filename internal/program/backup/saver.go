@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
 const (
@@ -29,29 +30,11 @@ const (
 	minStuck, maxStuck = 10 * time.Second, 10 * time.Minute
 )
 
-var errAwaitsRestore = errors.New("this cluster is empty, and the directory has backups of another; backups begin after a restore or the first submission")
+var errAwaitsRestore = errors.New("this cluster is empty, and the directory has backups of another; " +
+	"backups begin after a restore or the first use")
 
 // notReadyError means that the node's cluster, rather than the directory, prevents a backup.
 type notReadyError struct{ error }
-
-// Options are the operator's choices. Without Dir, there are no automatic backups.
-type Options struct {
-	Dir       string
-	Interval  time.Duration // at least a second
-	Keep      int           // at least 1
-	WithFiles bool
-	// URL is what the operator gave as the directory, if that looks like a URL. Dir is a local directory all the same.
-	URL string
-}
-
-// CheckLocal returns an error if the operator seems to expect the backups on other storage than they go to.
-func (o Options) CheckLocal() error {
-	if o.URL == "" {
-		return nil
-	}
-	return fmt.Errorf("--backup-dir %s is a URL, but backups only go to a directory, in this case %s; mount the storage, and give its path",
-		o.URL, o.Dir)
-}
 
 // Config configures a Saver.
 type Config struct {
@@ -185,11 +168,7 @@ func (s *Saver) round(ctx context.Context) error {
 		}
 		s.setLatest(own, next)
 		s.cfg.Logger.Info("saved a backup", "file", s.Status().File)
-		var old []string
-		for _, e := range found.saved[:max(0, len(found.saved)+1-s.cfg.Keep)] {
-			old = append(old, own.name(e))
-		}
-		s.pruneErr = remove(s.cfg.Dir, old)
+		s.pruneErr = s.prune(own, append(found.saved, next))
 	}
 	problem := ""
 	if err := cmp.Or(s.pruneErr, partialErr); err != nil {
@@ -197,6 +176,25 @@ func (s *Saver) round(ctx context.Context) error {
 	}
 	s.setProblem(problem)
 	return nil
+}
+
+// prune deletes all but the latest backups. It sets the last one aside from before the cluster went back in time.
+func (s *Saver) prune(own series, saved []entry) error {
+	var old []string
+	for i, e := range saved[:max(0, len(saved)-s.cfg.Keep)] {
+		path := filepath.Join(s.cfg.Dir, own.name(e))
+		why := nodeadmin.WhyKeep(path, filepath.Join(s.cfg.Dir, own.name(saved[i+1])))
+		if why == "" {
+			old = append(old, own.name(e))
+			continue
+		}
+		kept, err := nodeadmin.SetAside(path)
+		if err != nil {
+			return err
+		}
+		s.cfg.Logger.Warn("set an old backup aside; delete it once you no longer need it", "file", kept, "why", why)
+	}
+	return remove(s.cfg.Dir, old)
 }
 
 func (s *Saver) setBusy(since time.Time) {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -171,7 +172,7 @@ var (
 )
 
 func (r restDispatcher) Join(ctx context.Context, id, raftAddr string, voter bool) error {
-	err := r.store.Join(ctx, raftstore.Peer{ID: id, Addr: raftAddr}, voter)
+	err := nodeadmin.Join(ctx, r.store, nodeadmin.Joiner{Peer: raftstore.Peer{ID: id, Addr: raftAddr}, NonVoter: !voter})
 	if errors.Is(err, raftstore.ErrWrongCluster) {
 		return fmt.Errorf("%w; %s", err, joinHelp)
 	}
@@ -187,10 +188,7 @@ func (r restDispatcher) Remove(ctx context.Context, id string) error { return r.
 
 // Transfer returns once the next leader is known.
 func (r restDispatcher) Transfer(ctx context.Context, to string) error {
-	if err := r.store.Transfer(ctx, to); err != nil {
-		return err
-	}
-	return r.store.WaitLeader(ctx)
+	return nodeadmin.Transfer(ctx, r.store, to)
 }
 
 func (r restDispatcher) Verify(ctx context.Context) (api.Verification, error) {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -18,11 +17,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
-
-// renewBefore is how long before its expiry a certificate should be renewed. A certificate that is valid for less
-// than a year gets a twelfth of its lifetime instead, because automatic renewal happens earlier than that.
-const renewBefore = 30 * 24 * time.Hour
 
 // certificateSource is a file with certificates that a node uses.
 type certificateSource struct {
@@ -38,7 +34,7 @@ type certificateSource struct {
 func (n *Node) certificateSources() (all []certificateSource) {
 	if files := n.cfg.RaftTLS; files != nil {
 		all = append(all, certificateSource{file: files.CertFile, failed: func() error { return n.store.CertificatesError() }, current: func() *x509.Certificate {
-			return firstToExpire(n.store.Sidecar().Certificate())
+			return nodeadmin.FirstToExpire(n.store.Sidecar().Certificate())
 		}}, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
 			_, ca := n.store.Certificates()
 			return ca
@@ -50,7 +46,7 @@ func (n *Node) certificateSources() (all []certificateSource) {
 	}{{n.cfg.REST.TLS, n.restPair}, {n.cfg.WebTLS, n.webPair}} {
 		if port.pair != nil {
 			all = append(all, certificateSource{file: port.CertFile, failed: port.pair.Err, current: func() *x509.Certificate {
-				return firstToExpire(port.pair.Current())
+				return nodeadmin.FirstToExpire(port.pair.Current())
 			}})
 		}
 		if content, err := textfile.Read(port.ClientCAFile); err == nil {
@@ -59,17 +55,6 @@ func (n *Node) certificateSources() (all []certificateSource) {
 		}
 	}
 	return all
-}
-
-// firstToExpire returns the certificate of a chain that expires first, which may be an intermediate CA.
-func firstToExpire(pair *tls.Certificate) *x509.Certificate {
-	first := pair.Leaf
-	for _, der := range pair.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil && c.NotAfter.Before(first.NotAfter) {
-			first = c
-		}
-	}
-	return first
 }
 
 // clientCA returns the CA in a PEM file that expires next. A CA that has already expired is only returned if all
@@ -106,7 +91,7 @@ func (n *Node) certificates() (all []*fsm.Certificate) {
 		if source.restart {
 			how += "; then remove the old CA from this file, and restart the node"
 		}
-		all = append(all, &fsm.Certificate{File: file, RenewMs: renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: how})
+		all = append(all, &fsm.Certificate{File: file, RenewMs: nodeadmin.Renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: how})
 	}
 	return all
 }
@@ -128,14 +113,6 @@ func (n *Node) unusableFiles() (all []string) {
 	add(n.cfg.REST.Auth.TokenFile, "accepting the old tokens", n.rest.TokenFileError())
 	return all
 }
-
-// renewal returns the time at which a certificate is due for renewal.
-func renewal(c *x509.Certificate) time.Time {
-	return c.NotAfter.Add(-notice(c.NotAfter.Sub(c.NotBefore)))
-}
-
-// notice returns how long before the end of its lifetime a certificate or a token gets a warning.
-func notice(lifetime time.Duration) time.Duration { return min(renewBefore, lifetime/12) }
 
 // remedy says how to renew a certificate.
 func remedy(c *x509.Certificate) string {

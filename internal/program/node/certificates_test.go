@@ -13,13 +13,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
 func TestCertificatesAreRenewedEarlyEnoughForTheirLifetime(t *testing.T) {
 	const day = 24 * time.Hour
 	for lifetime, want := range map[time.Duration]time.Duration{10 * 365 * day: 30 * day, 365 * day: 30 * day, 90 * day: 7*day + 12*time.Hour, 72 * time.Hour: 6 * time.Hour} {
 		end := time.Now()
-		if got := end.Sub(renewal(&x509.Certificate{NotBefore: end.Add(-lifetime), NotAfter: end})); got != want {
+		if got := end.Sub(nodeadmin.Renewal(&x509.Certificate{NotBefore: end.Add(-lifetime), NotAfter: end})); got != want {
 			t.Errorf("valid for %s: %s before its end, not %s", lifetime, got, want)
 		}
 	}
@@ -75,7 +76,7 @@ func TestCAsOfChainsAndClientsAreWatched(t *testing.T) {
 	now := time.Now()
 	old, soon, late := authorityUntil(t, now.Add(-time.Minute)), authorityUntil(t, now.Add(time.Hour)), authorityUntil(t, now.Add(48*time.Hour))
 	chain := &tls.Certificate{Leaf: late.Certificate(), Certificate: [][]byte{late.Certificate().Raw, soon.Certificate().Raw}}
-	if c := firstToExpire(chain); !c.Equal(soon.Certificate()) {
+	if c := nodeadmin.FirstToExpire(chain); !c.Equal(soon.Certificate()) {
 		t.Errorf("the chain expires at %v", c.NotAfter)
 	}
 	for want, content := range map[*certs.Authority][]byte{old: old.PEM(), soon: slices.Concat(late.PEM(), old.PEM(), soon.PEM())} {

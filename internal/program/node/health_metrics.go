@@ -6,7 +6,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
 // healthMetrics exports what this node would tell 'cluster health'.
@@ -48,14 +47,14 @@ func (h healthMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value int, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
 	}
-	voters, _, canLose := query.Voters(c.Nodes)
+	health := ViewOf(&c).Health()
 	gauge(clusterHasLeader, oneIf(c.Leader != ""))
-	gauge(clusterVoters, voters)
-	gauge(clusterCanLose, canLose)
+	gauge(clusterVoters, health.Voters)
+	gauge(clusterCanLose, health.CanLose)
 	for _, m := range c.Nodes {
 		if c.Leader != "" || m.ID == h.self { // a node that is cut off would blame all the others
 			gauge(memberHealthy, oneIf(m.Healthy), m.ID)
-			gauge(memberWarning, oneIf(m.Warning != "" || m.Healthy && m.Problem != "" && !m.Differs), m.ID)
+			gauge(memberWarning, oneIf(m.Warning != "" || (m.Healthy && m.Problem+m.CannotLead != "" && !m.Differs)), m.ID)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 )
 
@@ -32,7 +33,7 @@ type tokenExpiry struct {
 func expiryOf(k *fsm.Token, logTime, now time.Time) tokenExpiry {
 	left := time.UnixMilli(k.ExpiresMs).Sub(logTime)
 	at := now.Add(left)
-	return tokenExpiry{at, left, notice(at.Sub(time.UnixMilli(k.CreatedMs)))}
+	return tokenExpiry{at, left, nodeadmin.Notice(at.Sub(time.UnixMilli(k.CreatedMs)))}
 }
 
 func (e tokenExpiry) countsUse() bool { return e.left <= e.notice+tokenUseWindow }

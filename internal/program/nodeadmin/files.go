@@ -5,56 +5,115 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
-	"path/filepath"
-	"syscall"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// WriteBackup is durable.Write for a backup. It refuses to replace a file with other content.
-func WriteBackup(path string, write func(*os.File) error) error {
-	st, err := os.Stat(path)
-	switch {
+// Program describes the program whose data is administered.
+type Program struct {
+	MachineName string
+	// Machine returns an empty state machine. Without it, a stopped node's log cannot be replayed.
+	Machine func() raftstore.Machine
+	// Version is the latest command set that the program knows, or 0 to ask its machine.
+	Version uint32
+	// Trailer verifies what the program appends to its archives. Optional.
+	Trailer raftstore.TrailerReader
+}
+
+// Files works on a program's backups, for one command.
+type Files struct {
+	Program
+	KeyFile string
+	// Notes gets warnings, and the paths of what was set aside.
+	Notes io.Writer
+}
+
+// Save writes a backup to a file. It refuses to replace a file with other content. It sets an earlier backup aside
+// if the new one may lack some of its data.
+func (f Files) Save(path string, write func(io.Writer) error) error {
+	switch st, err := os.Stat(path); {
 	case err != nil: // a new file, or durable.Write reports it
 	case !st.Mode().IsRegular(): // a pipe or a device must be written to, not replaced
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		out, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}
-		return errors.Join(write(f), f.Close())
-	case st.Size() > 0:
-		if err := checkIsBackup(path); err != nil {
+		return errors.Join(writeTo(out, write), out.Close())
+	case keptName.MatchString(path):
+		return Usagef("%s was set aside because it may be the last copy; choose another name", path)
+	}
+	if _, err := f.describe(path); err != nil {
+		return err
+	}
+	return durable.Write(path, 0o600, func(out *os.File) error {
+		if err := f.fill(out, write); err != nil {
 			return err
 		}
-	}
-	return durable.Write(path, 0o600, write)
+		return f.makeWay(path, out.Name())
+	})
 }
 
-// checkIsBackup returns an error unless a file starts like a backup, which may be encrypted or damaged.
-func checkIsBackup(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("cannot tell whether the existing file is a backup: %w; choose another name, or remove the file", err)
+// fill writes a backup, and reads it back if it has the key.
+func (f Files) fill(out *os.File, write func(io.Writer) error) error {
+	if err := writeTo(out, write); err != nil {
+		return err
 	}
-	defer f.Close()
-	meta, err := raftstore.ReadArchive(io.LimitReader(f, 128<<10), io.Discard, "", "")
-	if meta == (raftstore.ArchiveMeta{}) && !errors.As(err, new(*raftstore.KeyError)) {
-		return Usagef("%s exists and is not a backup; choose another name, or remove the file", path)
+	if err := durable.Sync(out); err != nil {
+		return err
+	}
+	f.MachineName = "" // any program's command line can save another's state
+	if err := f.Verify(fromStart(out), f.usableKeys()); err != nil && !lacksKey(err) {
+		return fmt.Errorf("the new backup cannot be read back, and was not saved: %w", err)
 	}
 	return nil
 }
 
-// KeepOwner changes the owner of the files that root wrote in a data directory to the directory's owner, which
-// is the node's user.
-func KeepOwner(dir string) error {
-	st, err := os.Stat(dir)
-	if err != nil || os.Geteuid() != 0 {
+// usableKeys returns the key file if it can be read. A running cluster is saved without it.
+func (f Files) usableKeys() string {
+	if _, err := raftstore.DecryptArchive(strings.NewReader(""), f.KeyFile); err != nil {
+		return ""
+	}
+	return f.KeyFile
+}
+
+// writeTo calls write. If the file fails, it blames neither the server nor the archive.
+func writeTo(out *os.File, write func(io.Writer) error) error {
+	err := write(out)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == out.Name() {
+		return fmt.Errorf("the backup was not saved: %w; check that disk, or choose another", failed)
+	}
+	return err
+}
+
+// makeWay sets the backup at path aside, unless the one at newPath supersedes it.
+func (f Files) makeWay(path, newPath string) error {
+	old, err := f.describe(path)
+	if err != nil || old.size == 0 {
 		return err
 	}
-	owner := st.Sys().(*syscall.Stat_t)
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
-	})
+	next, err := f.describe(newPath)
+	if err != nil {
+		return err
+	}
+	why := old.whyKeep(next)
+	if why == "" {
+		return nil
+	}
+	kept, err := SetAside(path)
+	if err == nil {
+		fmt.Fprintf(f.Notes, "warning: the earlier %s is now %s, because %s\n", path, kept, why)
+	}
+	return err
 }
+
+// Verify reads a whole archive.
+func (p Program) Verify(archive io.Reader, keyFile string) error {
+	_, err := raftstore.ReadArchiveWithTrailer(archive, io.Discard, p.MachineName, keyFile, p.Trailer)
+	return err
+}
+
+func fromStart(f *os.File) io.Reader { return io.NewSectionReader(f, 0, math.MaxInt64) }

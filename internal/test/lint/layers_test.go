@@ -65,7 +65,7 @@ var narrower = map[string][]string{
 	"fsm/lifecycle":      {},
 	"fsm/replica":        {"fsm", "raftstore"},
 	"raftstore":          {},
-	"raftstore/operator": {"raftstore", "internal/program/nodeadmin"},
+	"raftstore/operator": {"raftstore", "internal/program/nodeadmin", "internal/program/backup"},
 	"mesosutil":          {},
 
 	"internal/framework":            {"fsm", "raftstore", "mesosutil"},

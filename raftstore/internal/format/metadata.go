@@ -22,6 +22,9 @@ type Metadata struct {
 	// It never decreases. A node with an older version stops, because it wouldn't
 	// know all commands.
 	Version uint32 `json:"version"`
+	// RestoredAt is the index of the latest restore, or 0. It only describes archives, and releases up to 0.6.0 drop it.
+	// So nodes may differ in it, and Equal ignores it.
+	RestoredAt uint64 `json:"restoredAt,omitempty"`
 	// Founders is the number of founding nodes, or 0 once they are voters. No command is accepted before
 	// that.
 	Founders int `json:"founders,omitempty"`

@@ -27,6 +27,7 @@ type Hello struct {
 	Version     uint32 `json:"version"`
 	Profile     Timers `json:"profile"`
 	Applied     uint64 `json:"applied"`
+	Encrypts    bool   `json:"encrypts,omitempty"` // it has encryption keys; since release 0.7.0
 
 	// Sent since protocol 2.
 	Protocol  byte            `json:"protocol,omitempty"`

@@ -73,6 +73,13 @@ func (m *Machine) Restore(from io.Reader) error {
 	return nil
 }
 
+// HoldsNothing reports whether the state has only zero values and empty collections. An embedded machine counts as data.
+func (m *Machine) HoldsNothing() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.program.Embedded == nil && m.states.IsEmpty(m.value)
+}
+
 // readState decodes the state in a snapshot of any release.
 func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
 	value, err := m.states.read(data, notes)

@@ -15,23 +15,17 @@ import (
 // change returns a command that changes the cluster and then prints it.
 func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
 	do func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
-	var cf cli.ClientFlags
-	c := &cobra.Command{
-		Use: use, Short: short, Long: long, Args: args,
-		RunE: func(c *cobra.Command, args []string) error {
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				out, err := do(c.Context(), cl, args)
-				if err != nil {
-					return err
-				}
-				if cf.JSON {
-					return cli.PrintJSON(os.Stdout, out)
-				}
-				return printMembers(out)
-			})
-		},
-	}
-	cf.Register(c)
+	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+		out, err := do(ctx, cl, args)
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return cli.PrintJSON(os.Stdout, out)
+		}
+		return printMembers(out)
+	})
+	c.Long = long
 	if flags != nil {
 		flags(c)
 	}
@@ -44,7 +38,8 @@ func newJoin() *cobra.Command {
 		`Adds a node to the cluster. First start that node with its own --node-id, an empty data directory and '--peers none'.
 The command returns when the node has caught up.
 
-If a member has moved, use this command to tell the cluster its new address.`,
+If a member has moved, use this command to tell the cluster its new address. A non-voter then stays a non-voter.
+To give it a vote, run the command with the address that it already has.`,
 		cobra.ExactArgs(2),
 		func(c *cobra.Command) {
 			c.Flags().BoolVar(&nonVoter, "non-voter", false, "replicate data to the node, but do not give it a vote")
@@ -94,12 +89,14 @@ Otherwise, the cluster kills the drivers that Spark's dispatcher has launched, a
 			cli.NeverAValue(c.Flags(), "--yes")
 		},
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
-			if !yes {
-				return nil, cli.UsageError("if Spark's dispatcher has run since the retirement, this kills and repeats drivers; " +
-					"add --yes if it has not")
-			}
 			return c.Reinstate(ctx)
 		})
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if !yes {
+			return cli.UsageError("if Spark's dispatcher has run since the retirement, this kills and repeats drivers; add --yes if it has not")
+		}
+		return nil
+	}
 	c.Example = `  # Only if Spark's dispatcher has not run since the rollback
   ha-dispatcher cluster reinstate --yes`
 	return c

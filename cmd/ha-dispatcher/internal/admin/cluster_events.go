@@ -15,7 +15,7 @@ import (
 
 func newClusterEvents() *cobra.Command {
 	var output string
-	c := cli.ClientCommand("events", "Show recent cluster events", cobra.NoArgs,
+	c := clusterCommand("events", "Show recent cluster events", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 			if output != "" && output != "wide" {
 				return cli.UsageError("--output %s: must be wide; --json prints everything", output)

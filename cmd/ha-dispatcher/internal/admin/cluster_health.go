@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -38,7 +38,7 @@ certificates or tokens that expire soon.`,
   until ha-dispatcher cluster health; do sleep 1; done`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.WithClient(&cf, func(cl *client.Client) error { return health(c.Context(), cl, cf.JSON) })
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return health(c.Context(), cl, cf.JSON) })
 		},
 	}
 	cf.Register(c)
@@ -50,26 +50,27 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	served := cl.Leader != "" && cl.Problem == "" && serves(ctx, c)
+	served := node.ViewOf(cl).CanServe() && serves(ctx, c)
 	if served { // possibly by another node, with more current information
 		if cl, err = c.Cluster(ctx); err != nil {
 			return err
 		}
 	}
-	problems, warnings := []string{}, []string{} // [] in JSON, not null
-	if cl.Problem != "" {                        // its information about the others is outdated
-		problems, cl.Nodes, cl.Certificates = append(problems, cl.Problem), nil, nil
+	view := node.ViewOf(cl)
+	if !served {
+		view.NotReady = "it does not serve reads"
 	}
-	for _, n := range cl.Nodes {
-		switch {
-		case !n.Healthy:
-			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", n.ID, cmp.Or(n.Problem, "no response"), lastContact(n)))
-		case n.Problem != "":
-			problems = append(problems, n.ID+": "+n.Problem)
+	h := view.Health()
+	problems, warnings := []string{}, append([]string{}, h.Warnings...) // [] in JSON, not null
+	for _, m := range h.Troubled {
+		if m.Healthy {
+			problems = append(problems, m.ID+": "+m.Trouble())
+		} else {
+			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", m.ID, cmp.Or(m.Problem, "no response"), lastContact(m)))
 		}
-		if n.Warning != "" {
-			warnings = append(warnings, n.ID+": "+n.Warning)
-		}
+	}
+	if cl.Problem != "" { // its information about the others is outdated
+		cl.Certificates = nil
 	}
 	for _, c := range cl.Certificates {
 		switch {
@@ -82,26 +83,19 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	for _, k := range cl.ExpiringTokens {
 		warnings = append(warnings, tokenWarning(k))
 	}
-	if at := slices.IndexFunc(cl.Nodes, func(n api.ClusterNode) bool { return n.ID == cl.Leader }); at >= 0 && !cl.Nodes[at].Healthy {
-		served = false // it answers, but can't write
+	if h.NoMajority {
+		h.Outage += "; if that is impossible, see 'ha-dispatcher cluster recover --help'"
 	}
-	voters, healthy, canLose := query.Voters(cl.Nodes)
-	majority := voters/2 + 1
-	switch {
-	case cl.Problem != "":
-	case healthy < majority:
-		problems = append(problems, fmt.Sprintf("%d of the %d voters must be up and have their data; if that is impossible, see 'ha-dispatcher cluster recover --help'", majority, voters))
-	case cl.Leader == "":
-		problems = append(problems, "no leader is known")
-	case !served:
-		problems = append(problems, "the leader does not respond, or cannot write")
+	if h.Outage != "" {
+		problems = append(problems, h.Outage)
 	}
 	if cl.Framework.State != "SUBSCRIBED" && cl.Leader != "" && cl.Problem == "" {
 		problems = append(problems, fmt.Sprintf("the framework is %s: %s", cl.Framework.State, cmp.Or(cl.Framework.Problem, "the leader's log says why")))
 	}
 	if asJSON {
 		report := map[string]any{
-			"leader": cl.Leader, "framework": cl.Framework, "voters": voters, "healthyVoters": healthy, "canLose": canLose, "problems": problems, "warnings": warnings,
+			"leader": cl.Leader, "framework": cl.Framework, "voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
+			"problems": problems, "warnings": warnings,
 			"queueFull": cl.QueueFull, "deadlocks": append([]api.Deadlock{}, cl.Deadlocks...),
 		}
 		if len(cl.Backups) > 0 {
@@ -110,7 +104,8 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 		err = cli.PrintJSON(os.Stdout, report)
 	} else {
 		if cl.Problem == "" {
-			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n", cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, healthy, voters, canLose)
+			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n",
+				cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, h.HealthyVoters, h.Voters, h.CanLose)
 		}
 		for _, b := range cl.Backups {
 			fmt.Println("latest backup:", cli.Plain(describeBackup(b)))
@@ -131,7 +126,8 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	switch {
 	case err != nil:
 		return err
-	case !served || healthy < majority || cl.Framework.RefusesDrivers || cl.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
+	case h.Outage != "", cl.Framework.RefusesDrivers,
+		cl.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
 		return cli.WithExitCode(cli.ExitUnavailable, errors.New("submissions are refused"))
 	case len(problems) > 0:
 		return cli.WithExitCode(cli.ExitFailed, nil)
@@ -147,7 +143,7 @@ func serves(ctx context.Context, c *client.Client) bool {
 	return !errors.Is(err, client.ErrUnavailable)
 }
 
-func lastContact(n api.ClusterNode) string {
+func lastContact(n nodeadmin.Member) string {
 	if n.LastContact.IsZero() {
 		return ""
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func newMembers() *cobra.Command {
@@ -27,9 +29,9 @@ func newMembers() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if offline != "" {
-				return inspectOffline(offline, keyFile, cf.JSON)
+				return explain(stoppedNode(c, offline, keyFile).Inspect(func(info raftstore.Info) error { return printOffline(info, cf.JSON) }))
 			}
-			return cli.WithClient(&cf, func(cl *client.Client) error {
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
 				out, err := cl.Cluster(c.Context())
 				if err != nil {
 					return err
@@ -50,15 +52,9 @@ func newMembers() *cobra.Command {
 func printMembers(c *api.Cluster) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tRAFT\tREST\tVERSION\tPROBLEM")
-	for _, n := range c.Nodes {
-		role := "follower"
-		switch {
-		case n.ID == c.Leader:
-			role = "leader"
-		case !n.Voter:
-			role = "non-voter"
-		}
-		problem := n.Problem
+	view := node.ViewOf(c)
+	for i, n := range c.Nodes {
+		role, problem := view.Role(view.Members[i]), view.Members[i].Trouble()
 		for _, cert := range c.Certificates {
 			if problem == "" && cert.Node == n.ID && hasExpired(cert) {
 				problem = "certificate " + cli.Plain(cert.File) + " has expired"

@@ -3,14 +3,12 @@ package admin
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -25,12 +23,18 @@ func registerKeyFile(c *cobra.Command, file *string) {
 	cli.NeverAValue(c.Flags(), "--"+keyFileFlag)
 }
 
-// inspectOffline prints the data of a stopped node.
-func inspectOffline(dataDir, keyFile string, asJSON bool) error {
-	info, err := raftstore.Inspect(dataDir, keyFile)
-	if err != nil {
-		return nodeadmin.WithKeyAdvice(err)
-	}
+// backupFiles returns the core of the commands that work on backups.
+func backupFiles(c *cobra.Command, keyFile string) nodeadmin.Files {
+	return nodeadmin.Files{Program: node.Program(), KeyFile: keyFile, Notes: c.ErrOrStderr()}
+}
+
+// stoppedNode returns the core of the commands with --offline.
+func stoppedNode(c *cobra.Command, dataDir, keyFile string) nodeadmin.Stopped {
+	return nodeadmin.Stopped{Files: backupFiles(c, keyFile), DataDir: dataDir}
+}
+
+// printOffline prints the data of a stopped node.
+func printOffline(info raftstore.Info, asJSON bool) error {
 	if asJSON {
 		return cli.PrintJSON(os.Stdout, info)
 	}
@@ -45,26 +49,6 @@ func inspectOffline(dataDir, keyFile string, asJSON bool) error {
 	fmt.Printf("\nnode %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)\n",
 		info.NodeID, info.LastIndex, info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
 	return nil
-}
-
-// refuseNewerData fails if this release would drop fields of a node's state. Other errors are left to the caller's
-// next step, which may not need the damaged part.
-func refuseNewerData(dataDir, keyFile string) error {
-	if info, _ := raftstore.Inspect(dataDir, keyFile); info.Version > fsm.CommandVersion {
-		return fmt.Errorf("%s needs command set %d, but this release has %d; use the release that the node runs", dataDir, info.Version, fsm.CommandVersion)
-	}
-	return nil
-}
-
-// exportOffline saves the state of a stopped node.
-func exportOffline(dataDir, keyFile, file string) error {
-	if err := refuseNewerData(dataDir, keyFile); err != nil {
-		return err
-	}
-	err := nodeadmin.WriteBackup(file, func(f *os.File) error {
-		return raftstore.ExportSnapshot(dataDir, keyFile, node.MachineName, node.EmptyMachine(), f)
-	})
-	return withUsageCode(nodeadmin.WithKeyAdvice(err))
 }
 
 func newRepair() *cobra.Command {
@@ -104,15 +88,6 @@ has acknowledged.`,
 	return c
 }
 
-// warnIfRemoved says so if a node knows that it is no longer a member.
-func warnIfRemoved(dataDir, keyFile string) {
-	info, err := raftstore.Inspect(dataDir, keyFile)
-	isOwn := func(m raftstore.Member) bool { return m.ID == info.NodeID }
-	if err == nil && len(info.Members) > 0 && !slices.ContainsFunc(info.Members, isOwn) {
-		fmt.Fprintf(os.Stderr, "warning: %s was removed from its cluster, which may still be running; if so, don't start it\n", info.NodeID)
-	}
-}
-
 func newRecover() *cobra.Command {
 	var dataDir, keyFile, peers string
 	yes := false
@@ -140,7 +115,7 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
   ha-dispatcher cluster join n1 host1:7177
   ha-dispatcher cluster join n3 host3:7177`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			list, err := cli.ParsePeers(peers)
 			if err != nil {
 				return err
@@ -152,19 +127,11 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
 			for _, p := range list {
 				members = append(members, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 			}
-			if err := refuseNewerData(dataDir, keyFile); err != nil {
-				return err
-			}
-			warnIfRemoved(dataDir, keyFile)
-			if err := raftstore.RecoverPeers(dataDir, keyFile, node.EmptyMachine(), members); err != nil {
-				return nodeadmin.WithKeyAdvice(err)
-			}
-			if err := nodeadmin.KeepOwner(dataDir); err != nil {
-				return err
+			if err := stoppedNode(c, dataDir, keyFile).Recover(members); err != nil {
+				return explain(err)
 			}
 			fmt.Printf("%s: the members are now %s\n", dataDir, strings.ReplaceAll(peers, ",", ", "))
-			fmt.Fprintln(os.Stderr, "warning: no other node may start with its old data, or the old cluster can come back and take the framework. "+
-				"This node may have missed the latest changes; see 'After going back in time' in docs/runbooks.md")
+			fmt.Fprintln(c.ErrOrStderr(), "once the node runs, follow 'After going back in time' in docs/runbooks.md")
 			return nil
 		},
 	}

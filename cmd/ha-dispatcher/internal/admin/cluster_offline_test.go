@@ -87,14 +87,8 @@ func TestRecoveringARemovedNodeWarnsOfItsCluster(t *testing.T) {
 		}
 	})
 	for removed, dir := range dirs {
-		warnings, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
-		must(t, err)
-		stderr := os.Stderr
-		os.Stderr = warnings
-		command(t, "cluster", "recover", "--offline", dir, "--peers", "n1=h:1,n2=h:2", "--yes")
-		os.Stderr = stderr
-		must(t, warnings.Close())
-		if out, _ := os.ReadFile(warnings.Name()); strings.Contains(string(out), "was removed from its cluster") != removed {
+		_, out := command(t, "cluster", "recover", "--offline", dir, "--peers", "n1=h:1,n2=h:2", "--yes")
+		if strings.Contains(out, "was removed from its cluster") != removed {
 			t.Errorf("got %q, want a warning about a removal: %t", out, removed)
 		}
 	}

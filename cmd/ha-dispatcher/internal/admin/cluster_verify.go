@@ -16,9 +16,9 @@ import (
 )
 
 func newVerify() *cobra.Command {
-	c := cli.ClientCommand("verify", "Check that all nodes have the same state", cobra.NoArgs,
+	c := clusterCommand("verify", "Check that all nodes have the same state", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
-			if _, err := cl.Cluster(ctx); err != nil { // finds a server that responds; Verify would wait minutes for each
+			if _, err := cl.Cluster(ctx); err != nil { // Verify would wait minutes for a server that hangs
 				return err
 			}
 			v, err := cl.Verify(ctx)

@@ -14,3 +14,6 @@ func withUsageCode(err error) error {
 	}
 	return err
 }
+
+// explain adds advice and an exit code to an error of package nodeadmin.
+func explain(err error) error { return withUsageCode(nodeadmin.WithKeyAdvice(err)) }

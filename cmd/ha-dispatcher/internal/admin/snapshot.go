@@ -36,7 +36,8 @@ func newSnapshotSave() *cobra.Command {
 		Long: `Saves a backup of the cluster's state. Keep the file safe, because it contains the secrets of submissions. It is encrypted
 if the leader runs with --encryption-key-file.
 
-If FILE exists, the command overwrites it only if it is a backup.`,
+If FILE exists, it must be a backup. The command overwrites an earlier backup of the same cluster. It renames one that may
+have data which the new one lacks, and prints that name.`,
 		Example: "  ha-dispatcher cluster snapshot save backup.snap --with-files",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -45,15 +46,16 @@ If FILE exists, the command overwrites it only if it is a backup.`,
 					"with --offline, copy the directory 'files' from the data directory instead")
 			}
 			if offline != "" {
-				return exportOffline(offline, keyFile, args[0])
+				return explain(stoppedNode(c, offline, keyFile).Backup(args[0]))
 			}
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				save := cl.SaveSnapshot
-				if withFiles {
-					save = cl.SaveSnapshotWithFiles
-				}
-				return withUsageCode(nodeadmin.WriteBackup(args[0], func(f *os.File) error { return save(c.Context(), f) }))
-			})
+			return explain(backupFiles(c, keyFile).Save(args[0], func(w io.Writer) error {
+				return withCluster(c.Context(), &cf, func(cl *client.Client) error {
+					if withFiles {
+						return cl.SaveSnapshotWithFiles(c.Context(), w)
+					}
+					return cl.SaveSnapshot(c.Context(), w)
+				})
+			}))
 		},
 	}
 	cf.RegisterWithoutJSON(c)
@@ -73,10 +75,15 @@ func newSnapshotInspect() *cobra.Command {
 		Example: "  ha-dispatcher cluster snapshot inspect backup.snap",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			a, err := inspectArchive(args[0], keyFile)
-			switch {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			a := new(archive)
+			switch err := a.read(f, keyFile); {
 			case err != nil:
-				return nodeadmin.WithKeyAdvice(err)
+				return explain(fmt.Errorf("%s: %w", args[0], err))
 			case asJSON:
 				return cli.PrintJSON(os.Stdout, a)
 			}
@@ -91,12 +98,15 @@ func newSnapshotInspect() *cobra.Command {
 
 func newSnapshotRestore() *cobra.Command {
 	var cf cli.ClientFlags
-	yes, keyFile := false, ""
+	var yes, discard bool
+	var keyFile string
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state with a backup",
 		Long: `Replaces the cluster's state with a backup. Drivers that the backup knows keep running, and those that were submitted
 later are killed. Afterward, follow 'After going back in time' in docs/runbooks.md.
+
+The command first saves the present state beside FILE, without uploaded files, and prints the name of that copy.
 
 Without --yes, the command only shows what the file contains. If the file is encrypted and the leader does not have the
 key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.`,
@@ -105,45 +115,47 @@ key, add --encryption-key-file. A cluster that has drivers or applications refus
   ha-dispatcher cluster snapshot restore backup.snap --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			a, err := inspectArchive(args[0], keyFile)
+			a := new(archive)
+			b, err := backupFiles(c, keyFile).Open(args[0], a.read)
+			if err != nil {
+				return explain(err)
+			}
+			defer b.Close()
 			last := "the backup"
-			switch {
-			case err == nil:
+			if b.Sealed {
+				fmt.Fprintf(os.Stderr, "%s is encrypted; use --%s to see what it contains\n", args[0], keyFileFlag)
+			} else {
 				a.print(os.Stderr)
 				last = a.LastChange.Format(time.DateTime)
-			case keyFile == "" && errors.As(err, new(*raftstore.KeyError)):
-				fmt.Fprintf(os.Stderr, "%s is encrypted; use --%s to see what it contains\n", args[0], keyFileFlag)
-			default:
-				return nodeadmin.WithKeyAdvice(err)
 			}
 			if !yes {
 				return cli.UsageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+
 					"add --yes to continue", last)
 			}
-			return restore(c.Context(), &cf, args[0], keyFile)
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return restore(c.Context(), cl, b, discard) })
 		},
 	}
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the state")
+	c.Flags().BoolVar(&discard, nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
 	cli.NotARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)
 	return c
 }
 
-// restore sends a file, decrypted if there are keys for it.
-func restore(ctx context.Context, cf *cli.ClientFlags, path, keyFile string) error {
-	f, err := os.Open(path)
+func restore(ctx context.Context, cl *client.Client, b *nodeadmin.Backup, discard bool) error {
+	in, err := b.Reader()
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	in := io.Reader(f)
-	if keyFile != "" {
-		if in, err = raftstore.DecryptArchive(f, keyFile); err != nil {
-			return err
-		}
-	}
-	err = cli.WithClient(cf, func(cl *client.Client) error { return cl.RestoreSnapshot(ctx, in) })
+	err = b.Restore(nodeadmin.Target{
+		Discard: discard,
+		Save:    func(w io.Writer) error { return cl.SaveSnapshot(ctx, w) },
+		Send: func() (bool, error) {
+			err := cl.RestoreSnapshot(ctx, in)
+			return errors.Is(err, client.ErrConflict), err
+		},
+	})
 	if err == nil {
 		fmt.Println("restored")
 	}
@@ -166,13 +178,8 @@ type archive struct {
 	FilesOmitted int       `json:"files_omitted,omitempty"`
 }
 
-// inspectArchive checks a complete file.
-func inspectArchive(path, keyFile string) (*archive, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
+// read checks a complete archive, and summarizes it.
+func (a *archive) read(f io.Reader, keyFile string) error {
 	r, w := io.Pipe()
 	state, read := fsm.New(), make(chan error, 1)
 	go func() {
@@ -188,11 +195,11 @@ func inspectArchive(path, keyFile string) (*archive, error) {
 		err = stateErr
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return err
 	}
 	v := state.View()
 	n := v.Counts()
-	a := &archive{
+	*a = archive{
 		Cluster: meta.Cluster, LastChange: time.UnixMilli(v.TimeMs()), Index: meta.Index, Version: max(meta.Version, 1),
 		Framework: v.Framework().ID, Waiting: n.Waiting, Running: n.Active, Retrying: n.Retrying, Finished: n.Finished,
 	}
@@ -202,7 +209,7 @@ func inspectArchive(path, keyFile string) (*archive, error) {
 		files[file.SHA256] = true
 	}
 	a.FilesOmitted = len(files) - a.Files
-	return a, nil
+	return nil
 }
 
 func (a *archive) print(w io.Writer) {

@@ -3,14 +3,12 @@ package admin
 import (
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -19,7 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -27,20 +24,6 @@ import (
 )
 
 func TestABackupReplacesOnlyABackup(t *testing.T) {
-	var b strings.Builder
-	must(t, raftstore.WriteArchive(&b, raftstore.ArchiveMeta{Index: 1, Size: 5}, strings.NewReader("state")))
-	backup := b.String()
-	encrypted := "age-encryption.org/v1\n-> raftstore 0123456789abcdef\nAAAA\n--- " + strings.Repeat("A", 43) + "\n"
-	for old, replaced := range map[string]bool{"": true, backup: true, backup[:len(backup)-9]: true, encrypted: true, "x": false, "node-id = n1\nhost = h1\n": false} {
-		path, want := clitest.File(t, "old", old), old
-		if replaced {
-			want = "new"
-		}
-		err := nodeadmin.WriteBackup(path, content([]byte("new")))
-		if got, _ := os.ReadFile(path); (err == nil) != replaced || string(got) != want {
-			t.Errorf("writing over %q: got %q, %v, want %q (success: %t)", old, got, err, want, replaced)
-		}
-	}
 	for _, from := range []string{"--server=" + clitest.FewDrivers(t), "--offline=" + t.TempDir()} {
 		code, out := command(t, "cluster", "snapshot", "save", from, clitest.File(t, "x.conf", "node-id = n1\n"))
 		if code != cli.ExitUsage || !strings.Contains(out, "is not a backup") {
@@ -49,32 +32,15 @@ func TestABackupReplacesOnlyABackup(t *testing.T) {
 	}
 }
 
-func TestABackupIsWrittenIntoAPipe(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "pipe")
-	must(t, syscall.Mkfifo(path, 0o600))
-	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	must(t, err)
-	defer r.Close()
-	must(t, nodeadmin.WriteBackup(path, content([]byte("new"))))
-	if got, err := io.ReadAll(r); string(got) != "new" {
-		t.Errorf("read %q, %v, want %q", got, err, "new")
-	}
-}
-
-func content(data []byte) func(*os.File) error {
-	return func(f *os.File) error {
-		_, err := f.Write(data)
-		return err
-	}
-}
-
-// backupServer starts a leader without keys that counts restores, and whose backups are the query that has asked for them.
+// backupServer starts a leader without keys that counts restores, and whose backups hold the query that has asked for them.
 func backupServer(t *testing.T, restores *atomic.Int32) (flag string) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/cluster", func(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", REST: "http://" + r.Host}}})
 	})
-	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.URL.RawQuery) })
+	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) {
+		raftstore.WriteArchive(w, raftstore.ArchiveMeta{Cluster: r.Host, Size: int64(len(r.URL.RawQuery))}, strings.NewReader(r.URL.RawQuery))
+	})
 	mux.HandleFunc("POST /v1/cluster/restore", func(w http.ResponseWriter, r *http.Request) {
 		restores.Add(1)
 		if _, err := raftstore.DecryptArchive(r.Body, ""); errors.As(err, new(*raftstore.KeyError)) {
@@ -124,7 +90,7 @@ func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
 	_, out := command(t, "cluster", "snapshot", "save", backupServer(t, nil), "--with-files", path)
 	outcomes, err := disk.Outcomes()
 	must(t, err)
-	if got, err := outcomes[0].ReadFile("backup"); string(got) != "files=true" {
+	if got, err := outcomes[0].ReadFile("backup"); !strings.Contains(string(got), "files=true") {
 		t.Errorf("a power failure leaves %q, %v; want a backup with files\n%s", got, err, out)
 	}
 	wantMode(t, path, 0o600)

@@ -75,17 +75,28 @@ func (f *ClientFlags) RegisterStale(c *cobra.Command) {
 
 // Client returns a client for the servers, which the caller must close. Most commands use WithClient instead.
 func (f *ClientFlags) Client() (*client.Client, error) {
-	if err := f.UseContext(); err != nil {
-		return nil, err
-	}
-	if err := f.findDev(); err != nil {
-		return nil, err
-	}
-	token, conf, err := f.Load()
+	cfg, err := f.Config()
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.New(client.Config{Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf})
+	return NewClient(cfg)
+}
+
+// Config returns the configuration of a client for the servers.
+func (f *ClientFlags) Config() (client.Config, error) {
+	if err := f.UseContext(); err != nil {
+		return client.Config{}, err
+	}
+	if err := f.findDev(); err != nil {
+		return client.Config{}, err
+	}
+	token, conf, err := f.Load()
+	return client.Config{Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf}, err
+}
+
+// NewClient is client.New, with a usage error.
+func NewClient(cfg client.Config) (*client.Client, error) {
+	c, err := client.New(cfg)
 	if err != nil {
 		return nil, UsageError("%v", err)
 	}

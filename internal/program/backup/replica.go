@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// leaderWait is how long one attempt at a backup waits for a leader.
+const leaderWait = 5 * time.Second
+
+// Replica is the Source of a node. It saves that node's own state, with that node's key.
+type Replica struct {
+	Store   *raftstore.Store
+	Program nodeadmin.Program
+	// Encrypts reports whether a member has a key. Nothing is saved in plain text while that is not known of all.
+	Encrypts func(id string) (yes, known bool)
+	// Repair says what to do about a state that differs.
+	Repair string
+}
+
+// Cluster implements Source.
+func (r Replica) Cluster() string { return r.Store.Status().Cluster }
+
+// Empty implements Source.
+func (r Replica) Empty() bool { return r.Store.Sidecar().StateIsEmpty() }
+
+// Write implements Source.
+func (r Replica) Write(ctx context.Context, w io.Writer) error { return r.Store.SaveSnapshot(ctx, w) }
+
+// Ready refuses a state that is known to differ, and allows plain text only if no member has a key.
+func (r Replica) Ready(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	if !r.Store.Sidecar().CannotWrite() { // or it cannot catch up, and saves the leader's state
+		// This limits the wait. SaveSnapshot catches up as well, and Ready is asked again afterward.
+		if _, err := r.Store.Linearize(ctx); err != nil {
+			return fmt.Errorf("catch up with the leader: %w", err)
+		}
+	}
+	st := r.Store.Status()
+	if slices.ContainsFunc(st.Members, func(m raftstore.Member) bool { return m.ID == st.NodeID && m.Differs }) {
+		return errors.New("its state may be wrong, and would replace good backups; " + r.Repair)
+	}
+	if r.Store.Sidecar().Encrypts(st.NodeID) {
+		return nil
+	}
+	var unknown []string
+	for _, m := range st.Members {
+		switch encrypts, known := r.Encrypts(m.ID); {
+		case !known:
+			unknown = append(unknown, m.ID)
+		case encrypts:
+			return fmt.Errorf("the backup would be in plain text, although %s encrypts its data; set --encryption-key-file", m.ID)
+		}
+	}
+	if len(unknown) > 0 {
+		return fmt.Errorf("the backup would be in plain text, and it is not known yet whether the data is encrypted on %s; "+
+			"start and upgrade all members, or set --encryption-key-file", strings.Join(unknown, ", "))
+	}
+	return nil
+}
+
+// Verify uses the keys in memory, because their file may have changed since the node started.
+func (r Replica) Verify(path string) error {
+	in, _, err := r.Store.Sidecar().Decrypt(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return r.Program.Verify(in, "")
+}
+
+// Problem returns what is wrong with the backups that s saves of this node, or "". It does not block.
+func (r Replica) Problem(s *Saver) string {
+	problem := s.Status().Problem
+	if problem == "" && s.cfg.Dir != "" && r.Store.Sidecar().SnapshotFailure() != nil {
+		return "it saves backups, but cannot write a snapshot to its data directory; check the free space there"
+	}
+	return problem
+}
+
+// KeyWarning returns a warning if a member has no key although another has one, or else "".
+func (r Replica) KeyWarning(id string, members []raftstore.Member) string {
+	hasKey := func(m raftstore.Member) bool {
+		yes, _ := r.Encrypts(m.ID)
+		return yes
+	}
+	if yes, known := r.Encrypts(id); yes || !known || !slices.ContainsFunc(members, hasKey) {
+		return ""
+	}
+	return "it has no encryption key, unlike other members, so its data and the backups that you save from it are in plain text"
+}

@@ -1,0 +1,96 @@
+package nodeadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Answer is what a server has said about its cluster.
+type Answer[T any] struct {
+	View
+	Server string
+	Reply  T // in the front's wire format
+}
+
+// NoAnswerError has the error of each server, if none has answered.
+type NoAnswerError []error
+
+func (e NoAnswerError) Error() string { return errors.Join(e...).Error() }
+
+// othersLimit is how long the other servers may take once one has said that it can serve.
+const othersLimit = time.Second
+
+// Choose asks all servers at once, and returns at least one answer. The best suited server comes first, although it
+// may be unable to serve. Choose fails if the servers belong to several clusters, whether or not those can serve.
+func Choose[T any](ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error)) ([]Answer[T], error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	hurry := sync.OnceFunc(func() { time.AfterFunc(othersLimit, cancel) })
+	answers, failures := make([]Answer[T], len(servers)), make(NoAnswerError, len(servers))
+	var asking sync.WaitGroup
+	for i, server := range servers {
+		asking.Go(func() {
+			reply, view, err := ask(ctx, server)
+			if err != nil {
+				failures[i] = err
+				return
+			}
+			answers[i] = Answer[T]{view, server, reply}
+			if view.CanServe() {
+				hurry()
+			}
+		})
+	}
+	asking.Wait()
+	answers = slices.DeleteFunc(answers, func(a Answer[T]) bool { return a.Server == "" })
+	if len(answers) == 0 {
+		return nil, failures
+	}
+	if err := checkOneCluster(answers); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(answers, func(a, b Answer[T]) int { return b.rank() - a.rank() })
+	return answers, nil
+}
+
+// rank says how well the server is suited to a request. Higher is better.
+func (v View) rank() int {
+	switch own, _ := v.member(v.Node); {
+	case v.CanServe() && own.Voter:
+		return 3
+	case v.CanServe():
+		return 2
+	case v.Outside == "":
+		return 1
+	}
+	return 0
+}
+
+// checkOneCluster ignores nodes that wait to be added or were removed, because they execute no request.
+func checkOneCluster[T any](answers []Answer[T]) error {
+	var first Answer[T]
+	for _, a := range answers {
+		switch {
+		case a.Cluster == "", a.Outside != "":
+		case first.Cluster == "":
+			first = a
+		case a.Cluster != first.Cluster:
+			return fmt.Errorf("the servers belong to different clusters: %s, and %s; name only the servers of one. "+
+				"If they should be one cluster, back up both, and decide which to keep; "+
+				"then empty the data directories of the other's nodes, and add them as new nodes", first.describe(), a.describe())
+		}
+	}
+	return nil
+}
+
+func (a Answer[T]) describe() string {
+	ids := make([]string, len(a.Members))
+	for i, m := range a.Members {
+		ids[i] = m.ID
+	}
+	return fmt.Sprintf("%s is in %q with the members %q", a.Server, a.Cluster, ids)
+}

@@ -1,0 +1,94 @@
+package nodeadmin
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// description is what can be told about a backup without reading all of it.
+type description struct {
+	raftstore.ArchiveMeta
+	size int64 // of the file; 0 if there is none
+	// sealedWith is the id of the missing key, if ArchiveMeta is unknown without it.
+	sealedWith string
+}
+
+// describe returns an error if a file has content that does not start like a backup.
+func (f Files) describe(path string) (d description, _ error) {
+	st, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && st.Size() == 0) {
+		return d, nil
+	}
+	if err != nil {
+		return d, err
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return d, fmt.Errorf("cannot tell whether the existing file is a backup: %w; choose another name, or remove the file", err)
+	}
+	defer in.Close()
+	d.size = st.Size()
+	d.ArchiveMeta, err = raftstore.DescribeArchive(in, f.usableKeys())
+	if missing, ok := errors.AsType[*raftstore.KeyError](err); ok {
+		d.sealedWith = missing.Key
+	} else if err != nil {
+		return d, Usagef("%s exists and is not a backup; choose another name, or remove the file", path)
+	}
+	return d, nil
+}
+
+// whyKeep returns why a backup may have data that the next one lacks, or "" if that one continues its history.
+func (d description) whyKeep(next description) string {
+	switch {
+	case d.sealedWith != next.sealedWith:
+		return "it cannot be compared with the new one without --" + KeyFileFlag
+	case d.sealedWith != "" && next.size < d.size/2: // nodes of 0.6.0 leave nothing else to go by
+		return "the new one is much smaller"
+	case d.Cluster != next.Cluster:
+		return "it is from another cluster"
+	case next.Index < d.Index:
+		return fmt.Sprintf("it reaches log entry %d, and the new one only %d", d.Index, next.Index)
+	case next.RestoredAt > d.Index:
+		return "the cluster has restored a backup since"
+	}
+	return ""
+}
+
+// WhyKeep returns why an automatic backup is known to have a history that the next one does not continue, or "".
+func WhyKeep(path, nextPath string) string {
+	old, oldErr := Files{}.describe(path)
+	next, nextErr := Files{}.describe(nextPath)
+	if oldErr != nil || nextErr != nil || old.Cluster == "" || next.Cluster == "" {
+		return ""
+	}
+	return old.whyKeep(next)
+}
+
+// keptName matches the names of createKept. They don't end like a backup's, so patterns such as *.snap miss them.
+var keptName = regexp.MustCompile(`\.kept-\d{8}T\d{6}Z-\d+$`)
+
+// createKept creates a file with a new name that starts with path.
+func createKept(path string) (*os.File, error) {
+	return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".kept-"+time.Now().UTC().Format("20060102T150405Z")+"-*")
+}
+
+// SetAside gives a backup a name under which nothing overwrites or deletes it, and returns that path.
+func SetAside(path string) (string, error) {
+	kept, err := createKept(path)
+	if err != nil {
+		return "", fmt.Errorf("set %s aside: %w", path, err)
+	}
+	_ = kept.Close() // it only reserves the name
+	if err := os.Rename(path, kept.Name()); err != nil {
+		return "", errors.Join(err, os.Remove(kept.Name()))
+	}
+	return kept.Name(), durable.SyncParent(path)
+}
