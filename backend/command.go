@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"path"
@@ -228,8 +229,8 @@ func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
 		env["OMP_NUM_THREADS"] = strconv.Itoa(int(math.Ceil(s.taskCPUs)))
 	}
 	maps.Copy(env, sparkconf.ExecutorEnv.Get(s.conf))
-	if s.User != "" && env["SPARK_USER"] == "" {
-		env["SPARK_USER"] = s.User
+	if user := cmp.Or(s.context.TaskUser, s.User); user != "" && env["SPARK_USER"] == "" {
+		env["SPARK_USER"] = user
 	}
 	for name, link := range e.Logs {
 		env["SPARK_LOG_URL_"+strings.ToUpper(name)] = link
@@ -279,9 +280,19 @@ func (s *Settings) task(l *Launch, on *Accept, fw *fsm.Framework, build CommandB
 	}
 	return mesos.TaskInfo{
 		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: on.AgentID},
-		Resources: l.Resources, Command: command, Container: info, Labels: &mesos.Labels{Labels: s.labels},
+		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
 		KillPolicy: s.killPolicy(),
 	}, nil
+}
+
+// asTaskUser returns a command that runs as Context.TaskUser, if that is set.
+func (s *Settings) asTaskUser(command *mesos.CommandInfo) *mesos.CommandInfo {
+	if s.context.TaskUser == "" || command == nil {
+		return command
+	}
+	out := *command // a program's builder may share it
+	out.User = new(s.context.TaskUser)
+	return &out
 }
 
 // containerInfo returns an executor's container, including the volumes for file-based secrets.

@@ -104,6 +104,7 @@ func (s *Settings) agentExecutor(build ExecutorBuilder, e AgentExecutorSpec, res
 		return nil, 0, fmt.Errorf("no ExecutorInfo was returned for the executor on agent %s", e.ExecutorID)
 	}
 	out := *info
+	out.Command = s.asTaskUser(out.Command)
 	out.ExecutorID, out.Resources = mesos.ExecutorID{Value: e.ExecutorID}, nil
 	if out.Type == mesos.ExecutorInfo_UNKNOWN { // Spark omits the type, which is equivalent
 		out.Type = mesos.ExecutorInfo_CUSTOM

@@ -54,6 +54,9 @@ func (c *application) explain(v *fsm.View, problem error) error {
 	}
 	now := c.cfg.LogTime()
 	if e := latestRefusal(v, a); e != nil && now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(e.AgentID) {
+		if taskfault.LacksUser(e.Last, e.StartedMs != 0) {
+			return errors.New(taskfault.ExplainUser(e.Last, e.Host))
+		}
 		return fmt.Errorf("mesos refused the launch on %s: %s; check the ACLs of the master and that agent, and the settings that Mesos names",
 			e.Host, strings.TrimSpace(e.Last.Message))
 	}

@@ -51,6 +51,9 @@ type Context struct {
 	// of Spark's executor for Mesos. It needs no libmesos, and gets the properties with its tasks; see
 	// mesosutil.WriteFile. Optional.
 	TaskExecutor []byte
+	// TaskUser replaces User for new executors. Unlike User, it also applies if Mesos already knows the framework under
+	// another user. The Docker containerizer ignores both. Optional.
+	TaskUser string
 }
 
 // DefaultFailoverTimeout is how long Mesos keeps the executors while no node is subscribed, unless

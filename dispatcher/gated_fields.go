@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // gatedField is a field of a submission that is set, and that earlier command sets don't have.
@@ -49,8 +50,13 @@ func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	return nil
 }
 
-// requireGatedFields refuses a submission with a field that some member would drop.
+// requireGatedFields refuses a submission with a field that some member would drop, or that some member would run as the wrong user.
 func (s *Service) requireGatedFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
+	if s.cfg.Launch.TaskUser != "" {
+		if err := s.requireCommandSet(ctx, commandset.TaskUserSince, sparkconf.TaskUser.Name); err != nil {
+			return err
+		}
+	}
 	for _, f := range gatedFields(c) {
 		if err := s.requireCommandSet(ctx, f.since, f.what); err != nil {
 			return err

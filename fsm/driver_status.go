@@ -107,10 +107,20 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 		return t.retryOr(d, a, state, EventLost)
 	case state == TaskFailed:
 		return t.retryOr(d, a, state, EventFailed)
+	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
+		return t.retryOr(d, a, TaskFailed, EventFailed)
 	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
 		return EventDropped
 	}
 	return t.retryOr(d, a, state, EventLost)
+}
+
+// maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.
+const maxUserDrops = 5
+
+// lacksUser reports whether a task has ended because its agent lacks its Unix user. Earlier sets treat that like any dropped launch.
+func (t *txn) lacksUser(st *Status, startedMs int64) bool {
+	return t.set >= commandset.TaskUserSince && taskfault.LacksUser(st, startedMs != 0)
 }
 
 // retryOr returns EventRetry if the driver should be retried after attempt a

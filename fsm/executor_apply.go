@@ -169,6 +169,8 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 			next.Reason = e.LeaveReason
 		} else if t.set >= commandset.FaultsSince && taskfault.Rebooted(st, e.StartedMs != 0) {
 			next.Reason = clip("its host rebooted: " + st.Message)
+		} else if t.lacksUser(st, e.StartedMs) {
+			next.Reason = clip(taskfault.ExplainUser(st, e.Host))
 		}
 	}
 	if r := t.moveExecutor(e, &next, event); r != nil {
@@ -205,6 +207,8 @@ func (t *txn) executorEvent(e *Executor, st *Status) string {
 		return EventFinished
 	case state == TaskKilled:
 		return EventEnded
+	case t.lacksUser(st, e.StartedMs):
+		return EventFailed
 	case e.StartedMs == 0 && neverStarted(st):
 		return EventDropped
 	case e.StartedMs == 0 && e.Uploads && taskfault.MayBeAFailedFetch(st): // a node may have been down

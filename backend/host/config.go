@@ -102,6 +102,10 @@ type Config struct {
 
 	// Redaction matches the names of secret properties. Default: that of spark.redaction.regex.
 	Redaction *regexp.Regexp
+
+	// TaskUser replaces User for new executors, also in applications that are already registered. New applications then cannot
+	// name User or root, whatever Users says, and cannot use the Docker containerizer. Optional.
+	TaskUser string
 }
 
 func (c Config) withDefaults() (Config, error) {

@@ -153,6 +153,7 @@ func (h *Host) runAs(a *fsm.App, spec *api.Application, e *entry) error {
 		return err
 	}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
+	s.backend.Context.TaskUser = h.cfg.taskUser(a.User)
 	e.backend, e.tasks, err = h.build(s)
 	return err
 }

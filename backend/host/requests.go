@@ -40,9 +40,8 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	if err != nil {
 		return out, false, err
 	}
-	if !h.cfg.allows(s.user) {
-		return out, false, invalid("user", "'user': executors run as %s on this cluster; "+
-			"an operator can allow other users with spark.mesos.dispatcher.app.users", h.cfg.User)
+	if err := h.cfg.checkUser(&a); err != nil {
+		return out, false, err
 	}
 	spec, err := encode(&a)
 	if err != nil {

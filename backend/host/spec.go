@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -105,11 +104,6 @@ func (c *Config) checkCheckpoint(s *completed) error {
 		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for " + key.Name + "; upgrade all nodes first"}
 	}
 	return nil
-}
-
-// allows reports whether executors may run as a user.
-func (c *Config) allows(user string) bool {
-	return user == c.User || slices.Contains(c.Users, user) || slices.Contains(c.Users, "*")
 }
 
 // timeout returns how long the driver of an application may be silent.

@@ -112,7 +112,8 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 	counts, problem := h.counts(v, a)
 	redact := h.redactor(a)
 	out := api.AppStatus{
-		ID: a.ID, ApplicationID: a.Framework.ID, Name: redact(a.Name), State: stateOf(a), User: a.User, RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, silentFor),
+		ID: a.ID, ApplicationID: a.Framework.ID, Name: redact(a.Name), State: stateOf(a), User: h.cfg.runsAs(a.User),
+		RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, silentFor),
 		RegisteredAt: query.Time(a.RegisteredMs), StoppedAt: query.OptionalTime(a.StoppedMs),
 		HeardAt: query.Time(a.HeardMs), FailoverTimeoutMs: a.FailoverTimeoutMs, FineGrained: a.FineGrained, Checkpoint: a.Checkpoint,
 		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a, redact),

@@ -98,6 +98,9 @@ type DispatcherConf struct {
 	// the command is shorter, but the task replaces SPARK_SUBMIT_OPTS, the plug-in replaces spark.jars, and the
 	// agent must not set the deploy mode to cluster. The nodes turn it on.
 	KeepAgentSettings bool
+	// TaskUser is the Unix user of drivers; empty means the user that Mesos has for the framework. With it, drivers
+	// cannot use the Docker containerizer, which would ignore it.
+	TaskUser string
 
 	parsed bool // set by ParseDispatcherConf, in which case a false HideSecrets is deliberate
 }
@@ -121,6 +124,7 @@ func ParseDispatcherConf(conf Conf, sparkHomeEnv string) (DispatcherConf, error)
 		ExtraLibraryPath: sparkconf.ExecutorLibraryPath.Get(conf),
 		URIs:             sparkconf.URIs.Get(conf),
 		DriverDefaults:   sparkconf.DriverDefaults.Get(conf),
+		TaskUser:         sparkconf.TaskUser.Get(conf),
 		Queues:           make(map[string]float64),
 	}
 	if d.Master == "" {

@@ -6,6 +6,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/taskuser"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -67,6 +68,12 @@ func (b *builder) build(enough func(mesossize.Text) bool) (mesos.TaskInfo, error
 	container, err := b.container()
 	if err != nil {
 		return mesos.TaskInfo{}, err
+	}
+	if user := b.conf.TaskUser; user != "" {
+		if err := taskuser.CheckContainer(b.submitted.Lookup); err != nil {
+			return mesos.TaskInfo{}, invalid(err, "")
+		}
+		command.User = &user
 	}
 	labels, err := mesosutil.ParseLabels(sparkconf.DriverLabels.Get(b.submitted))
 	if err != nil {

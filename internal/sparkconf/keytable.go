@@ -24,7 +24,7 @@ var (
 			"new applications that name none, and is ignored with a warning unless that queue is declared. " +
 			"If neither sets it, the application belongs to no queue. In cluster mode, the driver's queue applies instead"})
 	AppUsers = list(Key{Name: "spark.mesos.dispatcher.app.users", Since: "ext", Readers: Dispatcher,
-		Doc: "users that the nodes may run executors as, in addition to the nodes' own user; * allows any user"})
+		Doc: "users that the nodes may run executors as, in addition to the drivers' user; * allows any user"})
 	AwaitMigration = boolean(Key{Name: "spark.mesos.dispatcher.awaitMigration", Default: "false", Since: "ext", Readers: Dispatcher,
 		Doc: "makes a new cluster wait for 'ha-dispatcher migrate' instead of registering its own framework"})
 	ClientCA = text(Key{Name: "spark.mesos.dispatcher.client.ca", Since: "ext", Readers: Application,
@@ -87,6 +87,9 @@ var (
 		Doc: "resets a driver's retry count and back-off once it has run for this long; 0 means never"})
 	RetryOn = list(Key{Name: "spark.mesos.dispatcher.supervise.retryOn", Since: "ext", Readers: Dispatcher,
 		Doc: "task states after which a supervised driver is restarted; by default, TASK_FAILED and the states of a lost task"})
+	TaskUser = text(Key{Name: "spark.mesos.dispatcher.taskUser", Since: "ext", Readers: Dispatcher,
+		Doc: "Unix user that drivers and executors run as. It must exist on all agents. With it, the nodes refuse their own user, root " +
+			"and the Docker containerizer. By default, jobs run as the nodes' user"})
 	Unreachable = text(Key{Name: "spark.mesos.dispatcher.unreachable", Choices: []string{"relaunch", "wait"}, Default: "relaunch", Since: "ext", Readers: Dispatcher,
 		Doc: "what to do with a supervised driver on an unreachable agent: relaunch it elsewhere, or wait"})
 	DispatcherWebUIURL = text(Key{Name: "spark.mesos.dispatcher.webui.url", Since: "2.0.0", Readers: Dispatcher,

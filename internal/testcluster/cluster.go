@@ -38,6 +38,8 @@ type Options struct {
 	TuneHost func(h *host.Config)
 	// Tune changes the configuration of a node.
 	Tune func(d *dispatcher.Config, r *raftstore.Config)
+	// User returns the Unix user that a node starts as. Default: that of the test.
+	User func() string
 }
 
 // Cluster is a running cluster: a storetest.Cluster whose nodes are dispatchers.

@@ -46,9 +46,13 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 	}
 	maps.Copy(conf, n.c.opts.Conf)
 	cfg.Logger = slog.New(slog.NewMultiHandler(cfg.Logger.Handler(), n.c.Logger().Handler()))
+	var user string
+	if n.c.opts.User != nil {
+		user = n.c.opts.User()
+	}
 	return node.Config{
 		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
-		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test",
+		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test", User: user,
 		Failpoint: func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, name) },
 		Tune:      n.c.opts.Tune, Backends: n.c.opts.Backends, TuneHost: n.tuneHost, Network: n.c.Loopback,
 	}.WithRaft(cfg)

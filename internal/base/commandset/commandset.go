@@ -114,3 +114,9 @@ const (
 	// CostSince: the state adds up what a driver's executors have held.
 	CostSince = 9
 )
+
+// Release 0.7.0.
+const (
+	// TaskUserSince: every leader can set the Unix user of tasks, and a task fails if agents cannot run it as its user.
+	TaskUserSince = 10
+)

@@ -44,6 +44,8 @@ func TestEachEndHasItsFault(t *testing.T) {
 		{"an executor that has just ended", mesos.TASK_ERROR, mesos.REASON_TASK_INVALID,
 			"Total resources cpus:1.1 required by task and its executor is more than available cpus:1", false, Infrastructure},
 		{"a broken authorizer", mesos.TASK_ERROR, mesos.REASON_TASK_UNAUTHORIZED, "Failed to authorize task 1", false, Infrastructure},
+		{"a missing user", mesos.TASK_DROPPED, mesos.REASON_EXECUTOR_TERMINATED,
+			"Failed to create executor directory '/d': Failed to chown directory to 'x': No such user 'x'", false, Refusal},
 		{"an ACL", mesos.TASK_ERROR, mesos.REASON_TASK_UNAUTHORIZED, "Not authorized to launch as user 'x'", false, Refusal},
 		{"an invalid task", mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, "Task's `ContainerInfo` is invalid", false, Refusal},
 	} {

@@ -32,7 +32,7 @@ type Cause struct {
 	AgentUnfit bool
 }
 
-// The states in mesos.proto that are not the infrastructure's fault. The others are LOST, DROPPED, UNREACHABLE, GONE,
+// The states in mesos.proto that need not be the infrastructure's fault. The others are LOST, UNREACHABLE, GONE,
 // GONE_BY_OPERATOR and UNKNOWN.
 const (
 	stateStarting = 0
@@ -43,6 +43,7 @@ const (
 	stateStaging  = 6
 	stateError    = 7
 	stateKilling  = 8
+	stateDropped  = 9
 )
 
 const (
@@ -112,6 +113,9 @@ func Of(st *fsmpb.Status, started bool) Cause {
 		}
 	default:
 		c.Fault, c.Stated = Infrastructure, true
+		if LacksUser(st, started) {
+			c.Fault = Refusal
+		}
 	}
 	return c
 }
@@ -122,6 +126,22 @@ func Of(st *fsmpb.Status, started bool) Cause {
 func Rebooted(st *fsmpb.Status, started bool) bool {
 	return started && st.GetState() == stateFailed && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.HasSuffix(st.Message, "Abnormal executor termination: unknown container")
+}
+
+// LacksUser reports whether an agent has dropped a task because it does not know the task's Unix user, or may not switch
+// to it. Mesos has no reason for that: the agent just fails to give the sandbox to that user.
+func LacksUser(st *fsmpb.Status, started bool) bool {
+	return !started && st.GetState() == stateDropped && st.HasReason && st.Reason == reasonExecutorTerminated &&
+		strings.Contains(st.Message, chownFailed)
+}
+
+const chownFailed = "Failed to chown directory to "
+
+// ExplainUser rewords the message of a status for which LacksUser is true. Apply stores the result.
+func ExplainUser(st *fsmpb.Status, host string) string {
+	_, userAndError, _ := strings.Cut(st.Message, chownFailed)
+	return "the agent on " + host + " cannot run tasks as the user " + userAndError +
+		"; make sure that the user exists there, and that the agent runs as root"
 }
 
 // MayBeAFailedFetch reports whether a task that has not started may have failed because its files could not be fetched.

@@ -36,6 +36,7 @@ func (n *Node) describe() *fsm.Node {
 	// Apply also drops the following fields. Leaving them out here makes the node announce them after the upgrade.
 	if set >= commandset.UnusableFilesSince {
 		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
+		self.Warnings = append(self.Warnings, n.userWarnings(set)...)
 	}
 	if set >= fsm.BootstrapSince {
 		self.PluginSha256 = pluginHash()

@@ -26,7 +26,7 @@ func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
 	if sparkconf.AuthSecret.IsSet(c.Spark) {
 		return dispatcher.Config{}, errSecretSet
 	}
-	wrong := append([]error{c.checkHold()}, c.checkProperties()...)
+	wrong := append([]error{c.checkHold(), c.checkTaskUser()}, c.checkProperties()...)
 	dc, err := dispatcher.ConfigOf(c.Spark)
 	wrong = append(wrong, err, c.uiConfig().Validate())
 	_, err = upload.LimitsOf(c.Spark)

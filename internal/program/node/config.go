@@ -68,7 +68,7 @@ type Config struct {
 	Master string
 	// Name of the framework.
 	Name string
-	// User that drivers run as; default the user of this process.
+	// User of the framework, which drivers run as without spark.mesos.dispatcher.taskUser; default the user of this process.
 	User string
 	// Spark contains the spark.* properties.
 	Spark sparkconf.Conf

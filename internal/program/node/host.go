@@ -40,7 +40,7 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, NewMesos: c.appMesos, Queues: queues,
 		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark), SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home),
 		FailoverTimeout: failover, MaxApplications: int(most), CommandSet: n.commandSet, HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
-		DefaultQueue: c.appQueue(queues),
+		DefaultQueue: c.appQueue(queues), TaskUser: sparkconf.TaskUser.Get(c.Spark),
 		Shuffle: func(properties map[string]string) (backend.ShuffleRegistrar, error) {
 			r, err := registrar.FromProperties(properties)
 			if err != nil {

@@ -50,6 +50,8 @@ type Node struct {
 	// preemptions counts while this node leads.
 	preemptions *preemptionCounter
 	costs       *costMetrics
+	// frameworkUser is the latest result of watchFrameworkUser, or nil.
+	frameworkUser atomic.Pointer[string]
 
 	rest     *rest.Server
 	restLn   net.Listener
@@ -285,6 +287,7 @@ func (n *Node) run() {
 	n.workers.Go(func() error { n.backups.Run(ctx); return nil })
 	n.workers.Go(func() error { return n.announce(ctx) })
 	n.workers.Go(func() error { n.recordTokenUse(ctx); return nil })
+	n.workers.Go(func() error { n.watchFrameworkUser(ctx); return nil })
 	n.workers.Go(func() error { n.service.WriteEvents(ctx); return nil })
 	n.workers.Go(func() error { return ignoreClosed(n.rest.Serve(n.restLn)) })
 	n.workers.Go(func() error { return ignoreClosed(n.serveWeb()) })

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
@@ -237,18 +239,38 @@ func (s *search) bestAgent(l *launch, first bool) (*pool, room.Size) {
 	return best.agent, best.size
 }
 
-// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil.
-func (s *search) firstOffer(l *launch) *pool {
+// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil. An agent that has lacked the
+// driver's Unix user comes last.
+func (s *search) firstOffer(l *launch) (lastResort *pool) {
 	among, usable := s.offers.attributes.Matching(l.Constraints), s.offers.usable
 	if s.LendsToPlainDrivers && s.job.isPlain() {
 		usable = s.offers.left
 	}
 	for i := usable.Next(among, 0, l.Size); i >= 0; i = usable.Next(among, i+1, l.Size) {
 		if in := s.offers.all[i].pool; in.agent.ID != s.avoid && l.suits(in) && in.offer.holds(&l.Need) && s.room(in, l.Audience).Holds(l.Size) {
-			return in
+			if !lackedUser(s.job.queued, in.agent.ID) {
+				return in
+			}
+			lastResort = in
 		}
 	}
-	return nil
+	return lastResort
+}
+
+// lackedUser reports whether an agent has lacked a driver's Unix user since the driver last started.
+func lackedUser(d *fsm.Driver, agentID string) bool {
+	if d == nil {
+		return false
+	}
+	for _, a := range slices.Backward(d.Attempts) {
+		if a.StartedMs != 0 {
+			break
+		}
+		if a.AgentID == agentID && taskfault.LacksUser(a.Last, false) {
+			return true
+		}
+	}
+	return false
 }
 
 // previousAgent returns the first agent of the job's last claim that still serves a launch.

@@ -57,6 +57,8 @@ func ended(a *fsm.Attempt) (status, said string) {
 	switch {
 	case st.State == mesos.TASK_FAILED.String() && killed.MatchString(status):
 		return status + "; perhaps its host ran out of memory", ""
+	case taskfault.LacksUser(a.Last, a.StartedMs != 0):
+		return Text(taskfault.ExplainUser(a.Last, agent)), ""
 	case taskfault.Rebooted(a.Last, a.StartedMs != 0):
 		return "the host of agent " + agent + " rebooted: " + status, ""
 	case st.State == mesos.TASK_UNKNOWN.String():

@@ -282,6 +282,11 @@ func (a *agent) launch(f *framework, t *task, newExecutor bool) {
 	r := &run{info: t.info, resources: t.resources, state: mesos.TASK_STAGING, started: time.Now()}
 	a.frameworks[f.id] = f.info
 	a.runs[runKey{f.id, t.id()}] = r
+	r.user = userOf(f, t.info)
+	if a.lacksUser(r.user) {
+		a.dropForUser(f, r)
+		return
+	}
 	if t.info.Executor != nil {
 		a.launchOnExecutor(f, t, r, newExecutor)
 		return

@@ -64,6 +64,7 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 	run := func(t *testing.T, m eachMesos) { story(t, m, subscribe(t, m.addr, codecs.MediaTypeProtobuf, s.info())) }
 	t.Run("local", func(t *testing.T) {
 		opts := localmesos.Options{Agents: s.agents, UpdateRetry: 100 * time.Millisecond}
+		opts.AgentOptions = []localmesos.AgentOptions{{MissingUsers: []string{missingUser}}}
 		if s.patient {
 			opts.ExecutorReregistrationTimeout = waitTimeout // it continues as soon as all are back
 		}

@@ -95,6 +95,8 @@ type AgentOptions struct {
 	Attributes string
 	// Hostname that frameworks see. Default: the host of Options.Addr.
 	Hostname string
+	// MissingUsers are Unix users that the agent pretends not to have.
+	MissingUsers []string
 }
 
 const (

@@ -21,6 +21,7 @@ type run struct {
 	exec      *executor // nil for a command task
 	info      *mesos.TaskInfo
 	resources mesos.Resources
+	user      string // that a real agent would run it as
 
 	state          mesos.TaskState
 	started, ended time.Time

@@ -17,6 +17,7 @@ type TaskView struct {
 	Sandbox     string // absolute path; empty if the task never reached its agent
 	PID         int    // of its process or executor, which leads its own group; 0 before the start
 	Unacked     int    // unacknowledged updates
+	User        string // that a real agent would run it as
 }
 
 // ExecutorView describes an executor of a framework. Command tasks have none.
@@ -119,6 +120,7 @@ func (r *run) show(views map[runKey]TaskView) {
 	}
 	if v.AgentID == r.agent.id {
 		v.Sandbox, v.PID, v.Unacked = r.sandbox, r.pid, len(r.pending)
+		v.User = r.user
 		views[key] = v
 	}
 }

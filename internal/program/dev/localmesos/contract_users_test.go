@@ -1,0 +1,32 @@
+package localmesos_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+)
+
+const missingUser = "no-such-user"
+
+func TestAnAgentDropsATaskWhoseUserItLacksOnEachMesos(t *testing.T) {
+	onEachMesos(t, setting{}, func(t *testing.T, _ eachMesos, f *framework) {
+		if strings.HasSuffix(t.Name(), "/real") && os.Geteuid() != 0 {
+			t.Skip("an agent needs root to switch users")
+		}
+		command, custom := shell("command", "true"), onExecutor(executorInfo("e", "plain"), "custom", "finish")
+		command.Command.User, custom.Executor.Command.User = new(missingUser), new(missingUser)
+		for _, task := range []mesos.TaskInfo{command, custom} {
+			f.launch(task)
+			s := f.reaches(task.TaskID.Value, mesos.TASK_DROPPED)
+			st := &fsmpb.Status{State: int32(s.GetState()), HasReason: s.Reason != nil, Reason: int32(s.GetReason()), Message: s.GetMessage()}
+			if !taskfault.LacksUser(st, false) || !strings.Contains(taskfault.ExplainUser(st, "h"), "as the user '"+missingUser+"'") {
+				t.Errorf("%s: the missing user is not recognized in %v", task.TaskID.Value, st)
+			}
+		}
+	})
+}

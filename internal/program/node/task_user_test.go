@@ -1,0 +1,23 @@
+package node
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+)
+
+func TestATaskUserThatWouldNotProtectTheNodeIsRefused(t *testing.T) {
+	for _, test := range []struct{ user, hold, want string }{
+		{"jobs", "10", "<nil>"}, {"jobs", "9", "finish the upgrade"}, {"service", "10", "the node's own"}, {"root", "10", "other than root"},
+		{"", "10", "the name of"}, {"1000", "10", "the name of"}, {"jobs:jobs", "10", "the name of"},
+	} {
+		c := Config{User: "service", Master: "mesos://127.0.0.1:5050", Logger: slog.New(slog.DiscardHandler)}
+		c.Spark = sparkconf.New(map[string]string{sparkconf.TaskUser.Name: test.user, sparkconf.HoldCommandSet.Name: test.hold})
+		if _, err := c.dispatcherConfig(); !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("%+v: got %v", test, err)
+		}
+	}
+}
