@@ -260,6 +260,7 @@ func (s *Store) start() {
 	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.compact)
+	s.node.Background.Go(s.watchSetAside)
 	s.node.Background.Go(s.verifyRegularly)
 	s.node.Background.Go(s.watchCommits)
 	s.node.Background.Go(s.watchApply)

@@ -70,7 +70,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	if info.LastIndex == 0 && info.SnapshotIndex == 0 {
-		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; recover another node, or restore a backup", dataDir)
+		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
 	repeated := recoveredWith(info, peers)
 	var skipped uint64

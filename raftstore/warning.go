@@ -12,5 +12,8 @@ func (s *Store) warning() string {
 			all = append(all, text)
 		}
 	}
+	if text := s.setAside.Load(); text != nil {
+		all = append(all, *text)
+	}
 	return strings.Join(all, "; also, ")
 }

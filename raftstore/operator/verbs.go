@@ -28,6 +28,7 @@ var verbs = []verb{
 	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
 	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
 	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
+	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},
 	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
 	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 )
 
+// UploadsDir is where in its data directory a node keeps uploaded files.
+const UploadsDir = "files"
+
 func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 	limits, err := upload.LimitsOf(n.cfg.Spark)
 	if err != nil {
@@ -22,7 +25,7 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 		clock = time.Now
 	}
 	n.uploads, err = upload.New(upload.Config{
-		NodeID: n.cfg.ID, Dir: filepath.Join(dataDir, "files"), Limits: limits,
+		NodeID: n.cfg.ID, Dir: filepath.Join(dataDir, UploadsDir), Limits: limits,
 		Log: n.store, State: n.state, Logger: n.cfg.Logger, Clock: clock, LogTime: n.logTime,
 	})
 	if err != nil {

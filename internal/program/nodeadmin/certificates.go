@@ -1,6 +1,8 @@
 package nodeadmin
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -57,6 +59,9 @@ func CreateCertificates(out io.Writer, dir string, args []string, valid time.Dur
 			return err
 		}
 		into := filepath.Join(dir, n.id)
+		if err := keepForeignKey(out, into, ca); err != nil {
+			return err
+		}
 		// The key is group-readable, so that the node can read a copy in the packages' /etc/ha-dispatcher.
 		if err := errors.Join(os.MkdirAll(into, 0o700), writePair(filepath.Join(into, "node"), pair, 0o640),
 			durable.WriteFile(filepath.Join(into, "ca.pem"), ca.PEM(), 0o644)); err != nil {
@@ -65,6 +70,38 @@ func CreateCertificates(out io.Writer, dir string, args []string, valid time.Dur
 		fmt.Fprintf(out, "%s  node.key node.pem ca.pem, valid until %s\n", into, until.Format(time.DateOnly))
 	}
 	return nil
+}
+
+// keepForeignKey copies a node's files to a new directory if they are not from this CA, which could not issue them again.
+func keepForeignKey(out io.Writer, dir string, ca *certs.Authority) error {
+	if _, err := os.Stat(filepath.Join(dir, "node.key")); errors.Is(err, fs.ErrNotExist) || issuedBy(ca, filepath.Join(dir, "node.pem")) {
+		return nil
+	}
+	aside, err := os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+".set-aside-")
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"node.key", "node.pem", "ca.pem"} {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err == nil {
+			err = durable.WriteFile(filepath.Join(aside, name), data, 0o600)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("cannot keep the files in %s, which are not from this CA: %w; move them away, or use another --dir", dir, err)
+		}
+	}
+	fmt.Fprintf(out, "%s  the previous files of %s, which are not from this CA\n", aside, filepath.Base(dir))
+	return durable.SyncParent(aside)
+}
+
+func issuedBy(ca *certs.Authority, file string) bool {
+	text, _ := textfile.Read(file) // an unreadable file has no block
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return false
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	return err == nil && cert.CheckSignatureFrom(ca.Certificate()) == nil
 }
 
 type node struct {

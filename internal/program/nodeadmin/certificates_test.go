@@ -3,6 +3,8 @@ package nodeadmin
 import (
 	"errors"
 	"os"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -30,5 +32,29 @@ func TestNoOtherCommandGetsTheDirectoryWhileCertificatesAreCreated(t *testing.T)
 	probe := &lockProbe{dir: dir}
 	if err := CreateCertificates(probe, dir.Name(), []string{"n1=h1"}, time.Hour); err != nil || probe.refused != 2 {
 		t.Errorf("got %v; the lock was held at %d of 2 steps", err, probe.refused)
+	}
+}
+
+func TestOnlyAKeyThatTheCACanReplaceIsOverwritten(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var out strings.Builder
+	create := func() []string {
+		if err := CreateCertificates(&out, ".", []string{"n1=h1"}, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		kept, _ := filepath.Glob("n1.set-aside-*")
+		return kept
+	}
+	create()
+	if kept := create(); len(kept) > 0 {
+		t.Errorf("a renewal has left %v", kept)
+	}
+	want, err := os.ReadFile("n1/node.key")
+	if err := errors.Join(err, os.Remove("ca.key"), os.Remove("ca.pem")); err != nil {
+		t.Fatal(err)
+	}
+	kept := strings.Join(create(), " ")
+	if got, err := os.ReadFile(kept + "/node.key"); string(got) != string(want) || !strings.Contains(out.String(), kept) {
+		t.Errorf("the key from the old CA is not kept in %q: %v\n%s", kept, err, &out)
 	}
 }

@@ -104,7 +104,8 @@ func KeepOwner(dir string) error {
 	if owner.Uid == 0 { // the node may still run as another user, who must keep its files
 		return nil
 	}
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+	// With the slash, dir may be a symbolic link.
+	return filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
 	})
 }

@@ -122,7 +122,10 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	for _, file := range left {
 		_ = os.Remove(file) // harmless if it stays
 	}
-	if err := d.checkMeta(id); err != nil {
+	if err = d.checkMeta(id); err == nil {
+		err = d.resumeRepair(id)
+	}
+	if err != nil {
 		d.Close()
 		return nil, err
 	}
@@ -247,9 +250,9 @@ func (d *Dir) initMeta(id string) error {
 	if id == "" {
 		return fmt.Errorf("%w: %s is not a data directory", errs.ErrWrongNode, d.Path)
 	}
-	if d.has(format1Log) || d.has(votesFile) {
+	if hasData(d.Path) { // a new node would overwrite it
 		return &errs.DamagedError{Path: filepath.Join(d.Path, metaFile), What: "the file", Err: errors.New("it is missing, " +
-			"although the data directory contains a Raft log")}
+			"although the data directory contains a Raft log or a snapshot")}
 	}
 	if err := durable.SyncParent(filepath.Clean(d.Path)); err != nil { // whoever created the directory may not have synced it
 		return cannotUse(d.Path, err)
@@ -284,37 +287,4 @@ func writeSynced(name string, b []byte) error {
 func (d *Dir) remove(name string) error {
 	path := filepath.Join(d.Path, name)
 	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+boltMarkSuffix))
-}
-
-// EmptyDir deletes a stopped node's data, and records that the node has lost it.
-func EmptyDir(path, id string) error {
-	lock, err := lockDir(path)
-	if err != nil {
-		return err
-	}
-	d := &Dir{Path: path, lock: lock, Keys: &crypt.Keyring{}}
-	defer d.Close()
-	err = d.checkMeta(id)
-	if errors.Is(err, errs.ErrWrongNode) {
-		return err
-	}
-	was := d.meta // as far as it was readable
-	// The votes go first: without them, a node knows that it has lost data, whatever else a crash leaves.
-	// node.json comes last, because the disk may be full until then.
-	for _, names := range [][]string{{format1Votes, votesFile}, {format1Log, logPaths[WAL], logPaths[Bolt]}, {snapshotsDir}} {
-		for _, name := range names {
-			if err := d.remove(name); err != nil {
-				return fmt.Errorf("raftstore: %w", err)
-			}
-		}
-		if err := durable.SyncDir(path); err != nil {
-			return cannotUse(path, err)
-		}
-	}
-	return d.Update(func(m *NodeInfo) {
-		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
-		if was.Format == format3 {
-			m.Format = format3
-		}
-	})
 }

@@ -35,11 +35,12 @@ func TestARepairEmptiesOnlyTheNamedNodeOnceItHasStopped(t *testing.T) {
 }
 
 func TestOnlyANodeWithoutDataGetsANewNodeFile(t *testing.T) {
-	for _, name := range []string{format1Log, votesFile} {
+	for _, name := range []string{format1Log, votesFile, "log.db", "wal/1.wal", "snapshots/1-1-1/state.bin"} {
 		dir := fastDir(t)
 		if _, err := OpenDir(dir, "", nil); !errors.Is(err, errs.ErrWrongNode) {
 			t.Errorf("a tool in an empty directory: got %v, want ErrWrongNode", err)
 		}
+		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 		if _, err := OpenDir(dir, "n1", nil); !isDamage(err) {
 			t.Errorf("with only %s: got %v, want a DamagedError", name, err)

@@ -60,7 +60,10 @@ func newRepair() *cobra.Command {
 does not start because a file is damaged.
 
 First check with 'cluster health' that the other nodes have a leader, because they must have everything that this node
-has acknowledged.`,
+has acknowledged. If they are lost for good, you need 'cluster recover' instead.
+
+The old data moves to DIR/set-aside-NUMBER, and 'cluster health' warns until you delete it. To get it back, see
+'Undo a repair' in docs/runbooks.md.`,
 		Example: `  # Confirm that the other nodes have a leader
   ha-dispatcher cluster health
 
@@ -71,14 +74,7 @@ has acknowledged.`,
 			if dataDir == "" || id == "" {
 				return cli.UsageError("--offline and --node-id are required")
 			}
-			if err := raftstore.Repair(dataDir, id); err != nil {
-				return err
-			}
-			if err := nodeadmin.KeepOwner(dataDir); err != nil {
-				return err
-			}
-			fmt.Printf("%s is empty: start node %s, and it will copy its data from the others\n", dataDir, id)
-			return nil
+			return nodeadmin.Repair(os.Stdout, os.Stderr, dataDir, id, node.UploadsDir)
 		},
 	}
 	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")

@@ -1,0 +1,216 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// A repair moves a node's data into a subdirectory, which is a data directory in its own right. A place outside would not do:
+// the directory may be a mount point, or the only one that the node may write to.
+const (
+	copyPrefix  = "set-aside-" // and a number
+	partialCopy = copyPrefix + "partial"
+)
+
+// dataNames lists the data in the order in which it is moved. The votes go first: without them, a node of any release
+// knows that it has lost data, whatever else a crash leaves.
+var dataNames = [][]string{{format1Votes, votesFile}, {format1Log, logPaths[WAL], logPaths[Bolt]}, {snapshotsDir}}
+
+// hasData reports whether a directory has votes, a log or a snapshot.
+func hasData(path string) bool {
+	return slices.ContainsFunc(slices.Concat(dataNames...), func(name string) bool {
+		entries, err := os.ReadDir(filepath.Join(path, name))
+		return len(entries) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) // as for a file
+	})
+}
+
+// SetAsideCopies returns the paths of the copies that repairs have left in a data directory, from the oldest to the latest.
+func SetAsideCopies(path string) (copies []string, err error) {
+	entries, err := os.ReadDir(path)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), copyPrefix) && e.Name() != partialCopy {
+			copies = append(copies, filepath.Join(path, e.Name()))
+		}
+	}
+	slices.SortStableFunc(copies, func(a, b string) int { return cmp.Compare(copyNumber(a), copyNumber(b)) })
+	return copies, err
+}
+
+func copyNumber(path string) int {
+	n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(path), copyPrefix)) // 0 if an operator has renamed or packed it
+	return n
+}
+
+// EmptyDir sets a stopped node's data aside, and records that the node has lost it.
+func EmptyDir(path, id string) error {
+	lock, err := lockDir(path)
+	if err != nil {
+		return err
+	}
+	d := &Dir{Path: path, lock: lock, Keys: &crypt.Keyring{}}
+	defer d.Close()
+	if err := d.checkMeta(id); errors.Is(err, errs.ErrWrongNode) {
+		return err
+	}
+	if err := d.giveToOwner(lockFile, metaFile); err != nil {
+		return cannotUse(path, err)
+	}
+	switch {
+	case d.repairHasBegun():
+	case !hasData(path):
+		return d.forgetData(id)
+	default:
+		if err := d.prepareCopy(); err != nil {
+			return fmt.Errorf("raftstore: cannot set the data aside, so nothing has changed: %w; "+
+				"if the disk is full, make room or move the contents of %s to another disk, and then repeat the repair", err, path)
+		}
+	}
+	return d.finishRepair(id)
+}
+
+func (d *Dir) repairHasBegun() bool { return hasData(filepath.Join(d.Path, partialCopy)) }
+
+// resumeRepair keeps nodes and tools from using the part of the data that an interrupted repair has left. id is empty for a tool.
+func (d *Dir) resumeRepair(id string) error {
+	switch {
+	case !d.repairHasBegun():
+		return nil
+	case id == "":
+		return fmt.Errorf("raftstore: a repair of %s was interrupted; repeat it, which sets all of the old data aside", d.Path)
+	}
+	return d.finishRepair(id)
+}
+
+// prepareCopy does everything that needs room on the disk, before any data moves.
+func (d *Dir) prepareCopy() error {
+	if err := os.MkdirAll(filepath.Join(d.Path, partialCopy), 0o700); err != nil {
+		return err
+	}
+	meta, _ := os.ReadFile(filepath.Join(d.Path, metaFile)) // it may be the damaged file
+	copied, reserved := filepath.Join(partialCopy, metaFile), metaFile+tmpSuffix
+	return cmp.Or(
+		d.giveToOwner(partialCopy),
+		writeSynced(filepath.Join(d.Path, copied), meta),
+		writeSynced(filepath.Join(d.Path, reserved), []byte("\n")), // Update reuses this file
+		d.giveToOwner(copied, reserved),
+		d.syncWithCopy(),
+	)
+}
+
+// finishRepair moves what is left of the data. The copy gets its name last, and nothing writes to it after that.
+func (d *Dir) finishRepair(id string) error {
+	err := d.moveData()
+	if err == nil {
+		err = d.forgetData(id)
+	}
+	if err == nil {
+		err = d.nameCopy()
+	}
+	if err != nil {
+		return fmt.Errorf("raftstore: the repair of %s is incomplete, but has deleted nothing: %w; fix that, and repeat it", d.Path, err)
+	}
+	return nil
+}
+
+func (d *Dir) moveData() error {
+	for _, names := range dataNames {
+		for _, name := range names {
+			if err := d.moveToCopy(name); err != nil {
+				return err
+			}
+			if err := d.moveToCopy(name + boltMarkSuffix); err != nil {
+				return err
+			}
+		}
+		if err := d.syncWithCopy(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Dir) moveToCopy(name string) error {
+	to := filepath.Join(partialCopy, name)
+	for {
+		if _, err := os.Lstat(filepath.Join(d.Path, to)); err != nil {
+			break
+		}
+		to += ".later" // an earlier release has created it again after an interrupted repair
+	}
+	if err := os.Rename(filepath.Join(d.Path, name), filepath.Join(d.Path, to)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// syncWithCopy makes new names durable before the removal of the old ones.
+func (d *Dir) syncWithCopy() error {
+	if err := durable.SyncDir(filepath.Join(d.Path, partialCopy)); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.Path)
+}
+
+// forgetData records the loss in node.json. It keeps the node's place in its cluster, as far as that was readable.
+func (d *Dir) forgetData(id string) error {
+	err := d.Update(func(m *NodeInfo) {
+		was := *m
+		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
+		if was.Format == format3 {
+			m.Format = format3
+		}
+	})
+	return cmp.Or(err, d.giveToOwner(metaFile, metaFile+tmpSuffix))
+}
+
+func (d *Dir) nameCopy() error {
+	copies, err := SetAsideCopies(d.Path)
+	if err != nil {
+		return err
+	}
+	number := 1
+	for _, earlier := range copies {
+		number = max(number, copyNumber(earlier)+1)
+	}
+	if err := os.Rename(filepath.Join(d.Path, partialCopy), filepath.Join(d.Path, copyPrefix+strconv.Itoa(number))); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.Path)
+}
+
+// giveToOwner gives what root has created to the node's user, so that the node can start even after an interruption.
+func (d *Dir) giveToOwner(names ...string) error {
+	owner := d.owner()
+	if owner == nil || os.Geteuid() != 0 {
+		return nil
+	}
+	for _, name := range names {
+		err := os.Lchown(filepath.Join(d.Path, name), int(owner.Uid), int(owner.Gid))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// owner describes a file of the node's user, or returns nil if that seems to be root. Root may own a volume that another user writes to.
+func (d *Dir) owner() *syscall.Stat_t {
+	for _, name := range []string{".", metaFile, lockFile} {
+		if info, err := os.Stat(filepath.Join(d.Path, name)); err == nil && info.Sys().(*syscall.Stat_t).Uid != 0 {
+			return info.Sys().(*syscall.Stat_t)
+		}
+	}
+	return nil
+}

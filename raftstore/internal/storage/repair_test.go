@@ -1,0 +1,91 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+)
+
+// wantCopies starts a node on each copy in a directory, and compares their contents.
+func (n *node) wantCopies(dir string, want ...string) {
+	n.t.Helper()
+	copies, err := SetAsideCopies(dir)
+	if err != nil || len(copies) != len(want) {
+		n.t.Fatalf("got the copies %v, %v, want %d", copies, err, len(want))
+	}
+	for i, path := range copies {
+		old := &node{t: n.t, path: func() string { return path }, kind: n.kind, keys: n.keys}
+		old.wantAfterRestart(path, want[i])
+		old.stop()
+	}
+}
+
+func TestEachRepairKeepsTheDataInACopyOfItsOwn(t *testing.T) {
+	for _, kind := range []LogKind{WAL, Bolt} {
+		n := newMember(t, kind, "a", 1024)
+		var want []string
+		for i := range 11 {
+			must(t, errors.Join(n.snapshot(1, 1, "n1"), n.append(1, 2, 2, 10+i)))
+			want = append(want, n.contents())
+			n.stop()
+			must(t, errors.Join(EmptyDir(n.path(), "n1"), EmptyDir(n.path(), "n1"))) // the second has nothing to keep
+			n.found()
+		}
+		n.wantCopies(n.path(), want...)
+	}
+}
+
+func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrashingNode(t, WAL, 0, 1024)
+		c.found()
+		must(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
+		want := c.contents()
+		c.stop()
+		var synced []fstest.MapFS
+		c.watch = func(string) { synced = append(synced, c.outcomes()[0]) }
+		must(t, EmptyDir(c.path(), "n1"))
+		c.watch = nil
+		for i, files := range append(synced, c.outcomes()[0]) {
+			dir := fastDir(t)
+			must(t, os.CopyFS(dir, files))
+			n := &node{t: t, path: func() string { return filepath.Join(dir, "n1") }, kind: WAL, keys: c.keys}
+			if tool, err := OpenStopped(n.path(), "", quiet); err == nil {
+				if tool.Files.missing && hasData(n.path()) {
+					t.Errorf("sync %d: a tool gets a part of the data", i)
+				}
+				tool.Close()
+			}
+			n.wantAfterRestart(fmt.Sprint("sync ", i), want, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
+			untouched := n.contents() == want
+			n.stop()
+			if untouched {
+				must(t, EmptyDir(n.path(), "n1"))
+			}
+			n.wantCopies(n.path(), want)
+		}
+	})
+}
+
+func TestARepairAsRootLeavesEverythingToTheNodesUser(t *testing.T) {
+	owner := cmp.Or(os.Geteuid(), 65534) // only root can tell whether it works
+	for _, owned := range []string{".", lockFile} {
+		dir := fastDir(t)
+		votes := filepath.Join(dir, votesFile)
+		must(t, errors.Join(os.WriteFile(votes, nil, 0o600), os.WriteFile(filepath.Join(dir, lockFile), nil, 0o600)))
+		must(t, errors.Join(os.Chown(votes, owner, -1), os.Chown(filepath.Join(dir, owned), owner, -1), EmptyDir(dir, "n1")))
+		must(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+			if err == nil && path != dir && info.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
+				t.Errorf("%s does not belong to the owner of %q", path, owned)
+			}
+			return err
+		}))
+	}
+}
