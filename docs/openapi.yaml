@@ -1470,8 +1470,10 @@ paths:
         - {name: files, in: query, description: Include the uploaded files., schema: {type: boolean}}
       responses:
         "200":
-          description: The snapshot archive.
+          description: The snapshot archive. If `Accept` starts with the type that ends in `sha256`, the archive's SHA-256 follows it.
           content:
+            application/vnd.ha-dispatcher.archive-sha256:
+              schema: {type: string, format: binary}
             application/octet-stream:
               schema: {type: string, format: binary}
         "400": {$ref: "#/components/responses/Error"}
@@ -2294,7 +2296,7 @@ components:
       properties:
         id: {type: string}
         raft: {type: string, description: "The host:port at which the other nodes reach this node."}
-        nonVoter: {type: boolean}
+        nonVoter: {type: boolean, description: "Give the node no vote. A non-voter whose address changes stays one in any case."}
         to: {type: string, description: "The ID of the next leader. If empty, the cluster picks the best candidate."}
         force: {type: boolean, description: "Remove a node although it has the only copy of an uploaded file, or retire a cluster although it is connected to Mesos."}
     CreateSubmissionRequest:

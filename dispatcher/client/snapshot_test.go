@@ -158,3 +158,16 @@ func TestASnapshotThatBreaksOffIsAnError(t *testing.T) {
 		t.Errorf("got %v, want io.ErrUnexpectedEOF", err)
 	}
 }
+
+func TestAProxyCannotHideThatASnapshotWasCutOff(t *testing.T) {
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		preferred, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
+		w.Header().Set("Content-Type", preferred)
+		fmt.Fprint(w, strings.Repeat("the beginning", 9))
+	}))
+	defer leader.Close()
+	c := connect(t, Config{Servers: []string{serve(t, ledBy(leader.URL)).URL}})
+	if err := c.SaveSnapshot(t.Context(), io.Discard); !strings.Contains(fmt.Sprint(err), "cut off") {
+		t.Errorf("got %v, want that it was cut off", err)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -162,4 +163,12 @@ func (unverifiable) Verify(context.Context) (api.Verification, error) {
 func TestAFailedComparisonDoesNotLookLikeAgreement(t *testing.T) {
 	w := do(newServer(t, testConfig(), unverifiable{newNode()}), "POST", "/v1/cluster/verify", "")
 	wantEqual(t, "status", w.Code, http.StatusServiceUnavailable)
+}
+
+func TestASnapshotEndsInAChecksumOnRequest(t *testing.T) {
+	s := newServer(t, testConfig(), &adminNode{node: newNode(), text: "archive"})
+	w := do(s, http.MethodGet, "/v1/cluster/snapshot", "", "Accept", checksummed.MediaType)
+	if err := checksummed.Copy(io.Discard, w.Body); err != nil || w.Header().Get("Content-Type") != checksummed.MediaType {
+		t.Errorf("got %v with the headers %v, want a checksum", err, w.Header())
+	}
 }

@@ -17,7 +17,7 @@ import (
 func parse(t *testing.T, args string) (*operator.Flags, raftstore.Config, error) {
 	t.Helper()
 	set := flag.NewFlagSet("", flag.ContinueOnError)
-	flags := operator.NewFlags(set)
+	flags := operator.NewFlags(set).WithBackups()
 	if err := set.Parse(strings.Fields(args)); err != nil {
 		t.Fatal(err)
 	}
@@ -37,6 +37,9 @@ func TestWrongFlagsAreExplained(t *testing.T) {
 		one + "-http-addr 0.0.0.0:1":                      "other machines can reach 0.0.0.0:1",
 		one + "-http-addr 8301":                           "must be host:port",
 		one + "-encryption-key-file=":                     "-encryption-key-file is empty",
+		one + "-backup-keep 3":                            "needs --backup-dir",
+		one + "-backup-dir d/b":                           "outside the data directory",
+		one + "-backup-dir s3://b":                        "is a URL",
 		one + "-profile fast":                             "unknown timer profile",
 		one + "-encryption-key-file absent":               "absent",
 		one + "-token-file " + writeFile(t, "ann:short"):  "at least 16 characters",
@@ -91,4 +94,21 @@ func TestANewNodeJoinsAlthoughTheLeaderDies(t *testing.T) {
 		return len(members) == 4 && members[3].Voter
 	})
 	s.Try("a command through it", func(ctx context.Context) error { _, err := n.Do(ctx, 0); return err })
+}
+
+func TestANonVoterWithANewDiskDoesNotJoinAsAVoter(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	s.online(0, "", "status", "-wait", "1m")
+	n := s.Nodes[2]
+	s.online(0, "non-voter", "join", n.ID, n.Addr, "-non-voter")
+	flags, _, err := parse(t, "-node-id n3 -data-dir d -raft-addr "+n.Addr+" -token-file "+s.tokenFile+" -join "+s.urls["n1"])
+	if err == nil {
+		err = flags.Join(t.Context(), s.Add().Store()) // stands for n3 before the leader has admitted it again
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.online(0, "non-voter", "status", "-wait", "1m")
+	// A running node may get another name for the same port.
+	s.online(0, "localhost", "join", n.ID, strings.Replace(n.Addr, "127.0.0.1", "localhost", 1))
 }

@@ -252,6 +252,27 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	d.request("n4", "POST /settlements", "7", `{"Hold": 1, "Pay": true}`, `"Available":300`)
 	d.operate("n3", "verify")
 
+	t.Log("change all addresses")
+	d.operate("n2", "backup", "ledger.backup")
+	members := []string{"n2", "n3", "n4"}
+	var moved []string
+	for _, id := range members {
+		must(t, d.stop(id, syscall.SIGTERM))
+		d.nodes[id] = &process{raft: reserveAddress(t), http: reserveAddress(t)}
+		moved = append(moved, id+"="+d.nodes[id].raft)
+	}
+	for _, id := range members {
+		d.run(0, "recover", "-data-dir", id, "-encryption-key-file", "keys", "-peers", strings.Join(moved, ","), "-yes")
+	}
+	for _, id := range members {
+		d.start(id, "-peers", strings.Join(moved, ","), "-backup-dir", "backups")
+	}
+	d.wantMembers("n2", "n2 n3 n4")
+	d.operate("n3", "verify")
+	d.request("n4", "GET /accounts/bob", "", "", `"Available":300`)
+	d.request("n4", "GET /metrics", "", "", `ha_dispatcher_backup_interval_seconds{node="n4"} 3600`)
+	d.request("n4", "POST /settlements", "7", `{"Hold": 1, "Pay": true}`, `"Available":300`)
+
 	t.Log("read a stopped node")
 	must(t, d.stop("n4", syscall.SIGTERM))
 	for verb, want := range map[string]string{"log": `"commandKind":"settle"`, "state": `"Available": 400`} {

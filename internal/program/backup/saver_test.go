@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 type fakeSource struct {
@@ -305,4 +306,23 @@ func TestALinkDoesNotCountAsABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantBackups(t, dir)
+}
+
+func TestTheLastBackupBeforeARestoreIsNeverDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, source := newSaver(t.TempDir())
+		meta := raftstore.ArchiveMeta{Cluster: own.cluster}
+		source.write = func(w io.Writer) error {
+			meta.Index++
+			if meta.Index == 3 {
+				meta.RestoredAt = 3
+			}
+			return raftstore.WriteArchive(w, meta, strings.NewReader(""))
+		}
+		runFor(t, s, 6*time.Hour+time.Second)
+		wantBackups(t, s.cfg.Dir, 6, 7)
+		if kept, _ := filepath.Glob(filepath.Join(s.cfg.Dir, "*.kept-*")); len(kept) != 1 || !strings.Contains(kept[0], "-000002-") {
+			t.Errorf("kept %q, want only the second backup", kept)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -336,4 +337,38 @@ func TestTheRunbookMovesANode(t *testing.T) {
 	c.runbook(t, "Move a node to another address", 1)
 	c.allWell(t)
 	c.shell(t, "ha-dispatcher cluster transfer n2", true) // it can lead from its new address
+}
+
+func TestTheRunbookChangesAllAddresses(t *testing.T) {
+	t.Parallel()
+	c := start(t, devcluster.Options{})
+	c.ready(t)
+	u, j := newUser(t), newJournal(c.dir)
+	id, _, err := u.submit(t.Context(), c.rest(0), j.runs("going-on", "3600"), "")
+	check(t, err)
+	c.in(t, u, id, "RUNNING")
+	steps := commands(t, "Change all addresses")
+	c.onHost(t, 0, steps[0])
+	var moved, peers []string
+	for i, n := range c.Info().Nodes {
+		check(t, c.Signal(i, syscall.SIGTERM, true))
+		moved = append(moved, port.Addr(t))
+		peers = append(peers, n.ID+"="+moved[i])
+		c.elsewhere = append(c.elsewhere, fmt.Sprintf("new-host%d:7177", i+1), moved[i])
+	}
+	for i := range moved {
+		c.onHost(t, i, steps[1])
+	}
+	for i, n := range c.Info().Nodes {
+		_, restPort, _ := net.SplitHostPort(address(c.rest(i)))
+		c.serve(t, n.ID, moved[i], "--peers", strings.Join(peers, ","), "--port", restPort)
+	}
+	c.onHost(t, 0, steps[2])
+	c.shell(t, "ha-dispatcher cluster verify", true)
+	c.in(t, u, id, "RUNNING")
+	check(t, u.kill(t.Context(), c, id))
+	c.in(t, u, id, "KILLED")
+	if runs := j.read(t)["going-on"]; len(runs) != 1 {
+		t.Errorf("it ran %d times", len(runs))
+	}
 }

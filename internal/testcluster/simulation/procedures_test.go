@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // restore takes the cluster back to a backup. What was acknowledged before it must remain. Finish checks that a
@@ -22,10 +23,17 @@ func (p *program) restore(s sim.Strike) {
 	p.startStream(s.Dice)
 	kept := p.ledger.acknowledged()
 	var backup bytes.Buffer
-	p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) error {
-		backup.Reset()
-		return c.SaveSnapshot(ctx, &backup)
-	})
+	save := func() (meta raftstore.ArchiveMeta) {
+		p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) (err error) {
+			backup.Reset()
+			if err = c.SaveSnapshot(ctx, &backup); err == nil {
+				meta, err = raftstore.DescribeArchive(bytes.NewReader(backup.Bytes()), "")
+			}
+			return err
+		})
+		return meta
+	}
+	before := save()
 	dropped := p.startStream(s.Dice)
 	p.Sleep(s.Lasts)
 	p.checkJobs(p.view(), false)
@@ -47,6 +55,9 @@ func (p *program) restore(s sim.Strike) {
 	}
 	if _, found := v.Driver(dropped.id); found == (err == nil) && !errors.Is(err, client.ErrOutcomeUnknown) {
 		p.Failf("the restore returned %v, but whether it took effect is %v", err, !found)
+	}
+	if after := save(); err == nil && after.RestoredAt <= before.Index {
+		p.Failf("a backup from after the restore would overwrite one from before it: %+v and %+v", after, before)
 	}
 }
 

@@ -58,6 +58,7 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 	for _, line := range []string{
 		"repair --offline .", "repair --node-id n1", "snapshot save backup --offline . --with-files",
 		"recover --offline . --peers n1=h:1", "recover --offline . --yes", "recover --peers n1=h:1 --yes",
+		"recover --offline . --peers n1=0.0.0.0:1 --yes",
 	} {
 		code, out := command(t, strings.Fields("cluster "+line)...)
 		if after, err := raftstore.Inspect(n.Dir, ""); code != cli.ExitUsage || after.LastIndex != before.LastIndex {

@@ -1,0 +1,151 @@
+package nodeadmin
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func archiveAt(cluster string, index, restoredAt uint64) string {
+	var b strings.Builder
+	meta := raftstore.ArchiveMeta{Cluster: cluster, Index: index, RestoredAt: restoredAt, Size: 5}
+	raftstore.WriteArchive(&b, meta, strings.NewReader("state"))
+	return b.String()
+}
+
+func writing(text string) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
+		return err
+	}
+}
+
+// contents returns what the files in a directory hold, in the order of their names.
+func contents(dir string) (all []string) {
+	paths, _ := filepath.Glob(filepath.Join(dir, "*"))
+	for _, path := range paths {
+		data, _ := os.ReadFile(path)
+		all = append(all, string(data))
+	}
+	return all
+}
+
+func TestABackupNeverDestroysWhatMayBeTheLastCopy(t *testing.T) {
+	good := archiveAt("A", 10, 5)
+	sealed := "age-encryption.org/v1\n-> raftstore 0123456789abcdef\nAAAA\n--- " + strings.Repeat("A", 43) + "\n" // as by 0.6.0
+	for name, c := range map[string]struct{ old, next, outcome string }{
+		"an empty file":          {"", good, "replaced"},
+		"an idle cluster":        {good, good, "replaced"},
+		"the next night":         {good, archiveAt("A", 11, 5), "replaced"},
+		"just after the restore": {archiveAt("A", 5, 5), good, "replaced"},
+		"a damaged backup":       {good[:len(good)-9], good, "replaced"},
+		"sealed, the next night": {sealed + "more", sealed, "replaced"},
+		"sealed, and emptied":    {sealed + strings.Repeat("x", 500), sealed, "kept"},
+		"sealed, and not":        {sealed, archiveAt("", 11, 0), "kept"},
+		"another cluster":        {good, archiveAt("B", 11, 0), "kept"},
+		"an older state":         {good, archiveAt("A", 9, 5), "kept"},
+		"after a restore":        {good, archiveAt("A", 12, 11), "kept"},
+		"not a backup":           {"node-id = n1\nhost = h1\n", good, "refused"},
+		"a download is cut off":  {good, good[:len(good)-1], "refused"},
+		"a download is empty":    {good, "", "refused"},
+	} {
+		dir, notes := t.TempDir(), new(strings.Builder)
+		path, f := filepath.Join(dir, "b"), Files{Notes: notes}
+		noError(t, os.WriteFile(path, []byte(c.old), 0o600))
+		err := f.Save(path, writing(c.next))
+		kept, _ := filepath.Glob(path + ".*")
+		for _, path := range kept {
+			if err := f.Save(path, writing(c.old)); err == nil || !strings.Contains(notes.String(), path) {
+				t.Errorf("%s: overwriting the copy returns %v, and the notes are %q; want a refusal and its name", name, err, notes)
+			}
+		}
+		want := map[string][]string{"replaced": {c.next}, "kept": {c.next, c.old}, "refused": {c.old}}[c.outcome]
+		if got := contents(dir); !slices.Equal(got, want) || (err != nil) != (c.outcome == "refused") {
+			t.Errorf("%s: got %q, %v; want it %s", name, got, err, c.outcome)
+		}
+	}
+}
+
+func TestCopiesFromTheSameSecondAreAllKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for _, cluster := range []string{"A", "B", "C"} {
+			noError(t, Files{Notes: io.Discard}.Save(filepath.Join(dir, "b"), writing(archiveAt(cluster, 1, 0))))
+		}
+		if got := contents(dir); len(got) != 3 {
+			t.Errorf("got %q, want three backups", got)
+		}
+	})
+}
+
+func TestABackupIsWrittenIntoAPipe(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "pipe")
+	noError(t, syscall.Mkfifo(path, 0o600))
+	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	noError(t, err)
+	defer r.Close()
+	noError(t, Files{}.Save(path, writing("new")))
+	if got, err := io.ReadAll(r); string(got) != "new" {
+		t.Errorf("read %q, %v, want %q", got, err, "new")
+	}
+}
+
+func TestAFullDiskIsNotBlamedOnTheArchive(t *testing.T) {
+	r, full := io.Pipe()
+	r.CloseWithError(syscall.ENOSPC)
+	_, readErr := raftstore.ReadArchive(strings.NewReader(archiveAt("A", 1, 0)), full, "", "")
+	saveErr := Files{}.Save(filepath.Join(t.TempDir(), "b"), func(w io.Writer) error {
+		return fmt.Errorf("truncated: %w", &fs.PathError{Op: "write", Path: w.(*os.File).Name(), Err: syscall.ENOSPC})
+	})
+	for _, err := range []error{readErr, saveErr} {
+		if !errors.Is(err, syscall.ENOSPC) || errors.Is(err, raftstore.ErrBadSnapshot) || strings.Contains(err.Error(), "truncated") {
+			t.Errorf("got %v, want only the disk's error", err)
+		}
+	}
+}
+
+func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
+	present := archiveAt("A", 9, 0)
+	for name, c := range map[string]struct {
+		saved                        string
+		err                          error
+		discard, refused, sent, kept bool
+	}{
+		"restored":        {saved: present, sent: true, kept: true},
+		"unknown outcome": {saved: present, err: io.EOF, sent: true, kept: true},
+		"refused":         {saved: present, err: io.EOF, refused: true, sent: true},
+		"cannot be saved": {saved: present[:20]},
+		"discarded":       {saved: present, discard: true, sent: true},
+	} {
+		dir, sent := t.TempDir(), false
+		path, f := filepath.Join(dir, "b"), Files{Notes: io.Discard}
+		noError(t, f.Save(path, writing(archiveAt("A", 1, 0))))
+		b, err := f.Open(path, f.Verify)
+		noError(t, err)
+		err = b.Restore(Target{Save: writing(c.saved), Discard: c.discard, Send: func() (bool, error) {
+			sent = true
+			return c.refused, c.err
+		}})
+		b.Close()
+		if kept := slices.Contains(contents(dir), c.saved); sent != c.sent || kept != c.kept || (err == nil) != (sent && c.err == nil) {
+			t.Errorf("%s: sent %t, kept %t, error %v", name, sent, kept, err)
+		}
+	}
+}

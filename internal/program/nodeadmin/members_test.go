@@ -1,0 +1,47 @@
+package nodeadmin
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestAMemberThatMovesKeepsItsVoteOrItsLackOfOne(t *testing.T) {
+	for _, voter := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := storetest.Replicate(t, func(*int, int) (int, error) { return 0, nil }, storetest.Options{Loopback: simnet.Loopback(t)})
+			c.Nodes[0].Lead()
+			through, n := c.Nodes[1].Store(), c.Nodes[2]
+			join := func(step string, j Joiner, want bool) {
+				t.Helper()
+				j.Peer = raftstore.Peer{ID: n.ID, Addr: n.Addr}
+				noError(t, Join(c.Ctx(), through, j))
+				time.Sleep(3 * time.Second)
+				if m := through.Status().Members[2]; m.Voter != want || m.Addr != n.Addr {
+					t.Errorf("%s: got %+v, want it at %s with a vote: %t", step, m, n.Addr, want)
+				}
+			}
+			join("at first", Joiner{NonVoter: !voter}, voter)
+			spare := c.Add()
+			for _, id := range []string{"n1", "n2", "n3"} {
+				err := Join(c.Ctx(), through, Joiner{Peer: raftstore.Peer{ID: id, Addr: spare.Addr}})
+				if !strings.Contains(fmt.Sprint(err), "already running") {
+					t.Errorf("moving %s while it runs: got %v, want a refusal", id, err)
+				}
+			}
+			spare.Stop()
+			n.Stop()
+			n.Addr = spare.Addr
+			n.Start()
+			join("after the move", Joiner{}, voter)
+			join("asking by itself", Joiner{KeepVote: true}, voter)
+			join("promoted", Joiner{}, true)
+		})
+	}
+}

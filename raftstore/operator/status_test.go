@@ -1,0 +1,43 @@
+package operator_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestStatusFailsForANodeThatCannotLeadButNotForAWarning(t *testing.T) {
+	for field, code := range map[string]int{"cannotLead": 1, "warning": 0} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"node":"n1","role":"leader","leader":"n1","members":[{"id":"n1","voter":true,"healthy":true,%q:"why"}]}`, field)
+		}))
+		t.Cleanup(server.Close)
+		run(t, &operator.CLI{}, code, "why", "status", "-server", server.URL, "-token-file", writeFile(t, token))
+	}
+}
+
+func TestStatusWarnsBeforeACertificateExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := storetest.NewAuthority(t).Issue(t.TempDir(), "n1") // for an hour
+		time.Sleep(59*time.Minute + 50*time.Second)
+		secure := func(cfg *raftstore.Config) { cfg.TLS = files }
+		c := storetest.Replicate(t, add, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t), Tune: secure})
+		h := loggingHandler(t, c.Leader().Store(), writeFile(t, "ann:"+token), io.Discard)
+		for _, want := range []string{`"warning":"the certificate`, `"problem":"the certificate`} {
+			if got := serve(h, "GET /cluster/status", "Bearer "+token, "").Body.String(); !strings.Contains(got, want) {
+				t.Errorf("got %s, want %s", got, want)
+			}
+			time.Sleep(11 * time.Second)
+		}
+	})
+}
