@@ -63,7 +63,7 @@ type Timing = framework.Timing
 //
 // Before a handover, a node checks that it reaches Mesos. It calls the method Reach of its latest client, as
 // scheduler.Client has it. If it has no such client, it tries Config.Master or, if that is empty, the master of the
-// framework's latest subscription.
+// framework's latest subscription. The nodes cannot compare their masters or try their credentials, so prefer Config.TuneMesos.
 type MesosFactory func(framework scheduler.Framework, gate func(context.Context) error) (Mesos, error)
 
 // Config configures a backend on one node. All nodes of an application must use the same AppID and
@@ -260,9 +260,17 @@ func (c *Config) parse(m mode) (*Settings, error) {
 }
 
 func (c *Config) newDriver(framework scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
-	info, err := framework.Info()
+	dc, err := c.driverConfig(framework, gate)
 	if err != nil {
 		return nil, err
+	}
+	return scheduler.New(dc)
+}
+
+func (c *Config) driverConfig(framework scheduler.Framework, gate func(context.Context) error) (scheduler.Config, error) {
+	info, err := framework.Info()
+	if err != nil {
+		return scheduler.Config{}, err
 	}
 	dc := scheduler.Config{
 		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate, Logger: c.Logger, Registerer: c.Registerer,
@@ -271,7 +279,7 @@ func (c *Config) newDriver(framework scheduler.Framework, gate func(context.Cont
 	if c.TuneMesos != nil {
 		c.TuneMesos(&dc)
 	}
-	return scheduler.New(dc)
+	return dc, nil
 }
 
 func (c *Config) failpoint(ctx context.Context, name string) error {

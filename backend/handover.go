@@ -31,6 +31,7 @@ var (
 type duty struct {
 	app      *application
 	handover framework.Handover
+	fitness  *framework.Fitness // may be nil
 
 	mu         sync.Mutex
 	closedTerm uint64 // the latest term in which this node had to lead with the backend closed
@@ -43,13 +44,27 @@ func (c *application) takeDuty() (resign func()) {
 	if !ok {
 		return func() {}
 	}
-	d := &duty{app: c}
+	name := "backend " + c.cfg.AppID
+	d := &duty{app: c, fitness: c.newFitness(name)}
+	check := d.reach
+	if d.fitness != nil {
+		check = d.fitness.Check
+	}
 	d.handover = framework.Handover{
-		Reach: d.reach, Transfer: log.HandOverDuties, Since: func() time.Time { return c.engine.Status().Since },
+		Check: check, Transfer: log.HandOverDuties, Since: func() time.Time { return c.engine.Status().Since },
 		StayMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: c.cfg.Logger,
 	}
 	c.duty.Store(d)
-	return log.AddDuty(raftstore.Duty{Name: "backend " + c.cfg.AppID, Able: d.reach, Done: d.done, Stuck: d.stuckClosed})
+	release := log.AddDuty(raftstore.Duty{
+		Name: name, Able: check, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(),
+		HandoverOnly: d.fitness == nil, // reach has to guess, which must not fail a health check
+	})
+	return func() {
+		release()
+		if d.fitness != nil {
+			d.fitness.Withdraw()
+		}
+	}
 }
 
 // unreachable is the engine's Config.Unreachable. A program that calls Lead instead of Start decides itself who leads.
@@ -108,6 +123,9 @@ func (d *duty) problem() error {
 		return nil
 	}
 	if why := d.handover.Stuck(); why != nil {
+		if err := d.app.engine.Status().Err; framework.Refused(err) || errors.Is(err, framework.ErrOtherMesos) {
+			return fmt.Errorf("%w; %w", err, why)
+		}
 		return fmt.Errorf("the leader cannot reach Mesos: %w", why)
 	}
 	_, term, _ := d.app.cfg.Log.Leader()

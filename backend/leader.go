@@ -22,8 +22,9 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	c.leads++
 	c.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
-	var tokens sync.WaitGroup
-	tokens.Go(func() { c.renewTokens(ctx) })
+	var work sync.WaitGroup
+	work.Go(func() { c.watchFitness(ctx) })
+	work.Go(func() { c.renewTokens(ctx) })
 	refused := func() bool { return framework.Refused(c.engine.Status().Err) }
 	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake, refused))
 	c.engine.Run(ctx, term)
@@ -31,7 +32,7 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	// This frees memory. The planner also ignores a stopped application, and each term begins with an empty board.
 	c.member.Swap(nil).Leave()
 	cancel()
-	tokens.Wait()
+	work.Wait()
 }
 
 func (c *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
@@ -43,7 +44,7 @@ func (c *application) newEngine(policy func(*framework.Session) framework.Policy
 			f := c.settings.Framework
 			f.ID, f.Checkpoint = id, c.checkpoints()
 			f.GPUs = f.GPUs || c.wantsGPUs()
-			client, err := c.cfg.NewMesos(f, gate)
+			client, err := c.cfg.NewMesos(f, c.gate(gate))
 			if err != nil {
 				return nil, err
 			}

@@ -109,8 +109,12 @@ type Config struct {
 	MaxKeys      int
 
 	// Able returns nil if this node could do what the leader does besides the log,
-	// such as reaching another system; see Store.HandOver. nil means always able.
+	// such as reaching another system; see Store.HandOver and Member.CannotLead. It is called every
+	// few seconds, possibly concurrently, and must change nothing. nil means always able.
 	Able func(context.Context) error
+	// Settings are those of your program that should be equal on all nodes, by name. Member.Warning names the ones
+	// that differ. Only a short hash of each value leaves the node. Optional.
+	Settings map[string]string
 	// Answer answers the questions of other nodes while this one leads; see Store.Ask. It is
 	// called concurrently. Optional.
 	Answer func(ctx context.Context, question []byte) ([]byte, error)

@@ -7,12 +7,14 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 const (
@@ -33,6 +35,10 @@ type Duty struct {
 	Done func() bool
 	// Stuck is called whenever this node has resigned from the duty, but finds no node to hand over to. Optional.
 	Stuck func(why error)
+	// HandoverOnly leaves Able out of Member.CannotLead, so that it is only called when a leader looks for a successor.
+	HandoverOnly bool
+	// Settings are like Config.Settings, but are only compared among the nodes that have this duty. Optional.
+	Settings map[string]string
 }
 
 // AddDuty declares that this node does some work whenever it leads, until resign is called. From then on, it hands
@@ -84,19 +90,28 @@ func (s *Store) watchResigned() {
 
 // duties holds what was passed to AddDuty.
 type duties struct {
-	watch sync.Once // starts watchResigned
+	watch   sync.Once // starts watchResigned
+	changes atomic.Uint64
 
-	mu   sync.Mutex
-	held map[*Duty]bool // false once this node has resigned
+	mu       sync.Mutex
+	held     map[*Duty]bool            // false once this node has resigned
+	settings map[string][]wire.Setting // of each duty that it holds, by name
 }
 
 func (ds *duties) set(d *Duty, held bool) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	if ds.held == nil {
-		ds.held = make(map[*Duty]bool)
+		ds.held, ds.settings = make(map[*Duty]bool), make(map[string][]wire.Setting)
 	}
 	ds.held[d] = held
+	ds.changes.Add(1)
+	delete(ds.settings, d.Name)
+	for other, holds := range ds.held {
+		if holds && other.Name == d.Name {
+			ds.settings[d.Name] = hashSettings(d.Name, other.Settings)
+		}
+	}
 }
 
 // list returns the duties that are not done, by name. It forgets the resigned ones that are done or replaced.
@@ -129,6 +144,13 @@ func (d *Duty) done() bool { return d.Done != nil && d.Done() }
 // names returns the duties that a successor has to take over.
 func (ds *duties) names() []string {
 	held, _ := ds.list()
+	return slices.Sorted(maps.Keys(held))
+}
+
+// checked returns the duties that count for Member.CannotLead.
+func (ds *duties) checked() []string {
+	held, _ := ds.list()
+	maps.DeleteFunc(held, func(_ string, d *Duty) bool { return d.HandoverOnly })
 	return slices.Sorted(maps.Keys(held))
 }
 

@@ -19,7 +19,7 @@ var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
 // ableLimit is how long to wait for each node's answer.
 const ableLimit = 5 * time.Second
 
-// HandOver transfers leadership to a voter whose Config.Able returns nil. The
+// HandOver transfers leadership to a voter that keeps up with the log, and whose Config.Able returns nil. The
 // leader calls it when it can't do its own work. Errors: ErrNoneAble (nothing has
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
@@ -60,25 +60,13 @@ func (s *Store) askAble(ctx context.Context, p raftnode.Peer, duties []string) (
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
 	r, err := s.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
+	if st, _ := s.liveness.Member(p.ID); err == nil && st.Fitness == nil { // an earlier release does not notice that it lags
+		s.liveness.Ask(ctx, p.ID)
+		if st, _ = s.liveness.Member(p.ID); st.Fitness == nil && st.CannotLead() != "" {
+			err = errors.New(st.CannotLead())
+		}
+	}
 	return r.Duties == len(duties), err
-}
-
-// Able returns an error if this node could not lead.
-func (v *service) Able(q *wire.Request, r *wire.Reply) error {
-	r.Duties = len(q.Duties)
-	return v.run(q, r, func(ctx context.Context) error { return v.s.able(ctx, q.Duties) })
-}
-
-func (s *Store) able(ctx context.Context, duties []string) error {
-	if why := s.applyProblem(); why != "" {
-		return errors.New(why)
-	}
-	ctx, cancel := context.WithTimeout(ctx, ableLimit)
-	defer cancel()
-	if err := s.duties.able(ctx, duties); err != nil || s.cfg.Able == nil {
-		return err
-	}
-	return s.cfg.Able(ctx)
 }
 
 // A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
@@ -123,9 +111,8 @@ func (s *Store) yield(p raftnode.Peer) {
 	s.log.Warn("raftstore: handing leadership to a node that is connected to more members", "to", p.ID, "error", err)
 }
 
-// Transfer hands leadership to a voter, or to the most up-to-date one if toID is
-// empty, and returns when the old leader has stepped down or been replaced. It can
-// be called on any node.
+// Transfer hands leadership to a voter, and returns when the old leader has stepped down or been replaced. If toID is
+// empty, it prefers a voter that could lead, but does not insist on one; see CheckTransfer. It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
 	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
@@ -163,7 +150,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	if len(s.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := s.transport.AwaitSuccessor(ctx, toID, s.election.Timeout(), s.liveness.HasLog)
+	to, err := s.awaitSuccessor(ctx, toID)
 	if err == nil {
 		err = s.node.Await(ctx, func() raft.Future { return s.node.Raft.LeadershipTransferToServer(to.ID, to.Address) })
 	}

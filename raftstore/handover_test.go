@@ -106,6 +106,7 @@ func TestALeaderServesAgainIfItsFirstEntryIsRefused(t *testing.T) {
 func TestALeaderWhoseDiskFailsNamesTheBestSuccessor(t *testing.T) {
 	eachCase(t, asLeader, map[string]func(*wire.Reply){
 		"the longer log": func(r *wire.Reply) { r.Index-- },
+		"the able one":   func(r *wire.Reply) { r.CannotLead = "no route" },
 		"the sound disk": func(r *wire.Reply) { r.Detail = errs.CannotWrite },
 	}, func(g *rig, worse func(*wire.Reply)) {
 		g.n2.play(reports(worse))

@@ -92,7 +92,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 // newStore returns a store that has neither a port nor files yet.
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
-		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(),
+		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
 		exit: exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
@@ -264,6 +264,7 @@ func (s *Store) start() {
 	s.node.Background.Go(s.verifyRegularly)
 	s.node.Background.Go(s.watchCommits)
 	s.node.Background.Go(s.watchApply)
+	s.node.Background.Go(s.checkRegularly)
 	s.node.Background.Go(func() { s.watchLeadership(events) })
 	s.node.Background.Go(s.liveness.Run)
 	if s.mux.TLS != nil {

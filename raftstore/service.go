@@ -65,12 +65,17 @@ func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 }
 
 // Position returns this node's log position and its part in elections (see package election), its current problem if it
-// has one, how many voters it could serve (see handover.go), and its wall-clock time.
-func (v *service) Position(_ *wire.Request, r *wire.Reply) error {
+// has one, how many voters it could serve (see handover.go), its wall-clock time, and whether it could lead.
+func (v *service) Position(q *wire.Request, r *wire.Reply) error {
 	p := v.s.node.Position()
 	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
 	v.s.election.Describe(r)
-	r.Warning = v.s.warning()
+	r.Warning, r.CannotLead = v.s.warning(), v.s.cannotLead()
+	if q.Fitness {
+		r.Fitness = v.s.describeFitness()
+	} else if r.Detail == "" { // an earlier release knows no other way to fail its health check
+		r.Detail = v.s.behind()
+	}
 	return nil
 }
 

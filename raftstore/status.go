@@ -33,8 +33,9 @@ type Member struct {
 	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
 	// it still stores the log and votes.
 	Differs bool
-	// CannotLead is why it could not take over as the leader now, or "". A health check should fail on it. It does not
-	// affect Healthy, which is only about the log.
+	// CannotLead is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
+	// is committed, or Config.Able or a duty objects. For a non-voter, only the log counts. A health check should call
+	// Store.CheckMembers, and then fail on this.
 	CannotLead string
 	// Warning describes what needs attention, but should fail no health check.
 	Warning string
@@ -105,6 +106,7 @@ func (s *Store) Status() Status {
 		}
 		st.Members = append(st.Members, m)
 	}
+	s.warnOfSettings(st.Members)
 	return st
 }
 
@@ -117,6 +119,9 @@ func (s *Store) member(srv raft.Server) Member {
 			m.Problem = err.Error()
 		}
 		m.Healthy, m.Warning = m.Problem == "", s.warning()
+		if m.Healthy {
+			m.CannotLead = s.cannotLead()
+		}
 		if why := s.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
 			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
 		}
@@ -132,6 +137,9 @@ func (s *Store) member(srv raft.Server) Member {
 	m.LastContact, m.Version, m.ClockAhead = st.Contact, st.Hello.Version, st.ClockAhead(s.cfg.Clock())
 	m.Warning = st.Warning
 	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: s.node.ID, Addr: s.node.AddrOf(s.node.ID)}, !m.Voter && s.membership.ShouldVote(m.ID))
+	if m.Healthy {
+		m.CannotLead = st.CannotLead()
+	}
 	return m
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -46,6 +47,9 @@ type Store struct {
 	leader   leaderState // only used while this node leads
 	duties   duties      // what this node does whenever it leads
 	findings findings    // of comparing the nodes' states
+	fitness  fitness     // whether it could lead
+	notes    notes
+	settings []wire.Setting
 	exit     exit
 
 	leaderLost      atomic.Pointer[time.Time] // nil while a leader is known

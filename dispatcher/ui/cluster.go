@@ -61,6 +61,9 @@ func (v *pageRequest) cluster() (any, error) {
 			ID: n.ID, Role: "follower", This: n.ID == v.cfg.NodeID, Health: "healthy", Problem: n.Problem,
 			REST: n.REST, Raft: n.Raft, Version: n.Version,
 		}
+		if n.CannotLead != "" {
+			m.Warnings = append(m.Warnings, "cannot lead: "+n.CannotLead)
+		}
 		if n.Warning != "" {
 			m.Warnings = append(m.Warnings, n.Warning)
 		}

@@ -83,6 +83,9 @@ func (v *pageRequest) warnings() (out []alert) {
 		if !n.Healthy {
 			name += " is unhealthy"
 		}
+		if n.CannotLead != "" {
+			out = append(out, alert{Text: "Node " + n.ID + " cannot lead:", Remedy: n.CannotLead + ".", Link: "cluster"})
+		}
 		for _, text := range []string{n.Problem, n.Warning} {
 			if text != "" && text != v.members.Problem {
 				out = append(out, alert{Serious: n.Differs && text == n.Problem, Text: name + ":", Remedy: text + ".", Link: "cluster"})

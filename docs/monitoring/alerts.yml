@@ -65,6 +65,16 @@ groups:
         annotations:
           summary: Node {{ $labels.member }} is unhealthy.
           description: "'ha-dispatcher cluster health' shows why."
+      - alert: HaDispatcherNodeCannotLead
+        # While Mesos is down, no node could lead, and HaDispatcherNotSubscribed says so.
+        expr: |
+          max by (job, cluster, member) (ha_dispatcher_cluster_member_cannot_lead{job=~"ha-dispatcher.*"}) > 0
+            and on (job, cluster) max by (job, cluster) (ha_dispatcher_mesos_subscribed) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.member }} could not take over as the leader.
+          description: "'ha-dispatcher cluster health' shows why."
       - alert: HaDispatcherNoRedundancy
         # Nodes without a leader count only if none has one. A cluster of one node is not meant to be redundant.
         expr: |

@@ -147,7 +147,17 @@ tests:
       - {series: 'ha_dispatcher_cluster_voters{job="ha-dispatcher",instance="n1"}', values: 3x9}
       - {series: 'ha_dispatcher_cluster_member_healthy{job="ha-dispatcher",instance="n1",member="n2"}', values: 0x9}
       - {series: 'ha_dispatcher_cluster_member_healthy{job="ha-dispatcher",instance="n2",member="n2"}', values: 1x9}
+      - {series: 'ha_dispatcher_cluster_member_cannot_lead{job="ha-dispatcher",instance="n1",member="n3"}', values: 1x9}
+      - {series: 'ha_dispatcher_mesos_subscribed{job="ha-dispatcher",instance="n1"}', values: 1x7 0 0}
     alert_rule_test:
+      - eval_time: 6m
+        alertname: HaDispatcherNodeCannotLead
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ha-dispatcher, member: n3}
+            exp_annotations:
+              summary: Node n3 could not take over as the leader.
+              description: "'ha-dispatcher cluster health' shows why."
+      - {eval_time: 9m, alertname: HaDispatcherNodeCannotLead}
       - {eval_time: 1m, alertname: HaDispatcherNodeUnhealthy}
       - {eval_time: 1m, alertname: HaDispatcherNoRedundancy}
       - eval_time: 6m

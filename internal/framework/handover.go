@@ -19,10 +19,10 @@ const (
 	probeTimeout = 5 * time.Second
 )
 
-// Handover moves leadership away from a node that cannot reach Mesos. Dispatcher nodes and backends both use it.
+// Handover moves leadership away from a node that cannot use Mesos. Dispatcher nodes and backends both use it.
 type Handover struct {
-	// Reach returns nil if Mesos responds to this node.
-	Reach func(context.Context) error
+	// Check returns nil if this node could subscribe; see Fitness.
+	Check func(context.Context) error
 	// Transfer hands leadership to a suitable node, or returns raftstore.ErrNoneAble.
 	Transfer func(context.Context) error
 	// Since returns the engine's Status.Since, which tells one outage from the next.
@@ -38,9 +38,9 @@ type Handover struct {
 	why    error     // why there was none
 }
 
-// Try hands over if this node cannot reach Mesos and another one can, and reports whether it did. In any other case,
-// another leader would not help. Call it on a new goroutine from Config.Unreachable. While one call is running, others
-// do nothing.
+// Try hands over if this node cannot use Mesos and another one can, and reports whether it did. In any other case,
+// another leader would not help. Call it on a new goroutine from Config.Unreachable and Fitness.Watch. While one call is
+// running, others do nothing.
 func (h *Handover) Try(ctx context.Context, why error) bool {
 	if !h.running.CompareAndSwap(false, true) {
 		return false
@@ -49,7 +49,7 @@ func (h *Handover) Try(ctx context.Context, why error) bool {
 	outage := h.Since()
 	probe, endProbe := context.WithTimeout(ctx, probeTimeout)
 	defer endProbe()
-	if h.Reach(probe) == nil || ctx.Err() != nil {
+	if err := h.Check(probe); err == nil || errors.Is(err, errRefusesAll) || ctx.Err() != nil {
 		return false
 	}
 	search, endSearch := context.WithTimeout(ctx, transferTimeout)

@@ -15,7 +15,7 @@ func TestLeadershipMovesOnceAndOnlyIfMesosIsOutOfReach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var transfers atomic.Int32
 		h := framework.Handover{
-			Reach: func(context.Context) error { return nil },
+			Check: func(context.Context) error { return nil },
 			Transfer: func(ctx context.Context) error {
 				transfers.Add(1)
 				return ctx.Err()
@@ -25,7 +25,7 @@ func TestLeadershipMovesOnceAndOnlyIfMesosIsOutOfReach(t *testing.T) {
 		if h.Try(t.Context(), errGone) {
 			t.Error("it handed over although Mesos responds")
 		}
-		h.Reach = func(ctx context.Context) error { // its packets are dropped
+		h.Check = func(ctx context.Context) error { // its packets are dropped
 			<-ctx.Done()
 			return ctx.Err()
 		}

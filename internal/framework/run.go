@@ -103,6 +103,10 @@ func (l *leadership) session(ctx context.Context) {
 	case errors.Is(err, scheduler.ErrFrameworkRemoved):
 		log.Error("mesos has removed the framework and its tasks", "framework", e.cfg.Record.Framework().ID)
 		err = l.recordEnd(ctx, fsm.FrameworkRemove, err.Error())
+	case errors.Is(err, ErrOtherMesos):
+		l.notSubscribed(ctx, err)
+		retry.Sleep(ctx, subscribeLimit)
+		return
 	case errors.Is(err, errFence), errors.Is(err, ErrSubscribeAgain), errors.Is(err, scheduler.ErrGate):
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return

@@ -19,6 +19,9 @@ import (
 // node itself.
 type Node struct {
 	*storetest.Node[*node.Node]
+	// Configure changes the configuration of this node from its next start on. Optional.
+	Configure func(*node.Config)
+
 	c     *Cluster
 	mesos *mesosproxy.Proxy
 }
@@ -26,7 +29,11 @@ type Node struct {
 // open starts the dispatcher node. A crash first breaks its connections to
 // Mesos.
 func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Process[*node.Node], error) {
-	run, err := node.Start(ctx, n.config(cfg))
+	config := n.config(cfg)
+	if n.Configure != nil {
+		n.Configure(&config)
+	}
+	run, err := node.Start(ctx, config)
 	if err != nil {
 		return storetest.Process[*node.Node]{}, err
 	}

@@ -45,6 +45,7 @@ type member struct {
 
 func statusOf(ctx context.Context, node *raftstore.Store) status {
 	notReady := nodeadmin.CheckReady(ctx, node)
+	node.CheckMembers(ctx)
 	st := node.Status()
 	out := status{
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,

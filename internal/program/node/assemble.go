@@ -100,18 +100,6 @@ func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err erro
 	return dc, nil
 }
 
-// probeMesos returns nil if this node could subscribe.
-func (c *Config) probeMesos(ctx context.Context) error {
-	if c.Master == "" { // a test provides its own clients
-		return nil
-	}
-	dc, err := c.driverConfig(scheduler.Config{})
-	if err != nil {
-		return err
-	}
-	return scheduler.Reach(ctx, dc)
-}
-
 // masters returns how to find the leading Mesos master: a list of masters, or
 // their election in ZooKeeper, which all clients of the node follow together.
 func (c *Config) masters() (list string, _ mesosutil.MasterDetector, _ error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -207,7 +208,9 @@ func (c *Config) raftConfig() raftstore.Config {
 	rc.Logger, rc.Registerer, rc.Transport, rc.Hooks = c.raftLogger, c.Registry, c.Transport, c.Hooks
 	rc.Version = c.reportedCommandSet()
 	rc.MachineName, rc.MaxCommandBytes = MachineName, maxCommand
-	rc.Able, rc.JoinHelp, rc.Peers = c.probeMesos, cmp.Or(rc.JoinHelp, joinHelp), nil
+	rc.JoinHelp, rc.Peers = cmp.Or(rc.JoinHelp, joinHelp), nil
+	rc.Settings = c.sharedSettings()
+	maps.Copy(rc.Settings, c.raft.Settings)
 	for _, p := range c.Peers {
 		rc.Peers = append(rc.Peers, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 	}

@@ -21,13 +21,15 @@ var (
 		"How many more voters can fail before the cluster loses its majority, as this node sees it.", nil, nil)
 	memberHealthy = prometheus.NewDesc("ha_dispatcher_cluster_member_healthy",
 		"1 if this node finds the member healthy. A node without a leader reports only on itself.", []string{"member"}, nil)
+	memberCannotLead = prometheus.NewDesc("ha_dispatcher_cluster_member_cannot_lead",
+		"1 if the member is healthy, but could not take over. A node without a leader reports only on itself.", []string{"member"}, nil)
 	memberWarning = prometheus.NewDesc("ha_dispatcher_cluster_member_warning",
 		"1 if this node has a warning about the member. A node without a leader reports only on itself.", []string{"member"}, nil)
 )
 
 // Describe sends the descriptions of the metrics.
 func (healthMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{clusterHasLeader, clusterVoters, clusterCanLose, memberHealthy, memberWarning} {
+	for _, d := range []*prometheus.Desc{clusterHasLeader, clusterVoters, clusterCanLose, memberHealthy, memberCannotLead, memberWarning} {
 		out <- d
 	}
 }
@@ -54,7 +56,8 @@ func (h healthMetrics) Collect(out chan<- prometheus.Metric) {
 	for _, m := range c.Nodes {
 		if c.Leader != "" || m.ID == h.self { // a node that is cut off would blame all the others
 			gauge(memberHealthy, oneIf(m.Healthy), m.ID)
-			gauge(memberWarning, oneIf(m.Warning != "" || (m.Healthy && m.Problem+m.CannotLead != "" && !m.Differs)), m.ID)
+			gauge(memberCannotLead, oneIf(m.CannotLead != ""), m.ID)
+			gauge(memberWarning, oneIf(m.Warning != "" || m.Healthy && m.Problem != "" && !m.Differs), m.ID)
 		}
 	}
 }

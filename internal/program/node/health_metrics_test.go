@@ -12,11 +12,18 @@ import (
 )
 
 func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
-	nodes := []api.ClusterNode{{ID: "n1", Voter: true, Healthy: true}, {ID: "n2", Voter: true, Problem: "disk full"}, {ID: "n3", Voter: true, Healthy: true, Warning: "clock"}}
+	nodes := []api.ClusterNode{
+		{ID: "n1", Voter: true, Healthy: true}, {ID: "n2", Voter: true, Problem: "disk full"},
+		{ID: "n3", Voter: true, Healthy: true, Warning: "clock", CannotLead: "secret"},
+	}
 	for want, c := range map[string]api.Cluster{
-		"can_lose_nodes 0 has_leader 1 member_healthy 1 0 1 member_warning 0 0 1 voters 3": {Nodes: nodes, Leader: "n3"},
-		"can_lose_nodes 0 has_leader 0 member_healthy 1 member_warning 0 voters 3":         {Nodes: nodes},
-		"can_lose_nodes 0 has_leader 0 member_healthy 0 member_warning 0 voters 0":         {Nodes: nodes, Leader: "n3", Problem: "removed"},
+		"can_lose_nodes 0 has_leader 1 member_cannot_lead 0 0 1 member_healthy 1 0 1 member_warning 0 0 1 voters 3": {
+			Nodes: nodes, Leader: "n3",
+		},
+		"can_lose_nodes 0 has_leader 0 member_cannot_lead 0 member_healthy 1 member_warning 0 voters 3": {Nodes: nodes},
+		"can_lose_nodes 0 has_leader 0 member_cannot_lead 0 member_healthy 0 member_warning 0 voters 0": {
+			Nodes: nodes, Leader: "n3", Problem: "removed",
+		},
 	} {
 		reg := prometheus.NewPedanticRegistry()
 		reg.MustRegister(healthMetrics{func(context.Context) (api.Cluster, error) { return c, nil }, "n1"})

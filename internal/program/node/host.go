@@ -37,7 +37,7 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 	home, _ := c.env("SPARK_HOME")
 	// Without CommandSet, the host would get the same number from the status of its Log.
 	hc := host.Config{
-		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, NewMesos: c.appMesos, Queues: queues,
+		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues,
 		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark), SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home),
 		FailoverTimeout: failover, MaxApplications: int(most), CommandSet: n.commandSet, HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
 		DefaultQueue: c.appQueue(queues), TaskUser: sparkconf.TaskUser.Get(c.Spark),
@@ -50,6 +50,9 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		},
 		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
 		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
+	}
+	hc.NewMesos = func(f scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
+		return c.appMesos(f, credentials, n.gate(gate))
 	}
 	if c.TuneHost != nil {
 		c.TuneHost(&hc)

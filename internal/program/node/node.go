@@ -67,6 +67,7 @@ type Node struct {
 	cancel   context.CancelFunc
 	workers  *errgroup.Group
 	handover framework.Handover
+	fitness  *framework.Fitness // nil without Config.Master
 	closing  atomic.Bool
 	closed   chan struct{}
 }
@@ -121,7 +122,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	dc.ReadFile, dc.LiveTasks = n.files.Read, n.master().LiveTasks
 	rc := cfg.raftConfig()
-	rc.Answer = n.answer
+	rc.Answer, rc.Able = n.answer, n.able
 	if cfg.Tune != nil {
 		cfg.Tune(&dc, &rc)
 	}
@@ -136,6 +137,11 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, cfg.explainLateHold(err)
 	}
 	undo = append(undo, n.store.Crash)
+	n.announceSetup()
+	connect := dc.NewMesos
+	dc.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
+		return connect(id, n.gate(gate))
+	}
 	if err := n.loadKeyPairs(); err != nil {
 		return nil, err
 	}
@@ -152,7 +158,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.handover = framework.Handover{
-		Reach: n.cfg.probeMesos, Transfer: n.store.HandOver, Since: func() time.Time { return n.leader.Status().Since },
+		Check: n.able, Transfer: n.store.HandOver, Since: func() time.Time { return n.leader.Status().Since },
 		StayMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
 	dc.Master = n.master
@@ -220,11 +226,18 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// transferLeadership transfers leadership to a node that can reach Mesos if this one cannot.
+// transferLeadership transfers leadership to a node that can use Mesos if this one cannot.
 func (n *Node) transferLeadership(ctx context.Context, why error) {
+	cause := " cannot reach Mesos"
+	switch {
+	case errors.Is(why, framework.ErrOtherMesos):
+		cause = " has another Mesos master than the cluster"
+	case framework.Refused(why):
+		cause = " is refused by Mesos"
+	}
 	n.workers.Go(func() error {
 		if n.handover.Try(ctx, why) {
-			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + " cannot reach Mesos"})
+			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
 		}
 		return nil
 	})
@@ -258,6 +271,10 @@ func (n *Node) run() {
 		if ctx.Err() == nil {
 			n.cfg.Logger.Error("this node can no longer lead", "error", err)
 		}
+		return nil
+	})
+	n.workers.Go(func() error {
+		_ = n.store.RunWhileLeader(ctx, n.watchFitness) // it ends only when the node stops
 		return nil
 	})
 	n.workers.Go(func() error {

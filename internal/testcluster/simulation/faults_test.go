@@ -36,6 +36,8 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "failpoints", Procedure: true, Inject: p.strikeAtFailpoints},
 	}
 	return append(slices.Repeat(faults, 3), // about as many as those of the log
+		sim.Fault{Name: "old-secret", Procedure: true, Inject: p.oldSecret},
+		sim.Fault{Name: "other-master", Procedure: true, Inject: p.otherMaster},
 		sim.Fault{Name: "unanswered", Procedure: true, Inject: p.unanswered},
 		sim.Fault{Name: "forgetful-recovery", Procedure: true, Inject: p.forgetfulRecovery},
 		sim.Fault{Name: "restore", Procedure: true, Inject: p.restore},

@@ -36,6 +36,7 @@ func TestSimulation(t *testing.T) { sim.Campaigns(t, 2, newProgram) }
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	for _, faults := range []string{
+		"old-secret other-master",
 		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "restore",
 	} {
 		t.Run(faults, func(t *testing.T) {
@@ -72,12 +73,16 @@ type program struct {
 	flaky   flakiness
 	states  sync.Map // the latest *fsm.State of each *sim.Host
 	busy    sync.Map // the parts of Mesos that have a fault
+
+	slips    sync.Map // see configure
+	mesosNet *simnet.Process
 }
 
 func newProgram(w *sim.World) sim.Program {
 	p := &program{World: w, clients: w.Net.Start(clientHost), ledger: newLedger(w)}
 	p.flaky.dice = w.Dice("messages")
 	network := w.Net.Start(mesosHost)
+	p.mesosNet = network
 	w.T.Cleanup(func() {
 		p.clients.PowerOff()
 		network.PowerOff()
@@ -89,7 +94,7 @@ func newProgram(w *sim.World) sim.Program {
 	programs.Install("executor", p.ledger.runExecutor)
 	p.mesos = localmesos.ForTest(w.T, localmesos.Options{
 		Agents: agents, Resources: fmt.Sprintf("cpus:%d;mem:65536;ports:[31000-31999]", coresPerAgent),
-		Network: network, Program: programs.Execute,
+		Network: network, Program: programs.Execute, Credentials: credentials,
 	})
 	p.mesos.SetFaults(localmesos.Faults{Call: p.onCall, Event: p.onEvent})
 	return p
@@ -109,7 +114,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 		retry.Sleep(ctx, time.Microsecond) // so that a fault strikes before the next step
 		return nil
 	}
-	n, err := node.Start(process.Ctx, node.Config{
+	n, err := node.Start(process.Ctx, p.configure(h, node.Config{
 		RESTAddr: h.ID + ":7077", WebUIAddr: h.ID + ":8081", Master: p.mesos.Addr(), Network: process.Net,
 		REST: rest.Config{Auth: rest.AuthConfig{AllowUnauthenticated: true}},
 		Spark: sparkconf.New(map[string]string{
@@ -125,7 +130,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 				}
 			}
 		},
-	}.WithRaft(cfg))
+	}).WithRaft(cfg))
 	if err != nil {
 		return sim.Node{}, err
 	}

@@ -17,6 +17,7 @@ type report struct {
 	log     format.Position
 	stage   stage
 	healthy bool
+	able    bool   // to do the leader's work
 	ledTerm uint64 // the latest term whose leader it has known
 }
 
@@ -73,16 +74,17 @@ func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
 	}
 	return report{
 		id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index},
-		stage: stage(r.Stage), healthy: r.Detail == "", ledTerm: r.LedTerm,
+		stage: stage(r.Stage), healthy: r.Detail == "", able: r.CannotLead == "", ledTerm: r.LedTerm,
 	}
 }
 
 // Successor returns the other voter with the longest log among those that answer, or "". Of several, it prefers a
-// healthy one, so that nodes whose disks are full don't hand leadership back and forth.
+// healthy one, so that nodes whose disks are full don't hand leadership back and forth, and then one that could lead.
 func (c *Coordinator) Successor(ctx context.Context) string {
 	var best report
 	for _, r := range c.survey(ctx) {
-		if best.id == "" || best.log.Before(r.log) || best.log == r.log && r.healthy && !best.healthy {
+		fitter := r.healthy && (!best.healthy || (r.able && !best.able))
+		if best.id == "" || best.log.Before(r.log) || (best.log == r.log && fitter) {
 			best = r
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // Member is what this node knows about another member. It outlives connections.
@@ -31,6 +32,8 @@ type Member struct {
 	clock    clockReading
 	echoes   echoes
 	Warning  string
+	Fitness  *wire.Fitness // nil for an earlier release
+	standing standing
 }
 
 // Connects reports whether the member can connect to this node.

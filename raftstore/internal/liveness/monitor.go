@@ -179,6 +179,7 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	} else {
 		st.Up, st.Contact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
 		st.clock = readClock(h.ClockMs, st.Contact)
+		st.standing = standing{}
 		close(st.reconnected)
 		st.reconnected = make(chan struct{})
 		if !h.Profile.Matches(m.cfg.Profile) {
@@ -215,7 +216,10 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	ctx, quit := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { m.peers.Connect(ctx, st.peer) }) // for the calls after a crash
+	wg.Go(func() {
+		m.peers.Connect(ctx, st.peer) // for the calls after a crash
+		m.Ask(ctx, st.peer.ID)
+	})
 	wg.Go(func() {
 		tick := time.NewTicker(EchoEvery)
 		defer tick.Stop()

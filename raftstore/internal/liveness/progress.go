@@ -43,18 +43,20 @@ const betterPolls = 3
 func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64) {
 	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
 	defer cancel()
+	before, _ := m.Member(st.peer.ID)
 	asked := time.Now()
-	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{})
+	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true})
 	if err != nil {
 		return
 	}
 	answered := time.Now()
 	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
 	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
+	m.recordFitness(ctx, &before, asked, r)
 	better := m.node.IsLeader() && m.cfg.CouldServeMore(st.peer.ID, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st.reported, st.Warning = r.Detail, r.Warning
+	st.reported = r.Detail
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	if st.better++; !better {
 		st.better = 0

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,8 @@ func nodeOf(p *sim.Process) *replicated { return p.Value.(*replicated) }
 // program is the sim.Program of these tests.
 type program struct {
 	*sim.World
+	replayEnds sync.Map // see replayEnd
+
 	history  *history
 	tune     func(*raftstore.Config)
 	keyFile  string
@@ -67,6 +70,7 @@ func withAnySettings(w *sim.World) sim.Program {
 func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
 	cfg.Version = 2 // for the timers
 	p.tune(&cfg)
+	cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(p.replayEnd(process.Host))) }
 	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *state, c command) (transition, error) {
 		t := s.apply(c)
 		p.history.executed(cfg.NodeID, c, t, true)
@@ -108,6 +112,7 @@ func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 
 func (p *program) Faults() []sim.Fault {
 	return []sim.Fault{
+		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
 		{Name: "restore", Procedure: true, Inject: p.restore},
 		{Name: "flood", Inject: p.flood},
 	}

@@ -22,6 +22,7 @@ type Request struct {
 	Routine  bool          // Checksum: it must not hold up commands
 	Duties   []string      // Able: what the callee would have to do as the leader
 	Embedded uint32        // Checksum: the command set of the embedded machine
+	Fitness  bool          // Position: reply with Fitness; Able: only renew what Position reports
 }
 
 // Reply is the answer to every call. Code is nonzero if the call failed.
@@ -43,5 +44,21 @@ type Reply struct {
 	SyncTime time.Duration // how long its disk needs for a sync
 
 	// Position, since release 0.7.0.
-	Warning string // what needs attention on the callee
+	Warning    string   // what needs attention on the callee
+	CannotLead string   // why it could not take over
+	Fitness    *Fitness // if the request asks for it
+}
+
+// Fitness is what the nodes compare, to tell whether one could take the place of another.
+type Fitness struct {
+	Committed uint64
+	Duties    []string
+	Settings  []Setting
+	Notes     map[string]string // by topic
+}
+
+// Setting is a value that should be equal on all nodes, or on all that have a duty.
+type Setting struct {
+	Duty, Name string
+	Hash       uint32
 }

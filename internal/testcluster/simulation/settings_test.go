@@ -1,0 +1,58 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+var credentials = map[string]string{"spark": "new"}
+
+// configure adds the credentials for Mesos to a node's configuration, and its operator's slip.
+func (p *program) configure(h *sim.Host, c node.Config) node.Config {
+	c.Spark = c.Spark.With(map[string]string{"spark.mesos.principal": "spark", "spark.mesos.secret": credentials["spark"]})
+	if slip, found := p.slips.Load(h); found {
+		slip.(func(*node.Config))(&c)
+	}
+	return c
+}
+
+func (p *program) oldSecret(s sim.Strike) {
+	p.misconfigure(s, "secret", func(c *node.Config) { c.Spark = c.Spark.With(map[string]string{"spark.mesos.secret": "old"}) })
+}
+
+func (p *program) otherMaster(s sim.Strike) {
+	other := localmesos.ForTest(p.T, localmesos.Options{Network: p.mesosNet, Program: func(*localmesos.Process) int { return 0 }})
+	p.misconfigure(s, other.Addr(), func(c *node.Config) { c.Master = other.Addr() })
+	if all := other.Frameworks(); len(all) > 0 {
+		p.Failf("%s has subscribed at another Mesos: %v", s.Victim, all)
+	}
+}
+
+// misconfigure restarts a node with a wrong setting, and makes it the leader. It must hand over, and health must name the cause.
+func (p *program) misconfigure(s sim.Strike, cause string, slip func(*node.Config)) {
+	h := s.Victim
+	p.slips.Store(h, slip)
+	p.Stop(sim.Shutdown, h)()
+	reported := func(m raftstore.Member) bool { return m.ID == h.ID && strings.Contains(m.CannotLead, cause) }
+	noticed := func() error {
+		if leader := p.Leader(); leader == nil || leader.Host == h || !slices.ContainsFunc(leader.Store.Status().Members, reported) {
+			return errors.New("no other node leads and reports it")
+		}
+		return nil
+	}
+	p.Until(5*time.Minute, "health to name "+cause, noticed)
+	elect := func(ctx context.Context, process *sim.Process) error { return process.Store.Transfer(ctx, h.ID) }
+	p.Logf("the transfer has returned %v", p.Call(h, "transfer", 5*time.Second, elect))
+	p.Sleep(time.Second)
+	p.Until(5*time.Minute, h.ID+" to hand over", noticed)
+	p.slips.Delete(h)
+	p.Stop(sim.Shutdown, h)()
+}

@@ -1,0 +1,183 @@
+package raftstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// One check says whether a node could lead: it keeps up with the log, and Config.Able and its duties agree. A leader that
+// looks for a successor has the others run it. Each node also runs it regularly, and reports the result to those that poll it.
+
+const (
+	// The pauses after a check that has passed, and after one that has failed.
+	checkEvery, checkAgain = 10 * time.Second, 2 * time.Second
+	// checkValid is for how long CheckMembers accepts a check that has passed. It limits the load that clients can cause.
+	checkValid = time.Second
+	// checkWait is how long CheckMembers waits for the checks. A node may use half of it to catch up.
+	checkWait = 500 * time.Millisecond
+)
+
+// fitness is what this node knows about its own ability to lead.
+type fitness struct {
+	latest atomic.Pointer[checkResult] // nil before the first check
+
+	mu     sync.Mutex
+	pace   liveness.Pace
+	leader <-chan struct{} // the connection to the leader for which pace holds
+}
+
+// checkResult is what Config.Able and the duties have said.
+type checkResult struct {
+	at     time.Time
+	duties uint64 // the value of duties.changes before the check
+	why    string
+}
+
+// Able returns an error if this node could not lead.
+func (v *service) Able(q *wire.Request, r *wire.Reply) error {
+	r.Duties = len(q.Duties)
+	return v.run(q, r, func(ctx context.Context) error {
+		if q.Fitness {
+			v.s.checkSelf(ctx, checkValid, 0)
+			return nil
+		}
+		return v.s.able(ctx, q.Duties)
+	})
+}
+
+// able returns nil if this node could lead with these duties.
+func (s *Store) able(ctx context.Context, duties []string) error {
+	if why := s.awaitLog(ctx); why != "" {
+		return errors.New(why)
+	}
+	return s.ableToWork(ctx, duties)
+}
+
+func (s *Store) ableToWork(ctx context.Context, duties []string) error {
+	ctx, cancel := context.WithTimeout(ctx, ableLimit)
+	defer cancel()
+	if err := s.duties.able(ctx, duties); err != nil || s.cfg.Able == nil {
+		return err
+	}
+	return s.cfg.Able(ctx)
+}
+
+// behind returns "" if this process has applied what was committed, and keeps up.
+func (s *Store) behind() string {
+	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
+	id := s.LeaderID()
+	leader, _ := s.liveness.Member(id)
+	committed, known := leader.Committed()
+	// A new leader learns what is committed with the first entry of its term.
+	known = (known || id == s.cfg.NodeID) && s.applier.appliedTerm.get() >= s.node.Raft.CurrentTerm()
+
+	f := &s.fitness
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if via := leader.Connection(); via != nil && via != f.leader { // it may have missed any number of entries
+		f.pace, f.leader = liveness.Pace{}, via
+	}
+	if known || f.pace.KeepsUp() {
+		f.pace.Note(s.AppliedIndex(), max(committed, s.node.Raft.CommitIndex()))
+	}
+	return cmp.Or(s.applyProblem(), f.pace.Problem())
+}
+
+// awaitLog is like behind, but waits for a node that has nearly caught up.
+func (s *Store) awaitLog(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, checkWait/2)
+	defer cancel()
+	for {
+		if why := s.behind(); why == "" || !retry.Sleep(ctx, 10*time.Millisecond) {
+			return why
+		}
+	}
+}
+
+// cannotLead returns this node's Member.CannotLead. It does not block.
+func (s *Store) cannotLead() string {
+	if s.exit.begun.Load() {
+		return "it is stopping"
+	}
+	if why := s.behind(); why != "" || !s.node.IsVoter(s.cfg.NodeID) {
+		return why
+	}
+	if latest := s.latestCheck(); latest != nil {
+		return latest.why
+	}
+	if s.cfg.Able == nil && s.duties.changes.Load() == 0 {
+		return ""
+	}
+	return "it has yet to check whether it can do the leader's work"
+}
+
+// latestCheck returns nil if the current duties have not been checked.
+func (s *Store) latestCheck() *checkResult {
+	if latest := s.fitness.latest.Load(); latest != nil && latest.duties == s.duties.changes.Load() {
+		return latest
+	}
+	return nil
+}
+
+// checkSelf runs the check, unless it has passed or failed within these times.
+func (s *Store) checkSelf(ctx context.Context, passed, failed time.Duration) {
+	if s.awaitLog(ctx) != "" { // the program would judge by an old state
+		return
+	}
+	if latest := s.latestCheck(); latest != nil {
+		if age := time.Since(latest.at); age < failed || (latest.why == "" && age < passed) {
+			return
+		}
+	}
+	result := &checkResult{at: time.Now(), duties: s.duties.changes.Load()}
+	if err := s.ableToWork(ctx, s.duties.checked()); err != nil {
+		if deadline, set := ctx.Deadline(); ctx.Err() != nil || (set && !time.Now().Before(deadline)) {
+			return // an impatient caller proves nothing
+		}
+		result.why = strings.ReplaceAll(err.Error(), "\n", "; ")
+	}
+	s.fitness.mu.Lock()
+	defer s.fitness.mu.Unlock()
+	if latest := s.fitness.latest.Load(); latest == nil || !latest.at.After(result.at) {
+		s.fitness.latest.Store(result)
+	}
+}
+
+func (s *Store) checkRegularly() {
+	for ctx := s.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
+		s.checkSelf(ctx, checkEvery, checkAgain)
+	}
+}
+
+// CheckMembers has all members check now whether they could lead. Without it, Member.CannotLead can be ten seconds old.
+// It returns within a second, and Status keeps the previous result of a member that needs longer.
+func (s *Store) CheckMembers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checkWait*3/2)
+	defer cancel()
+	check, endCheck := context.WithTimeout(ctx, checkWait)
+	defer endCheck()
+	var all sync.WaitGroup
+	for _, srv := range s.node.Servers() {
+		p := raftnode.PeerOf(srv)
+		if st, _ := s.liveness.Member(p.ID); st.Up {
+			all.Go(func() {
+				_, _ = s.peers.Call(check, p, "Able", wire.Request{Fitness: true}) // the poll brings the result
+				s.liveness.Ask(ctx, p.ID)
+			})
+		}
+	}
+	if s.node.Gate.Open.Err() == nil {
+		all.Go(func() { s.checkSelf(check, checkValid, 0) })
+	}
+	waitFor(ctx, stuckLimit, &all) // the program's functions may ignore their context
+}

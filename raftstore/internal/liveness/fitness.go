@@ -1,0 +1,84 @@
+package liveness
+
+import (
+	"context"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// standing is what a member has said on the current connection. An earlier one may have led to another process.
+type standing struct {
+	asked      time.Time // for the latest answer; zero before the first
+	cannotLead string
+	committed  uint64
+	pace       Pace // only for an earlier release, which does not judge itself
+}
+
+// CannotLead returns why the member could not take over, or "".
+func (st *Member) CannotLead() string {
+	if st.standing.asked.IsZero() {
+		return "it has yet to report whether it has caught up"
+	}
+	return st.standing.cannotLead
+}
+
+// Committed returns how far the log of a leader is committed, or 0 if it cannot be asked. ok is false while the
+// first answer is on its way.
+func (st *Member) Committed() (index uint64, ok bool) {
+	if !st.Up {
+		return 0, st.down || !st.Contact.IsZero()
+	}
+	return st.standing.committed, !st.standing.asked.IsZero()
+}
+
+// Connection returns a value that changes whenever this node connects to the member.
+func (st *Member) Connection() <-chan struct{} { return st.reconnected }
+
+// Ask updates what is known about a member's fitness, ahead of the next poll.
+func (m *Monitor) Ask(ctx context.Context, id string) {
+	st, _ := m.Member(id)
+	if !st.Up {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
+	defer cancel()
+	asked := time.Now()
+	if r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true}); err == nil {
+		m.recordFitness(ctx, &st, asked, r)
+	}
+}
+
+// recordFitness records the answer to a poll. before is a copy of the member from the time of the question.
+func (m *Monitor) recordFitness(ctx context.Context, before *Member, asked time.Time, r wire.Reply) {
+	next := standing{asked: asked, cannotLead: r.CannotLead, pace: before.standing.pace}
+	if r.Fitness != nil {
+		next.committed = r.Fitness.Committed
+	} else {
+		m.judge(ctx, before, r.Index, &next.pace)
+		next.cannotLead, next.committed = next.pace.Problem(), r.Index
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if st := m.members[before.peer.ID]; st != nil && st.reconnected == before.reconnected && !asked.Before(st.standing.asked) {
+		st.standing, st.Fitness = next, r.Fitness
+		st.Warning = r.Warning
+	}
+}
+
+// judge notes the pace of a member of an earlier release. Only its hello says what it has applied, and that takes a new
+// connection. So once it has caught up, the end of its log stands in for that.
+func (m *Monitor) judge(ctx context.Context, st *Member, stored uint64, pace *Pace) {
+	committed := m.node.Raft.CommitIndex()
+	switch {
+	case committed == 0: // this node has just started itself
+	case pace.KeepsUp():
+		pace.Note(stored, committed)
+	case st.Hello.Applied >= committed:
+		pace.Note(st.Hello.Applied, committed)
+	default:
+		if h, err := m.Probe(ctx, st.peer); err == nil {
+			pace.Note(h.Applied, committed)
+		}
+	}
+}

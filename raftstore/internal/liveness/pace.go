@@ -1,0 +1,41 @@
+package liveness
+
+import (
+	"fmt"
+	"time"
+)
+
+// Pace tells whether a node keeps up with the log. Under load, no node has applied everything. So it is enough to apply,
+// within SilentAfter, what was committed at an earlier moment. The zero value has yet to catch up.
+type Pace struct {
+	keepsUp bool
+	lacks   uint64
+	goal    uint64
+	goalAt  time.Time
+}
+
+// Note records how far the node has come, and how far the log.
+func (p *Pace) Note(applied, committed uint64) {
+	p.lacks = committed - min(applied, committed)
+	inTime := time.Since(p.goalAt) < SilentAfter
+	if applied < min(p.goal, committed) {
+		p.keepsUp = p.keepsUp && inTime
+		return
+	}
+	p.keepsUp = p.lacks == 0 || inTime
+	p.goal, p.goalAt = committed, time.Now()
+}
+
+// KeepsUp reports whether the node has caught up, and has not fallen behind since.
+func (p *Pace) KeepsUp() bool { return p.keepsUp }
+
+// Problem returns "" if the node keeps up.
+func (p *Pace) Problem() string {
+	switch {
+	case p.keepsUp:
+		return ""
+	case p.lacks == 0:
+		return "it has yet to catch up with the log"
+	}
+	return fmt.Sprintf("it has yet to catch up with the log, and to apply %d of its entries", p.lacks)
+}

@@ -1,0 +1,109 @@
+package raftstore
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// settingsOf returns the settings of a node that should be equal on all.
+func settingsOf(c Config) []wire.Setting {
+	all := map[string]string{
+		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
+		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName,
+	}
+	maps.Copy(all, c.Settings)
+	return hashSettings("", all)
+}
+
+// hashSettings keeps the values from leaving this node, because any of them may be secret.
+func hashSettings(duty string, settings map[string]string) (out []wire.Setting) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		sum := sha256.Sum256([]byte(name + "=" + settings[name]))
+		out = append(out, wire.Setting{Duty: duty, Name: name, Hash: binary.BigEndian.Uint32(sum[:])})
+	}
+	return out
+}
+
+// describeFitness returns what this node tells the members that poll it.
+func (s *Store) describeFitness() *wire.Fitness {
+	f := &wire.Fitness{Committed: s.node.Raft.CommitIndex(), Settings: slices.Clip(s.settings), Notes: s.notes.all()}
+	s.duties.mu.Lock()
+	defer s.duties.mu.Unlock()
+	f.Duties = slices.Sorted(maps.Keys(s.duties.settings))
+	for _, name := range f.Duties {
+		f.Settings = append(f.Settings, s.duties.settings[name]...)
+	}
+	return f
+}
+
+// warnOfSettings adds a warning to each member with a setting that most of those who report theirs don't share.
+func (s *Store) warnOfSettings(members []Member) {
+	reports := make(map[string]*wire.Fitness)
+	for _, m := range members {
+		if m.ID == s.cfg.NodeID {
+			reports[m.ID] = s.describeFitness()
+		} else if st, _ := s.liveness.Member(m.ID); st.Up {
+			reports[m.ID] = st.Fitness
+		}
+	}
+	maps.DeleteFunc(reports, func(_ string, f *wire.Fitness) bool { return f == nil })
+	for i, m := range members {
+		if names := oddSettings(reports[m.ID], reports); len(names) > 0 {
+			warning := "it differs from other nodes in settings that should be equal: " + strings.Join(names, ", ")
+			members[i].Warning = strings.TrimPrefix(m.Warning+"; also, "+warning, "; also, ")
+		}
+	}
+}
+
+// oddSettings returns the settings in which own differs from at least half of all. Those of a duty are only compared
+// among the nodes that have it.
+func oddSettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
+	if own == nil {
+		return nil
+	}
+	has := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
+	dissent := make(map[wire.Setting]int)
+	for _, other := range all {
+		for _, key := range differingSettings(own.Settings, other.Settings) {
+			if has(own, key.Duty) && has(other, key.Duty) {
+				dissent[key]++
+			}
+		}
+	}
+	for key, against := range dissent {
+		compared := 0
+		for _, f := range all {
+			if has(f, key.Duty) {
+				compared++
+			}
+		}
+		if 2*against >= compared {
+			names = append(names, strings.TrimSuffix(key.Name+" of "+key.Duty, " of "))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// differingSettings returns, without their hashes, the settings that a and b don't have in common.
+func differingSettings(a, b []wire.Setting) []wire.Setting {
+	if slices.Equal(a, b) {
+		return nil
+	}
+	count, keys := make(map[wire.Setting]int), make(map[wire.Setting]bool)
+	for _, s := range slices.Concat(a, b) {
+		count[s]++
+	}
+	for s, n := range count {
+		if n == 1 {
+			keys[wire.Setting{Duty: s.Duty, Name: s.Name}] = true
+		}
+	}
+	return slices.Collect(maps.Keys(keys))
+}
