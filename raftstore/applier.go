@@ -30,6 +30,7 @@ type applier struct {
 	tally       tally
 	onConfig    func() // a membership change was committed
 	restored    atomic.Uint64
+	worked      atomic.Bool // see hasWork
 	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
 	disturbed atomic.Uint64
 	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
@@ -150,6 +151,7 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 		a.hooks.BeforeApply(e)
 	}
 	a.tally.commands.Add(1)
+	a.noteWork(data)
 	return a.machine.Apply(e)
 }
 

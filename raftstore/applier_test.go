@@ -118,7 +118,7 @@ func TestANodeStopsIfItCannotAdoptTheVersionOfItsCluster(t *testing.T) {
 		g.n2.lead()
 		g.n2.replicate((&format.Metadata{Cluster: g.Status().Cluster, Version: c.version}).Entry())
 		g.n2.replicate(raft.Log{Data: []byte("x")})
-		g.hideDirectory()
+		g.misdirectNodeInfo()
 		g.n2.commit()
 		g.want("the node", g.Err(), c.want)
 		g.wantState("")

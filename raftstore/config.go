@@ -67,7 +67,8 @@ type Config struct {
 	// Peers is the initial membership, the same list on every node. It is used only
 	// while the data directory is empty: the first node in the list founds the
 	// cluster as soon as all others report that they have no data either. Leave it
-	// empty for a node that will join a running cluster.
+	// empty for a node that will join a running cluster. A node that lists only itself
+	// founds nothing while the members of an existing cluster call it.
 	Peers []Peer
 	// JoinHelp is appended to ErrRemoved and says how to make the node join again.
 	// The default explains it in terms of this package.

@@ -68,6 +68,14 @@ var (
 	// ErrRemoved: the node was removed from its cluster. Not executed.
 	ErrRemoved = errs.ErrRemoved
 
+	// ErrReplaced: another member was recovered with RecoverPeers while this node's cluster was not serving.
+	// The node stops, and keeps its data; see Revive. Not executed.
+	ErrReplaced = errs.ErrReplaced
+
+	// ErrDataDirGone: files of the running node were deleted, moved or replaced, so it has stopped. For a command,
+	// it comes with ErrOutcomeUnknown.
+	ErrDataDirGone = errs.ErrDataDirGone
+
 	// ErrRefused: the other node refuses connections from this one; the text says why.
 	ErrRefused = errs.ErrRefused
 

@@ -68,6 +68,9 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 	for ep.Ctx.Err() == nil {
 		term, err := s.tick(ep.Ctx)
 		if err == nil {
+			if !s.membership.AwaitStanding(ep.Ctx) {
+				return
+			}
 			s.node.Background.Go(func() { s.membership.MaintainMembers(ep) })
 			// AwaitFounders fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
 			if s.membership.AwaitFounders(ep.Ctx) {

@@ -69,7 +69,7 @@ func TestAFounderAdmitsNobodyUntilItIsAMemberOnDisk(t *testing.T) {
 		}
 		g.open()
 		synctest.Wait()
-		g.hideDirectory()
+		g.misdirectNodeInfo()
 		release()
 		time.Sleep(LAN.Heartbeat)
 		g.must(g.n2.count("Admit") == 0 && !g.IsLeader(), "it has gone ahead: %+v", g.Status())
@@ -125,7 +125,7 @@ func asNewcomer(t *testing.T, test func(g *rig)) {
 func TestANodeServesNothingUntilItsAdmissionHasSucceeded(t *testing.T) {
 	asNewcomer(t, func(g *rig) {
 		g.want("a later version", g.admit("c", rigVersion+1), ErrTooOld)
-		g.hideDirectory()
+		g.misdirectNodeInfo()
 		g.wantText("an admission that cannot be recorded", g.admit("c", rigVersion), "no such file")
 		g.want("a call", errOnly(g.n2.call("Able", wire.Request{})), peerrpc.ErrPeerNotAdmitted)
 		for _, kind := range []byte{network.KindRaft, network.KindSidecar, network.KindArchive} {
@@ -195,9 +195,9 @@ func TestANodeStaysOutIfAnotherRemembersALongerLog(t *testing.T) {
 		time.AfterFunc(time.Millisecond, cancel)
 		g.want("a start that ends before the answer", g.tryOpen(ctx), context.Canceled)
 
-		time.AfterFunc(time.Millisecond, g.hideDirectory)
+		time.AfterFunc(time.Millisecond, g.misdirectNodeInfo)
 		g.want("a start that cannot record the loss", g.tryOpen(g.ctx()), os.ErrNotExist)
-		g.want("renaming the directory", os.Rename(g.config.DataDir+".hidden", g.config.DataDir), nil)
+		g.want("removing the link", os.Remove(g.config.DataDir+"/node.json.tmp"), nil)
 
 		early := make(chan bool, 1)
 		time.AfterFunc(time.Millisecond, func() { early <- errOnly(g.n2.mux.Dial(g.ctx(), network.KindRaft, "n1", "n1")) == nil })

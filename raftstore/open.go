@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -31,7 +32,7 @@ import (
 // the cluster is, too. ctx applies only to opening. The machine must be empty:
 // its state comes from the newest snapshot and the log.
 //
-// Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse,
+// Errors: ErrLocked, ErrWrongNode, ErrWrongVersion, ErrTooOld, ErrAddrInUse, ErrReplaced,
 // *KeyError, *DamagedError, or a description of what is wrong with cfg.
 func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	defer exportError(&err)
@@ -150,7 +151,7 @@ func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
 		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, AdaptiveDeadline: s.adaptiveDeadline, Logger: s.log,
 		Format3Since: format3Since(s.applier.machine), VersionOf: s.commandSetOf,
 		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop,
+		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop, OnGone: s.fail,
 	}
 	if hook := s.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -186,6 +187,11 @@ func (s *Store) connectParts() {
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
 		MembersCommitted: s.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },
+		ConfirmLeader: func(ctx context.Context) error {
+			_, err := s.reads.join(ctx, s, false)
+			return err
+		},
+		HasWork: s.applier.hasWork, Stop: s.fail, NewAddress: strings.HasSuffix(s.cfg.BindAddr, ":0"),
 	}
 	for _, p := range s.cfg.Peers {
 		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, s.node.Addr)}) // only a single node may omit its address
@@ -195,6 +201,7 @@ func (s *Store) connectParts() {
 	s.mux.Handle(network.Handlers{
 		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.serveArchive,
 		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
+		Recoveries: s.membership.ServeRecoveries, ForeignCall: s.membership.NoteForeignCall, ForeignAnswer: s.membership.AskForRecoveries,
 		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.membership.MemberUntil() },
 	})
 	s.applier.log = s.storage.Log
@@ -261,6 +268,7 @@ func (s *Store) start() {
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.compact)
 	s.node.Background.Go(s.watchSetAside)
+	s.node.Background.Go(s.tendDataDir)
 	s.node.Background.Go(s.verifyRegularly)
 	s.node.Background.Go(s.watchCommits)
 	s.node.Background.Go(s.watchApply)

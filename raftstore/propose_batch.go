@@ -22,6 +22,9 @@ func (s *Store) proposeLocal(ctx context.Context, group [][]byte) ([][]byte, err
 		}
 		needsTime = needsTime || s.applier.typed != nil && s.applier.typed.NeedsTime(command)
 	}
+	if err := s.membership.MayServe(ctx); err != nil {
+		return nil, err
+	}
 	// A new leader knows the log time only once it has applied its predecessor's entries.
 	if needsTime || s.membership.Bootstrapping() || s.leader.stamps.isClosed() {
 		if _, _, err := s.node.WaitConfirmed(ctx); err != nil {

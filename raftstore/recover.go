@@ -47,6 +47,8 @@ const recoveryTerms = 1_000_000
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 // Repeating such a recovery keeps the id, unless the members have changed since.
 //
+// Nodes that were left out stop with ErrReplaced when they hear from the new cluster, unless theirs has kept serving.
+//
 // All of the peers get a vote. If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
 	defer exportError(&err)
@@ -73,6 +75,11 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
 	repeated := recoveredWith(info, peers)
+	if !repeated {
+		if err := o.recordRecovery(info); err != nil {
+			return err
+		}
+	}
 	var skipped uint64
 	if len(peers) > 1 {
 		skipped = recoveryTerms

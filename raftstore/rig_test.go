@@ -106,9 +106,9 @@ func (g *rig) blockNodeInfo() {
 	g.want("putting a directory in the way", errors.Join(os.Remove(file), os.Mkdir(file, 0o700)), nil)
 }
 
-// hideDirectory keeps the node from opening any of its files.
-func (g *rig) hideDirectory() {
-	g.want("renaming the directory", os.Rename(g.config.DataDir, g.config.DataDir+".hidden"), nil)
+// misdirectNodeInfo makes writes of node.json fail with fs.ErrNotExist.
+func (g *rig) misdirectNodeInfo() {
+	g.want("putting a link in the way", os.Symlink("missing/file", filepath.Join(g.config.DataDir, "node.json.tmp")), nil)
 }
 
 // play gives n2 and n3 the same script.

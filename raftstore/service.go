@@ -127,12 +127,16 @@ func (s *Store) hello(to string) liveness.Hello {
 		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
 		h.Kinds = s.applier.typed.KindHashes()
 	}
+	h.Recoveries = len(s.membership.Recoveries()) > 0
 	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
 	return h
 }
 
-// observeHello takes over another member's log time.
+// observeHello takes over another member's log time, and what it knows of recoveries.
 func (s *Store) observeHello(h liveness.Hello) {
+	if h.Recoveries {
+		s.membership.AskForRecoveries(h.ID)
+	}
 	if s.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.Dir.Info().Cluster {
 		s.applier.typed.clock.hear(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}

@@ -15,5 +15,8 @@ func (s *Store) warning() string {
 	if text := s.setAside.Load(); text != nil {
 		all = append(all, *text)
 	}
+	if w := s.membership.Warning(); w != "" {
+		all = append(all, w)
+	}
 	return strings.Join(all, "; also, ")
 }

@@ -85,7 +85,7 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 func (f *Flags) warnSoleFounder(ctx context.Context, node *raftstore.Store) {
 	for len(f.config.Peers) == 1 && retry.Sleep(ctx, time.Second) {
 		if len(node.Status().Members) > 1 {
-			f.logger().Warn("operator: -peers lists only this node, so with an empty data directory it would found a second cluster; " +
+			f.logger().Warn("operator: -peers lists only this node, so with an empty data directory it may found a second cluster; " +
 				"replace -peers with -raft-addr and -join")
 			return
 		}

@@ -30,6 +30,7 @@ var verbs = []verb{
 	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
 	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},
 	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
+	{"revive", "", "Let a node start again after a mistaken recovery has replaced its cluster", 0, 0, (*session).revive},
 	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
 }
 

@@ -8,3 +8,9 @@ type Dispatcher interface {
 	// CommandSetOf returns the set that the leader has stamped on a command, or 0.
 	CommandSetOf(command []byte) uint32
 }
+
+// Housekeeper is a state machine whose nodes write commands of their own. For other machines, raftstore takes any command for work.
+type Housekeeper interface {
+	// HasWork reports whether the state holds anything that users have put there. It is called concurrently with Apply.
+	HasWork() bool
+}

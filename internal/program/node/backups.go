@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
@@ -43,14 +42,7 @@ type backupSource struct {
 	n *Node
 }
 
-func (s backupSource) Empty() bool {
-	v := s.n.state.View()
-	used := v.Len() > 0 || s.n.state.HasQuotas()
-	v.Apps(func(*fsm.App) bool { used = true; return false })
-	v.Schedules(func(*fsm.Schedule) bool { used = true; return false })
-	v.Tokens(func(*fsm.Token) bool { used = true; return false })
-	return !used
-}
+func (s backupSource) Empty() bool { return !hasUserRecords(s.n.state.View()) }
 
 func (s backupSource) Write(ctx context.Context, w io.Writer) error {
 	return s.n.WriteBackup(ctx, w, s.n.cfg.Backup.WithFiles)

@@ -29,3 +29,20 @@ func (Machine) CommandSetOf(command []byte) uint32 {
 	}
 	return c.CommandSet
 }
+
+var _ commandset.Housekeeper = Machine{}
+
+// HasWork implements commandset.Housekeeper.
+func (m Machine) HasWork() bool {
+	v := m.State.View()
+	used := hasUserRecords(v) || !v.RetainsAllDrivers()
+	v.Files(func(fsm.File) bool { used = true; return false })
+	return used
+}
+
+func hasUserRecords(v *fsm.View) bool {
+	used := v.Len() > 0 || v.HasQuotas() || v.HasSchedules()
+	v.Apps(func(*fsm.App) bool { used = true; return false })
+	v.Tokens(func(*fsm.Token) bool { used = true; return false })
+	return used
+}

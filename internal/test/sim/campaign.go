@@ -105,6 +105,9 @@ func (w *World) round(d Dice) {
 	fault := w.pickFault(d, d.OneIn(2))
 	s := w.strike(d.Fork())
 	extra := Pick(d, 0, 1, 2, 4)
+	if fault.Alone {
+		extra = 0
+	}
 	if extra == 0 && d.OneIn(3) { // long enough for any backoff to reach its limit
 		s.Lasts = d.Between(10*time.Second, 40*time.Second)
 	}

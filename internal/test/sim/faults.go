@@ -15,6 +15,8 @@ type Fault struct {
 	Name string
 	// Procedure means that it needs a sound cluster to begin with, and that no other procedure may run beside it.
 	Procedure bool
+	// Alone means that no accident may run beside it either, because its promise depends on nodes reaching each other.
+	Alone bool
 	// Inject returns once the fault has ended.
 	Inject func(Strike)
 }

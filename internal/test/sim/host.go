@@ -32,6 +32,8 @@ type Host struct {
 	// intact means that it has been a sound member, and that its disk has lost nothing since.
 	intact  bool
 	emptied time.Time // when it last lost its data
+
+	mayStopWith error // see expectStop
 }
 
 // Process is one run of a host's node.
@@ -152,7 +154,7 @@ func (p *Process) run() {
 	}
 	if err != nil && p.Ctx.Err() == nil {
 		w.trace.add(h.ID, "exits: "+err.Error())
-		if !injected(err) && !h.repairIfDamaged(err) {
+		if !injected(err) && !h.expects(err) && !h.repairIfDamaged(err) {
 			w.Failf("%s stopped for no good reason: %v", h, err)
 		}
 	}

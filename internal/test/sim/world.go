@@ -91,7 +91,7 @@ func Run(t *testing.T, seed uint64, setup Setup, program func(*World) Program, s
 		defer w.end()
 		w.Logf("%+v", setup)
 		w.program = program(w)
-		w.catalog = slices.Concat(accidents, procedures, w.program.Faults())
+		w.catalog = slices.Concat(accidents, procedures, slips, w.program.Faults())
 		w.found()
 		clients, stopClients := context.WithCancel(w.ctx)
 		var working sync.WaitGroup

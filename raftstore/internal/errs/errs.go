@@ -26,6 +26,8 @@ var (
 	ErrWrongCluster   = errors.New("raftstore: another cluster")
 	ErrTooOld         = errors.New("raftstore: this release is too old for the cluster")
 	ErrDataLoss       = errors.New("raftstore: data would be lost")
+	ErrReplaced       = errors.New("raftstore: this node's cluster was replaced by a recovery")
+	ErrDataDirGone    = errors.New("raftstore: the data directory was changed under the running node")
 	ErrUntrusted      = errors.New("raftstore: peer not trusted")
 )
 

@@ -45,6 +45,8 @@ type Hello struct {
 	Kinds     []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
 	Batches   bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
 	Replaying bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
+
+	Recoveries bool `json:"recoveries,omitempty"` // it knows of some; since release 0.7.0
 }
 
 const maxHello = 4096

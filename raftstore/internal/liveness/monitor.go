@@ -24,8 +24,10 @@ const (
 	// SilentAfter is how long a member may be silent before it counts as unhealthy and all connections to it are
 	// reopened. Silence never triggers an election.
 	SilentAfter = 4 * time.Second
-	// maxRedial is the longest pause between two dials.
-	maxRedial = 500 * time.Millisecond
+	// MaxRedial is the longest pause between two dials.
+	MaxRedial = 500 * time.Millisecond
+	// MaxRedialRefused applies while nothing listens. A member that starts with a new disk waits only briefly for a call.
+	MaxRedialRefused = 100 * time.Millisecond
 )
 
 // Monitor maintains the liveness connections as the membership changes.
@@ -147,8 +149,11 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 			continue // redial at once to find out whether the process is still alive
 		}
 		m.hangUpIfSilent(st, err)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			backoff = min(backoff, MaxRedialRefused)
+		}
 		retry.Sleep(ctx, backoff)
-		backoff = min(2*backoff, maxRedial)
+		backoff = min(2*backoff, MaxRedial)
 	}
 }
 

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -31,6 +32,9 @@ func (m *Manager) Start(ctx context.Context) error {
 		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
 			return err
 		}
+		if err := m.checkNotReplaced(ctx); err != nil {
+			return err
+		}
 		if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
 			<-ctx.Done() // a connection can notice the deadline first
 		}
@@ -39,6 +43,7 @@ func (m *Manager) Start(ctx context.Context) error {
 		}
 		m.monitor.RenewHello()
 	}
+	m.node.Background.Go(m.watchStanding)
 	switch m.dir.Info().Status() {
 	case storage.Member:
 		m.participate()
@@ -62,11 +67,14 @@ func (m *Manager) CheckAdmitted() error {
 	info := m.dir.Info()
 	switch now := info.Status(); {
 	case now == storage.Member:
-		return m.removal()
+		return cmp.Or(m.removal(), m.checkNotMistaken())
 	case now == storage.DataLost:
 		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
 	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
 		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
+	}
+	if err := m.checkNotCalled(); err != nil {
+		return fmt.Errorf("%w: %w", errs.ErrNotAdmitted, err)
 	}
 	if err := m.bootstrapErr.Load(); err != nil && *err != nil {
 		return fmt.Errorf("%w: it will create a new cluster once all nodes are up: %w", errs.ErrNotAdmitted, *err)
@@ -76,6 +84,8 @@ func (m *Manager) CheckAdmitted() error {
 
 // Admit handles the Admit call, which a leader makes once it has committed this node as a non-voter.
 func (m *Manager) Admit(a Admission) error {
+	m.entering.Lock()
+	defer m.entering.Unlock()
 	info := m.dir.Info()
 	switch {
 	case info.Cluster != "" && info.Cluster != a.Cluster:

@@ -40,6 +40,9 @@ func (m *Manager) bootstrapWhenReady() {
 		case <-ctx.Done():
 		}
 	}()
+	if delay := m.foundingDelay(); delay > 0 {
+		retry.Sleep(ctx, delay)
+	}
 	for ctx.Err() == nil {
 		if m.dir.Info().Status() == storage.Member {
 			return
@@ -76,17 +79,26 @@ func (m *Manager) probeFounders(ctx context.Context) (uint32, error) {
 		}
 		lowest = min(lowest, h.Version)
 	}
-	return lowest, nil
+	return lowest, m.checkNotCalled()
 }
 
-func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
-	err := m.dir.Update(func(info *storage.NodeInfo) {
+// beginFounding gives the node a cluster of its own, unless it has just been admitted to one.
+func (m *Manager) beginFounding(version uint32) error {
+	m.entering.Lock()
+	defer m.entering.Unlock()
+	if m.dir.Info().Status() == storage.Member {
+		return errors.New("this node has been admitted to a cluster")
+	}
+	return m.dir.Update(func(info *storage.NodeInfo) {
 		info.Founding, info.Version = true, version
 		if info.Cluster == "" {
 			info.Cluster = format.NewClusterID()
 		}
 	})
-	if err != nil {
+}
+
+func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
+	if err := m.beginFounding(version); err != nil {
 		return err
 	}
 	if m.node.Raft.LastIndex() == 0 {

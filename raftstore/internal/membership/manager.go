@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
@@ -18,6 +20,8 @@ type Config struct {
 	Profile  liveness.Timers
 	Version  uint32
 	JoinHelp string
+	// NewAddress means that the system has chosen the port, so no other node knows it.
+	NewAddress bool
 
 	Metadata func() *format.Metadata // the latest that this node has applied, or nil
 	Applied  func() uint64
@@ -25,6 +29,10 @@ type Config struct {
 	MembersCommitted func() bool
 	// RaiseTerm makes raft refuse the leaders of earlier terms, durably.
 	RaiseTerm func(term uint64) error
+	// ConfirmLeader returns nil if a majority has confirmed the leader during the call.
+	ConfirmLeader func(context.Context) error
+	HasWork       func() bool // the state may hold something that a user has put there
+	Stop          func(error) // stops the node
 }
 
 // Manager tracks whether this node belongs to a cluster and, on the leader, who else does.
@@ -32,19 +40,29 @@ type Manager struct {
 	node    *raftnode.Node
 	dir     *storage.Dir
 	votes   *storage.Votes
+	served  *storage.Served
 	mux     *network.Mux
 	peers   *peerrpc.Client
 	monitor *liveness.Monitor
 	cfg     Config
 
 	changing      longlock.Mutex        // held while the metadata or the members change
+	entering      longlock.Mutex        // held while this node is admitted to a cluster, or begins to found one
 	participating atomic.Bool           // raft's timers run, and its connections are accepted
 	bootstrapErr  atomic.Pointer[error] // why this node can't found a cluster yet
 	// removed is this node's log position when a member last rejected it as a non-member.
 	removed atomic.Pointer[format.Position]
+
+	standing standing
+	saving   longlock.Mutex              // held while the standing is written
+	called   atomic.Pointer[foreignCall] // the latest
+	wanted   sync.Map                    // the ids of the members to ask for recoveries
+	tasks    sync.Map                    // see once
 }
 
 // NewManager returns a manager that keeps the node out of the cluster until Start.
 func NewManager(node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
-	return &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
+	m := &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, served: disk.Served, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
+	m.standing.init(cfg.Profile, disk)
+	return m
 }

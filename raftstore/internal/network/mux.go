@@ -24,6 +24,8 @@ const (
 	KindLiveness byte = 'L' // hello, then echo; see liveness/hello.go
 	KindSidecar  byte = 'S' // data that is kept beside the log
 	KindArchive  byte = 'A' // the state, for a backup; since release 0.6.0
+	// KindRecoveries is open to other clusters too; see membership/exchange.go. Since release 0.7.0.
+	KindRecoveries byte = 'V'
 )
 
 const (
@@ -76,11 +78,15 @@ type Config struct {
 
 // Handlers connects a mux to the rest of the node.
 type Handlers struct {
-	Calls, Liveness, Sidecar, Archive func(conn net.Conn, from string) // serve a connection of that kind
+	Calls, Liveness, Sidecar, Archive, Recoveries func(conn net.Conn, from string) // serve a connection of that kind
 
 	MemberAt  func(addr string) string // id of the member at an address, or ""
 	Authorize func(Caller) error       // nil if the caller may connect
 	Removed   func()                   // called when a member rejects this node as a non-member
+	// ForeignCall is called when an authenticated node of another cluster dials this one by its id, and ForeignAnswer when
+	// this node probes a node that turns out to be in another cluster. Both are optional.
+	ForeignCall   func(Caller)
+	ForeignAnswer func(id string)
 	// Self returns this node's cluster id and log position.
 	Self func() (cluster string, log format.Position)
 }
@@ -104,6 +110,7 @@ func (m *Mux) Handle(h Handlers) {
 	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){
 		KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
+		KindRecoveries: h.Recoveries,
 	}
 }
 

@@ -80,7 +80,15 @@ func (m *Mux) check(conn net.Conn, c Caller, target string) error {
 	if tc, ok := conn.(*tls.Conn); ok && !names(tc.ConnectionState().PeerCertificates[0], c.ID) {
 		return fmt.Errorf("%w: certificate does not name node %q", errs.ErrUntrusted, c.ID)
 	}
-	if own, _ := m.handlers.Self(); own != "" && c.Cluster != "" && own != c.Cluster {
+	own, _ := m.handlers.Self()
+	foreign := c.Cluster != "" && c.Cluster != own
+	if foreign && target != "" && m.handlers.ForeignCall != nil {
+		m.handlers.ForeignCall(c)
+	}
+	if c.Kind == KindRecoveries {
+		return nil
+	}
+	if foreign && own != "" {
 		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, own, c.ID, c.Cluster)
 	}
 	return m.handlers.Authorize(c)
@@ -124,6 +132,9 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 		if err := readAnswer(conn); err != nil {
 			if errors.Is(err, errs.ErrRemoved) {
 				m.handlers.Removed()
+			}
+			if errors.Is(err, errs.ErrWrongCluster) && kind == KindLiveness && m.handlers.ForeignAnswer != nil {
+				m.handlers.ForeignAnswer(target)
 			}
 			return nil, err
 		}

@@ -114,6 +114,7 @@ func (p *program) Faults() []sim.Fault {
 	return []sim.Fault{
 		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
 		{Name: "restore", Procedure: true, Inject: p.restore},
+		{Name: "mistaken-recovery", Procedure: true, Alone: true, Inject: p.mistakenRecovery},
 		{Name: "flood", Inject: p.flood},
 	}
 }

@@ -56,6 +56,8 @@ type NodeInfo struct {
 	Discarded format.Position `json:"discarded,omitzero"`
 	// Shortened means that the log lacks entries that were synced, and that the node has yet to act on that.
 	Shortened bool `json:"shortened,omitempty"`
+	// KnownRecoveries is a pointer so that NodeInfo can be compared. Use Recoveries and SetRecoveries.
+	KnownRecoveries *[]Recovery `json:"recoveries,omitempty"`
 }
 
 // Status says whether a node may take part in a cluster. Only a member may.
@@ -96,7 +98,8 @@ type Dir struct {
 	Keys    *crypt.Keyring
 	Retrier Retrier
 
-	format3Since uint32 // see UseFormat3Since; 0 means never
+	format3Since uint32    // see UseFormat3Since; 0 means never
+	presence     *presence // nil unless the node runs
 
 	updating longlock.Mutex // held while node.json is written, so that readers don't wait for the disk
 	unsure   bool           // the last write failed, and may have replaced the file all the same; guarded by updating
@@ -172,6 +175,9 @@ func (d *Dir) Update(change func(*NodeInfo)) error {
 	d.raiseFormat(&next)
 	if next == was && !d.unsure {
 		return nil
+	}
+	if err := d.presence.checkAll(); err != nil { // the path may lead to other data by now
+		return err
 	}
 	b, err := json.Marshal(next)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/metadb"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
@@ -38,6 +39,7 @@ type LogFiles struct {
 	Unchecked *encryptedLog // beneath Log; nil in format 1
 	Votes     *Votes
 	closeLog  func() error
+	needed    *neededFiles
 	missing   bool // the log or the votes were not found, and read as empty
 	shortened bool // see NodeInfo.Shortened
 }
@@ -188,6 +190,13 @@ func (d *Dir) openLog(name string) (_ *LogFiles, err error) {
 // layers adds checksums and encryption to a log. In format 1, checksums are optional, and nothing is encrypted.
 func (d *Dir) layers(name string, store closableLog) *LogFiles {
 	s := &LogFiles{Log: &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksums: d.HasCluster}, closeLog: store.Close}
+	if w, ok := store.(*walLog); ok {
+		s.needed = &w.files.needed
+		s.needed.add(filepath.Join(s.Log.path, metadb.FileName))
+	} else {
+		s.needed = new(neededFiles)
+		s.needed.addTail(s.Log.path)
+	}
 	if name != format1Log {
 		s.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
 		s.Log.LogStore, s.Log.required = s.Unchecked, true

@@ -33,6 +33,7 @@ type Config struct {
 	OnStall   func()      // an append has missed its deadline
 	OnFailure func(error) // an append has failed, and raft is about to learn of it
 	OnDamage  func(error) // stops the node and doesn't return
+	OnGone    func(error) // stops the node, because its files have disappeared
 }
 
 // WriteOp is a raftstore.DiskOp.
@@ -58,6 +59,7 @@ type Storage struct {
 	Log       *DeadlineLog // the top layer of the log
 	Files     *LogFiles
 	Snapshots *SnapshotStore
+	Served    *Served
 	Hook      Hook
 	logger    *slog.Logger
 }
@@ -95,7 +97,12 @@ func (s *Storage) open(cfg Config) (err error) {
 	if err := s.detectDataLoss(); err != nil {
 		return err
 	}
-	s.Log = newDeadlineLog(&logCache{LogStore: versionedLog{s.Files.Log, s.Dir, cfg.VersionOf}}, cfg)
+	if s.Served, err = s.Dir.openServed(); err != nil {
+		return err
+	}
+	s.Dir.presence = newPresence(s.Dir, s.Files.needed, cfg.OnGone)
+	present := &presentLog{LogStore: s.Files.Log, presence: s.Dir.presence}
+	s.Log = newDeadlineLog(&logCache{LogStore: versionedLog{present, s.Dir, cfg.VersionOf}}, cfg)
 	if err := DropReplaced(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
@@ -152,6 +159,9 @@ func (s *Storage) Close(limit time.Duration) error {
 
 func (s *Storage) closeFiles() error {
 	defer s.Dir.Close()
+	if s.Served != nil {
+		s.Served.close()
+	}
 	if s.Files == nil {
 		return nil
 	}

@@ -54,6 +54,7 @@ func (s *Storage) SaveVote(write func() error) error {
 	err := s.Hook.Run(WriteOp{Kind: "stable"}, write)
 	if err == nil {
 		s.Log.Syncs.record(time.Since(began), boltSyncs)
+		err = s.Dir.presence.checkAll()
 	}
 	return err
 }

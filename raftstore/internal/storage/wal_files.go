@@ -27,6 +27,7 @@ type walFiles struct {
 	marker *tailMarker
 	found  walContents
 	opened []io.Closer // at startup
+	needed neededFiles
 }
 
 func (w *walFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -48,6 +49,7 @@ func (w *walFiles) Create(dir, name string, size uint64) (types.WritableFile, er
 		return nil, err
 	}
 	w.marker.reset(tailMark{Segment: id})
+	w.needed.addTail(filepath.Join(dir, name))
 	return f, nil
 }
 
@@ -71,6 +73,7 @@ func (w *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
 	file, err := w.FS.OpenReader(dir, name)
 	if err == nil {
 		w.opened = append(w.opened, file)
+		w.needed.add(filepath.Join(dir, name))
 	}
 	return file, err
 }
@@ -82,13 +85,17 @@ func (w *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 		return nil, err
 	}
 	w.opened = append(w.opened, file)
+	w.needed.addTail(file.Name())
 	f := &segmentFile{file: file, steps: w.steps, marker: w.marker, used: w.found.used}
 	f.end.Store(w.found.last.end)
 	return f, nil
 }
 
 // Delete needs no sync, because raft-wal deletes a leftover segment again at the next start.
-func (w *walFiles) Delete(dir, name string) error { return os.Remove(filepath.Join(dir, name)) }
+func (w *walFiles) Delete(dir, name string) error {
+	w.needed.forget(filepath.Join(dir, name))
+	return os.Remove(filepath.Join(dir, name))
+}
 
 // segmentFile is the segment to which raft-wal appends. It has one writer. Each write is synced at once, so that
 // the two fail, and are repeated, together.

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"slices"
@@ -40,6 +41,9 @@ func KindsEntry(names []string) []byte {
 	list, _ := json.Marshal(names) // can't fail: strings
 	return slices.Concat([]byte(envelopePrefix+`"kinds":`), list, []byte("}"))
 }
+
+// IsKindsEntry reports whether a command comes from KindsEntry.
+func IsKindsEntry(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix+`"kinds":`)) }
 
 // FeatureOfKind returns the feature that is in use once a KindsEntry has named the kind.
 func FeatureOfKind(name string) Feature { return Feature("kind " + name) }

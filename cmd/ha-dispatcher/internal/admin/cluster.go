@@ -10,9 +10,9 @@ import (
 func newCluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Inspect and change the cluster"}
 	c.AddCommand(newMembers(), newHealth(), newVerify(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot())
-	c.AddCommand(newResetFramework(), newReinstate(), newRepair(), newRecover())
+	c.AddCommand(newResetFramework(), newReinstate(), newRepair(), newRecover(), newRevive())
 	cli.GroupCommands(c, "Check the cluster", "health", "members", "events", "verify")
 	cli.GroupCommands(c, "Change its nodes", "join", "remove", "transfer")
-	cli.GroupCommands(c, "Back up and recover", "snapshot", "repair", "recover", "reset-framework", "reinstate")
+	cli.GroupCommands(c, "Back up and recover", "snapshot", "repair", "recover", "revive", "reset-framework", "reinstate")
 	return c
 }

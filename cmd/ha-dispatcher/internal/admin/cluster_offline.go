@@ -93,8 +93,10 @@ func newRecover() *cobra.Command {
 		Long: `Turns a surviving node into a new cluster. Use this only if a majority of the nodes will never come back, or has lost its
 data. If a node is just slow to come back, wait for it.
 
-First make sure that the lost nodes cannot start again with their data: they would carry on as the old cluster, and
-repeat or kill work. Never recover a node that was removed from a cluster that still runs. Of several survivors, pick the
+First make sure that the lost nodes cannot start again with their data: until they hear from the recovered node, they
+would carry on as the old cluster.
+
+Never recover a node that was removed from a cluster that still runs. Of several survivors, pick the
 one with the highest term, and break ties by the highest log entry.
 
 Whatever this node has missed is lost: drivers that it doesn't know are killed, and revoked tokens may be valid again.

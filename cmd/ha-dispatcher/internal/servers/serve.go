@@ -92,8 +92,12 @@ func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 	return errors.Join(f.remedy(n.Err()), n.Close(context.Background()))
 }
 
-// remedy adds advice to an error about files that are damaged or need a key.
+// remedy adds advice to an error about files that are damaged, need a key, or belong to a replaced cluster.
 func (f *serveFlags) remedy(err error) error {
+	if errors.Is(err, raftstore.ErrReplaced) {
+		return fmt.Errorf("%w\nSee 'If an old node returns' in docs/runbooks.md; to undo the recovery, stop the recovered cluster and run "+
+			"'ha-dispatcher cluster revive --offline %s --yes'", err, f.dataDir)
+	}
 	var damaged *raftstore.DamagedError
 	if !errors.As(err, &damaged) {
 		return nodeadmin.WithKeyAdvice(err)

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// slips are an operator's mistakes that could leave two clusters, or a node without its files.
+var slips = []Fault{
+	{Name: "emptied", Procedure: true, Inject: emptied},
+	{Name: "old-nodes", Procedure: true, Alone: true, Inject: oldNodes},
+	{Name: "sole-founder", Procedure: true, Alone: true, Inject: soleFounder},
+}
+
+// expectStop allows the host's node to stop with an error, or with nil no longer.
+func (h *Host) expectStop(err error) { h.locked(func() { h.mayStopWith = err }) }
+
+func (h *Host) expects(err error) (expected bool) {
+	h.locked(func() { expected = errors.Is(err, h.mayStopWith) })
+	return expected
+}
+
+// emptied deletes files of a running node, which must stop.
+func emptied(s Strike) {
+	h := s.Victim
+	p := h.Process()
+	if p == nil {
+		return
+	}
+	h.locked(func() { h.holds++ })
+	defer h.locked(func() { h.holds-- })
+	h.expectStop(raftstore.ErrDataDirGone)
+	defer h.expectStop(nil)
+	h.loseData()
+	name := Pick(s.Dice, "", "", "votes.db", "snapshots")
+	s.atOnce(func() { s.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
+	if s.Sleep(2*time.Second) && !p.Stopping() {
+		s.Failf("%s goes on without its files", h)
+	}
+	newDisk(s)
+}
+
+// oldNodes recovers one node, and then lets the others return with their data. They must stop, and stay stopped without it.
+func oldNodes(s Strike) {
+	old := s.Others(s.Victim)
+	s.For(s.Isolate(s.Victim))
+	restartOld := s.Stop(Pick(s.Dice, Kill, PowerLoss), old...)
+	restart := s.Stop(Kill, s.Victim)
+	for _, h := range s.Hosts() {
+		h.locked(func() { h.founders, s.elections = nil, newElections() })
+	}
+	s.offline(s.Victim, "recovery", func() error { return s.program.Recover(s.Victim, []raftstore.Peer{s.Victim.Peer}) })
+	restart()
+	s.CheckServing(settleLimit, s.Victim)
+	for _, h := range old {
+		h.expectStop(raftstore.ErrReplaced)
+		defer h.expectStop(nil)
+	}
+	restartOld()
+	s.Sleep(2 * time.Second)
+	heal := s.Isolate(s.Victim)
+	s.Sleep(5 * time.Second)
+	heal()
+	for _, h := range old {
+		if h.Process() != nil {
+			s.Failf("%s runs although its cluster was replaced", h)
+		}
+	}
+	restartOld = s.Stop(Kill, old...)
+	for _, h := range old {
+		h.replaceDisk()
+	}
+	restartOld()
+	for _, h := range old {
+		s.joinInTheEnd(s.Victim, h)
+	}
+	s.allow(voters(s.Hosts()))
+}
+
+// soleFounder replaces the disk of a node that lists only itself as a founder. It must rejoin.
+func soleFounder(s Strike) {
+	h := s.Victim
+	restart := s.Stop(Kill, h)
+	h.replaceDisk()
+	h.locked(func() { h.founders = []raftstore.Peer{h.Peer} })
+	s.For(restart)
+	if s.AwaitOn(h, "founded a cluster", 2*time.Second) {
+		s.Failf("%s has founded a second cluster", h)
+	}
+	h.locked(func() { h.founders = nil })
+}

@@ -1,0 +1,168 @@
+package membership
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// Nodes tell each other of recoveries. That is the only thing that nodes of different clusters say to each other.
+
+const (
+	// announceEvery and announceFor say how a recovered cluster calls the old addresses, whose nodes may not know the new ones.
+	announceEvery = 250 * time.Millisecond
+	announceFor   = 30 * 24 * time.Hour
+
+	maxReport = 1 << 20 // bytes
+)
+
+// report is what each side of a network.KindRecoveries connection sends, the caller first.
+type report struct {
+	Cluster    string             `json:"cluster"`
+	Now        time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
+	Recoveries []storage.Recovery `json:"recoveries"`
+}
+
+// Recoveries returns those that have led to this node's cluster, and those that were made of it.
+func (m *Manager) Recoveries() []storage.Recovery {
+	m.standing.mu.Lock()
+	defer m.standing.mu.Unlock()
+	return slices.Clone(m.standing.recoveries)
+}
+
+// ServeRecoveries answers another node's report.
+func (m *Manager) ServeRecoveries(conn net.Conn, _ string) {
+	conn.SetDeadline(time.Now().Add(m.probeTimeout()))
+	if m.receiveReport(conn) {
+		m.sendReport(conn)
+	}
+}
+
+func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*m.probeTimeout())
+	defer cancel()
+	conn, err := m.mux.Dial(ctx, network.KindRecoveries, p.Addr, p.ID)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	return m.sendReport(conn) && m.receiveReport(conn)
+}
+
+func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
+	var calls sync.WaitGroup
+	for _, p := range peers {
+		calls.Go(func() { m.exchange(ctx, p) })
+	}
+	calls.Wait()
+}
+
+func (m *Manager) sendReport(conn net.Conn) (ok bool) {
+	b, err := json.Marshal(report{m.dir.Info().Cluster, time.Now(), m.Recoveries()})
+	if err == nil {
+		_, err = conn.Write(b)
+	}
+	return err == nil
+}
+
+func (m *Manager) receiveReport(conn net.Conn) (ok bool) {
+	var r report
+	if json.NewDecoder(io.LimitReader(conn, maxReport)).Decode(&r) != nil {
+		return false
+	}
+	if m.merge(r) {
+		_, _ = m.review() // before the next command, and before the answer
+		m.standing.wake()
+	}
+	return true
+}
+
+// merge takes over what concerns this node's cluster.
+func (m *Manager) merge(from report) (changed bool) {
+	info := m.dir.Info()
+	canJudge := info.Status() == storage.Member && !m.Replaying()
+	s := &m.standing
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range from.Recoveries {
+		i := slices.IndexFunc(s.recoveries, func(known storage.Recovery) bool { return known.ID == r.ID })
+		concerns := info.Cluster != "" && (r.Of == info.Cluster || from.Cluster == info.Cluster)
+		switch {
+		case i >= 0 && r.Void && !s.recoveries[i].Void:
+			m.void(i, "another node knows that the cluster goes on")
+		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
+			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
+			s.recoveries = append(s.recoveries, r)
+		default:
+			continue
+		}
+		changed, s.unsaved = true, true
+	}
+	return changed
+}
+
+// AskForRecoveries is called when a node may know of a recovery. Only members are asked.
+func (m *Manager) AskForRecoveries(id string) {
+	m.wanted.Store(id, true)
+	m.standing.wake()
+}
+
+func (m *Manager) otherMembers() (peers []raftnode.Peer) {
+	for _, srv := range m.node.Servers() {
+		if string(srv.ID) != m.node.ID {
+			peers = append(peers, raftnode.PeerOf(srv))
+		}
+	}
+	return peers
+}
+
+func (m *Manager) takeWanted() []raftnode.Peer {
+	return slices.DeleteFunc(m.otherMembers(), func(p raftnode.Peer) bool {
+		_, wanted := m.wanted.LoadAndDelete(p.ID)
+		return !wanted
+	})
+}
+
+// callWanted starts the exchanges that are due.
+func (m *Manager) callWanted() {
+	for _, p := range m.takeWanted() {
+		m.once(p, func() {
+			ok := m.exchange(m.node.Gate.Open, p)
+			if st, _ := m.monitor.Member(p.ID); !ok && st.Up && st.Hello.Recoveries { // no new hello would prompt another attempt
+				m.wanted.Store(p.ID, true)
+			}
+		})
+	}
+	for _, p := range m.leftBehind() {
+		m.once("announce "+p.ID+" "+p.Addr, func() {
+			for more := true; more; more = retry.Sleep(m.node.Gate.Open, announceEvery) && slices.Contains(m.leftBehind(), p) {
+				m.exchange(m.node.Gate.Open, p)
+			}
+		})
+	}
+}
+
+// leftBehind returns the nodes of this cluster's predecessors, except where a member has taken their address.
+func (m *Manager) leftBehind() (peers []raftnode.Peer) {
+	for _, r := range m.Recoveries() {
+		if r.Of == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
+			continue
+		}
+		for id, addr := range r.Members {
+			if m.node.MemberAt(addr) == "" {
+				peers = append(peers, raftnode.Peer{ID: id, Addr: addr})
+			}
+		}
+	}
+	return peers
+}

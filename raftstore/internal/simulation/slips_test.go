@@ -1,0 +1,54 @@
+package simulation
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// mistakenRecovery recovers a node while the others serve, and then restarts those. None of them may stop. The
+// recovered node has no clients.
+func (p *program) mistakenRecovery(s sim.Strike) {
+	h, others := s.Victim, p.Others(s.Victim)
+	defer p.Stop(sim.Shutdown, h)()
+	defer p.Inject("new-disk", h, 0)
+	net := p.Net.Start(h.ID)
+	defer net.Kill()
+	cfg := raftstore.Config{
+		NodeID: h.ID, DataDir: h.DataDir(), Peers: []raftstore.Peer{h.Peer}, Version: 2, Transport: net, Logger: slog.New(slog.DiscardHandler),
+	}
+	p.tune(&cfg)
+	apply := func(s *state, c command) (transition, error) { return s.apply(c), nil }
+	if err := raftstore.RecoverPeers(cfg.DataDir, p.keyFile, raftstore.MachineFor(cfg, apply), cfg.Peers); err != nil {
+		p.Failf("the recovery of %s: %v", h, err)
+	}
+	restart := func() {}
+	if s.Dice.OneIn(2) { // they hear of it only after an outage
+		p.Sleep(sim.ServeLimit)
+		restart = p.Stop(sim.Kill, others...)
+	}
+	node, err := raftstore.Replicate(p.T.Context(), cfg, apply)
+	s.For(restart)
+	if err != nil {
+		p.Failf("the start of %s: %v", h, err)
+		return
+	}
+	defer node.Crash()
+	p.Sleep(sim.ServeLimit)
+	s.For(p.Stop(sim.Pick(s.Dice, sim.Shutdown, sim.PowerLoss), others...))
+	p.CheckServing(2*sim.ServeLimit, others...)
+}
+
+func TestOneClusterRemainsAfterASlip(t *testing.T) {
+	for _, slip := range []string{"emptied", "old-nodes", "sole-founder", "mistaken-recovery"} {
+		scenario(t, slip, func(w *sim.World) {
+			for _, victim := range []func() *sim.Host{w.LeadingHost, w.Follower} {
+				w.Inject(slip, victim(), time.Second)
+				w.Settle()
+			}
+		})
+	}
+}

@@ -1,0 +1,41 @@
+package raftstore
+
+import (
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// Revive lets a node that has stopped with ErrReplaced start again, as a member of its old cluster. That cluster then
+// ignores all recoveries so far. Stop the recovered cluster first, or both will serve. The node must not be running.
+func Revive(dataDir string) (err error) {
+	defer exportError(&err)
+	return storage.VoidRecoveries(dataDir)
+}
+
+// recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members.
+func (o *offline) recordRecovery(old Info) error {
+	r := storage.Recovery{
+		ID: rand.Text(), Node: old.NodeID, Of: old.Cluster, At: time.Now(), Members: make(map[string]string),
+		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
+	}
+	return o.Dir.Update(func(info *storage.NodeInfo) {
+		list := info.Recoveries()
+		for _, m := range old.Members {
+			r.Members[m.ID] = m.Addr
+		}
+		for _, attempt := range list {
+			if attempt.Of == r.Of && attempt.Node == r.Node && !attempt.Void {
+				r.Members = attempt.Members
+			}
+		}
+		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.Of == r.Of })
+		if _, member := r.Members[r.Node]; member && r.Of != "" {
+			list = append(list, r)
+		}
+		info.SetRecoveries(list)
+	})
+}

@@ -1,0 +1,307 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// site is a cluster whose nodes a test may also open by itself, because they are expected to stop.
+type site struct {
+	*cluster
+	t          *testing.T
+	n1, n2, n3 *node
+	served     atomic.Bool // a node from comeBack has acknowledged a command or run a leader's task
+}
+
+func atSite(t *testing.T, opts storetest.Options, test func(*site)) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, opts)
+		c.Leader().Propose([]byte("before"))
+		time.Sleep(3 * time.Second)
+		test(&site{cluster: c, t: t, n1: c.Nodes[0], n2: c.Nodes[1], n3: c.Nodes[2]})
+	})
+}
+
+func crash(nodes ...*node) {
+	for _, n := range nodes {
+		n.Crash()
+	}
+}
+
+func openList(t *testing.T, cfg raftstore.Config) *raftstore.Store {
+	t.Helper()
+	store, err := raftstore.Open(t.Context(), cfg, &list{})
+	succeed(t, err)
+	t.Cleanup(store.Crash)
+	return store
+}
+
+// recoverAt recovers a directory of n alone, and returns the configuration with which it runs at addr.
+func (s *site) recoverAt(n *node, dir, addr string) raftstore.Config {
+	cfg := n.Config()
+	cfg.DataDir, cfg.Peers = dir, []raftstore.Peer{{ID: n.ID, Addr: addr}}
+	cfg.AdvertiseAddr, cfg.Transport = addr, s.Network.Node(addr)
+	succeed(s.t, raftstore.RecoverPeers(dir, "", &list{}, cfg.Peers))
+	return cfg
+}
+
+func (s *site) recover(n *node) { s.recoverAt(n, n.Dir, n.Addr) }
+
+func copyOfDir(t *testing.T, dir string) string {
+	to := t.TempDir()
+	succeed(t, os.CopyFS(to, os.DirFS(dir)))
+	return to
+}
+
+// comeBack starts nodes under load. The result checks that they stop as replaced.
+func (s *site) comeBack(nodes ...*node) (wantStopped func()) {
+	var stores []*raftstore.Store
+	for _, n := range nodes {
+		store, err := raftstore.Open(s.Ctx(), n.Config(), &list{})
+		if err != nil {
+			wantError(s.t, "the start of "+n.ID, err, raftstore.ErrReplaced)
+			continue
+		}
+		s.t.Cleanup(store.Crash)
+		s.load(store)
+		stores = append(stores, store)
+	}
+	return func() { s.wantStopped(stores...) }
+}
+
+func (s *site) load(store *raftstore.Store) {
+	go store.RunWhileLeader(s.t.Context(), func(context.Context, uint64) error {
+		s.served.Store(true)
+		return nil
+	})
+	go func() {
+		for err := error(nil); !errors.Is(err, raftstore.ErrClosed); time.Sleep(10 * time.Millisecond) {
+			if _, err = store.Propose(s.t.Context(), []byte("late")); err == nil {
+				s.served.Store(true)
+			}
+		}
+	}()
+}
+
+func (s *site) wantStopped(stores ...*raftstore.Store) {
+	s.t.Helper()
+	time.Sleep(8 * time.Second)
+	for _, store := range stores {
+		wantError(s.t, "the end of "+store.Address(), store.Err(), raftstore.ErrReplaced)
+	}
+	if s.served.Load() {
+		s.t.Error("the old nodes have served")
+	}
+}
+
+func (s *site) wantServing(nodes ...*node) {
+	s.t.Helper()
+	for _, n := range nodes {
+		n.Start()
+	}
+	time.Sleep(8 * time.Second)
+	for _, n := range nodes {
+		succeed(s.t, n.Store().Err())
+		n.Propose([]byte("more"))
+	}
+}
+
+func joinVoter(c *cluster, through, n *node) {
+	c.Try("a join", func(ctx context.Context) error {
+		return through.Store().Join(ctx, raftstore.Peer{ID: n.ID, Addr: n.Addr}, true)
+	})
+}
+
+func TestOldNodesStopAfterARecovery(t *testing.T) {
+	for name, then := range map[string]func(*site){
+		"in place":         func(s *site) { s.n2.Start() },
+		"at a new address": func(s *site) { openList(s.t, s.recoverAt(s.n2, s.n2.Dir, "elsewhere")) },
+		"that cannot call them": func(s *site) {
+			s.Network.Shut(s.n2.Addr, s.n1.Addr)
+			s.Network.Shut(s.n2.Addr, s.n3.Addr)
+			s.n2.Start()
+		},
+		"of a node that is replaced, and another of its successor": func(s *site) {
+			s.n2.Start()
+			n4 := s.Add()
+			joinVoter(s.cluster, s.n2, n4)
+			time.Sleep(2 * time.Second)
+			crash(s.n2, n4)
+			s.recover(n4)
+			n4.Start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, storetest.Options{}, func(s *site) {
+				s.n2.Crash()
+				s.wantServing(s.n1, s.n3) // the survivor is behind
+				crash(s.n1, s.n3)
+				s.recover(s.n2)
+				then(s)
+				time.Sleep(time.Second + time.Millisecond)
+				s.comeBack(s.n1, s.n3)()
+			})
+		})
+	}
+}
+
+func TestOldNodesStopWhenAPartitionHeals(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		s.Network.Isolate(s.n1.Addr)
+		s.Network.Isolate(s.n3.Addr)
+		s.n2.Crash()
+		s.recover(s.n2)
+		s.n2.Start()
+		time.Sleep(10 * time.Second)
+		s.load(s.n1.Store())
+		s.load(s.n3.Store())
+		s.Network.Heal()
+		s.wantStopped(s.n1.Store(), s.n3.Store())
+	})
+}
+
+func TestOldNodesThatHearOfARecoveryLateEndTheirTasksAtOnce(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		s.recover(s.n2)
+		s.wantServing(s.n1, s.n3)
+		s.n2.Start()
+		time.Sleep(time.Millisecond)
+		s.load(s.n1.Store())
+		s.load(s.n3.Store())
+		s.wantStopped(s.n1.Store(), s.n3.Store())
+	})
+}
+
+func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		s.recover(s.n2)
+		s.n2.Start()
+		s.comeBack(s.n1, s.n3)()
+		s.n2.Crash()
+		s.comeBack(s.n1, s.n3)()
+		succeed(s.t, raftstore.Revive(s.n1.Dir))
+		s.wantServing(s.n2, s.n1, s.n3) // n3 learns it from n1
+		wantCommands(s.t, s.cluster, s.n3, "before more more")
+	})
+}
+
+func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
+	for name, slip := range map[string]func(*site){
+		"of the leader": func(s *site) {
+			s.n2.Lead()
+			s.n2.Crash()
+			s.recover(s.n2)
+			s.wantServing(s.Nodes...)
+			for _, n := range s.Nodes {
+				if m := n.Store().Status().Members[0]; !strings.Contains(m.Warning, "two clusters") {
+					s.t.Errorf("%s gives no warning: %+v", n.ID, m)
+				}
+			}
+		},
+		"just before a restart": func(s *site) {
+			s.n2.Crash()
+			s.recover(s.n2)
+			s.n2.Start()
+			time.Sleep(time.Millisecond)
+		},
+		"that starts while the others are down": func(s *site) {
+			s.n2.Crash()
+			s.recover(s.n2)
+			time.Sleep(3 * time.Second)
+			crash(s.n1, s.n3)
+			s.n2.Start()
+		},
+		"before the others kept a record": func(s *site) {
+			crash(s.Nodes...)
+			s.recover(s.n2)
+			s.n2.Start()
+			succeed(s.t, os.Remove(filepath.Join(s.n1.Dir, "served.mark")))
+		},
+		"of a removed node": func(s *site) {
+			s.n2.Crash()
+			s.Try("the removal", func(ctx context.Context) error { return s.n1.Store().Remove(ctx, "n2") })
+			crash(s.n1, s.n3)
+			s.recover(s.n2)
+			s.n2.Start()
+		},
+		"of a copy": func(s *site) {
+			crash(s.Nodes...)
+			openList(s.t, s.recoverAt(s.n2, copyOfDir(s.t, s.n2.Dir), "spare"))
+			time.Sleep(time.Millisecond)
+			s.n1.Start()
+			time.Sleep(time.Second)
+			s.wantServing(s.Nodes...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, storetest.Options{}, func(s *site) {
+				slip(s)
+				for _, restarted := range [][]*node{{s.n1, s.n3}, {s.n1}, {s.n3}} {
+					crash(restarted...)
+					s.wantServing(s.n1, s.n3)
+				}
+			})
+		})
+	}
+}
+
+func TestANodeThatHasMissedAMistakenRecoveryAsksTheOthers(t *testing.T) {
+	atSite(t, storetest.Options{Nodes: 5}, func(s *site) {
+		crash(s.n2, s.n3)
+		s.recover(s.n2)
+		s.Network.Isolate(s.n2.Addr)
+		s.wantServing(s.n1, s.n2)
+		s.Network.Heal()
+		for _, n := range s.Others(s.n2) {
+			s.Network.Cut(s.n2.Addr, n.Addr)
+		}
+		s.wantServing(s.n3)
+	})
+}
+
+// Both recoveries give the new cluster the same id.
+func TestARecoveryCountsAfterAMistakenOne(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		s.n2.Crash()
+		s.recover(s.n2)
+		s.wantServing(s.Nodes...)
+		s.n2.Crash()
+		succeed(s.t, os.RemoveAll(s.n2.Dir))
+		s.wantServing(s.Nodes...)
+		crash(s.Nodes...)
+		s.recover(s.n2)
+		s.n2.Start()
+		s.comeBack(s.n1, s.n3)()
+	})
+}
+
+func TestOnlyAnOutageWithAMissingMemberDelaysALeader(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		time.Sleep(time.Minute)
+		for _, n := range s.Nodes {
+			n.Start()
+		}
+		for _, after := range []string{"a restart", "a failover"} {
+			s.Until("an election", func() bool { return s.n1.Store().IsLeader() || s.n2.Store().IsLeader() || s.n3.Store().IsLeader() })
+			elected := time.Now()
+			leader := s.Leader()
+			if took := time.Since(elected); took > 50*time.Millisecond {
+				s.t.Errorf("after %s, the leader has waited %v", after, took)
+			}
+			time.Sleep(50 * time.Millisecond)
+			leader.Crash()
+		}
+	})
+}
