@@ -2911,6 +2911,7 @@ components:
             retired: {type: boolean, description: The cluster has handed its framework back to another dispatcher.}
             problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
+        checked: {type: boolean, description: The members were asked whether they could lead. Release 0.6.0 does not ask.}
         configuredMaster: {type: string, description: "The answering node's `--master`, without a password."}
         importSettings:
           type: object

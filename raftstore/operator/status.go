@@ -29,6 +29,8 @@ type status struct {
 	Members    []member `json:"members"`
 	// Outside is why this node takes no part in a cluster, or empty.
 	Outside string `json:"outside,omitempty"`
+	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
+	Checked bool `json:"checked,omitempty"`
 }
 
 type member struct {
@@ -49,7 +51,7 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	st := node.Status()
 	out := status{
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
-		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st),
+		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
 	}
 	if notReady != nil {
 		out.NotReady, out.Outside = cmp.Or(st.Waiting, notReady.Error()), st.Waiting
@@ -129,7 +131,7 @@ func (s *status) own() *member {
 
 // view translates the status for package nodeadmin. The members keep their order.
 func (s *status) view() nodeadmin.View {
-	v := nodeadmin.View{Node: s.Node, Cluster: s.Cluster, Leader: s.Leader, Outside: s.Outside, NotReady: s.NotReady}
+	v := nodeadmin.View{Node: s.Node, Cluster: s.Cluster, Leader: s.Leader, Outside: s.Outside, NotReady: s.NotReady, Checked: s.Checked}
 	if s.Role == raftstore.Stopped || s.Cluster == "" {
 		v.Outside = s.NotReady
 	}

@@ -105,6 +105,9 @@ func (s *session) status(set *flag.FlagSet) action {
 		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
 		problem := c.patiently(ctx, mayPass, func() error {
 			best, err := c.choose(ctx)
+			if err == nil && best.AwaitSecondOpinion(ctx) {
+				best, err = c.choose(ctx)
+			}
 			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
 				st = best.Reply
 			}

@@ -259,6 +259,8 @@ type Cluster struct {
 	ConfiguredMaster string `json:"configuredMaster,omitempty"`
 	// ImportSettings is set only while the cluster waits for an import.
 	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
+	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
+	Checked bool `json:"checked,omitempty"`
 }
 
 // ImportSettings are the settings of the answering node that must suit the dispatcher that it takes over from.

@@ -18,7 +18,7 @@ func Program() nodeadmin.Program {
 
 // ViewOf translates a node's answer for package nodeadmin. The members keep their order.
 func ViewOf(c *api.Cluster) nodeadmin.View {
-	v := nodeadmin.View{Cluster: c.ID, Leader: c.Leader, Outside: c.Problem}
+	v := nodeadmin.View{Cluster: c.ID, Leader: c.Leader, Outside: c.Problem, Checked: c.Checked}
 	if c.Leader == "" {
 		v.NotReady = "it knows no leader"
 	}

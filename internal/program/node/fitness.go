@@ -74,7 +74,9 @@ func (n *Node) watchFitness(ctx context.Context, _ uint64) error {
 // Cluster has the members check themselves first, because scripts act on its answer.
 func (r restDispatcher) Cluster(ctx context.Context) (api.Cluster, error) {
 	r.store.CheckMembers(ctx)
-	return r.reportingService.Cluster(ctx)
+	c, err := r.reportingService.Cluster(ctx)
+	c.Checked = true
+	return c, err
 }
 
 // ownProperties may differ between nodes, or have a check of their own.

@@ -60,7 +60,11 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 // rank says how well the server is suited to a request. Higher is better.
 func (v View) rank() int {
 	switch own, _ := v.member(v.Node); {
+	case v.CanServe() && own.Voter && v.Checked:
+		return 5
 	case v.CanServe() && own.Voter:
+		return 4
+	case v.CanServe() && v.Checked:
 		return 3
 	case v.CanServe():
 		return 2

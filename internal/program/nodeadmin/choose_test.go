@@ -11,8 +11,9 @@ import (
 func TestTheBestServerOfOneClusterIsChosen(t *testing.T) {
 	views := map[string]View{
 		"ready": {Cluster: "A"}, "cut-off": {Cluster: "A", NotReady: "no leader"}, "without-id": {},
-		"voter":   {Cluster: "A", Node: "n0", Members: viewWith(1, 1).Members},
-		"foreign": {Cluster: "B", NotReady: "no leader"}, "removed": {Cluster: "B", Outside: "it was removed"},
+		"upgraded": {Cluster: "A", Checked: true},
+		"voter":    {Cluster: "A", Node: "n0", Members: viewWith(1, 1).Members},
+		"foreign":  {Cluster: "B", NotReady: "no leader"}, "removed": {Cluster: "B", Outside: "it was removed"},
 	}
 	ask := func(ctx context.Context, server string) (int, View, error) {
 		if server == "hung" {
@@ -23,7 +24,7 @@ func TestTheBestServerOfOneClusterIsChosen(t *testing.T) {
 	}
 	for servers, want := range map[string]string{
 		"hung removed cut-off ready": "ready", "ready voter": "voter", "removed cut-off": "cut-off", "without-id ready": "without-id",
-		"ready without-id foreign": "the servers belong to different clusters",
+		"ready without-id foreign": "the servers belong to different clusters", "ready upgraded": "upgraded",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			answers, err := Choose(t.Context(), strings.Fields(servers), ask)

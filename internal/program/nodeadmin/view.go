@@ -17,6 +17,8 @@ type View struct {
 	// NotReady is why it cannot serve requests.
 	NotReady string
 	Members  []Member
+	// Checked means that it has asked the members whether they could lead. Release 0.6.0 does not.
+	Checked bool
 }
 
 // Member is a member in a View.

@@ -56,6 +56,11 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 			return err
 		}
 	}
+	if node.ViewOf(cl).AwaitSecondOpinion(ctx) {
+		if cl, err = c.Cluster(ctx); err != nil {
+			return err
+		}
+	}
 	view := node.ViewOf(cl)
 	if !served {
 		view.NotReady = "it does not serve reads"
