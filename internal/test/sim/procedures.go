@@ -23,6 +23,7 @@ var procedures = []Fault{
 	{Name: "first-start", Procedure: true, Inject: firstStart},
 	{Name: "stranded", Procedure: true, Inject: stranded},
 	{Name: "bad-sector", Procedure: true, Inject: badSector},
+	{Name: "undone-repair", Procedure: true, Inject: undoneRepair},
 	{Name: "recovery", Procedure: true, Inject: recovery},
 	{Name: "overwritten", Procedure: true, Inject: overwritten},
 	{Name: "deposed", Procedure: true, Inject: deposed},
