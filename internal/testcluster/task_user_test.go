@@ -64,10 +64,10 @@ func (h *hosting) wantDriverUser(id, want string) {
 	h.wantUser(h.Ready().State().Framework().ID, h.In(id, fsm.DriverRunning).Current().TaskID, want)
 }
 
-// runFineTasks registers the fine-grained application "a", and launches tasks until stop is called.
+// runFineTasks registers the fine-grained application "a", and launches tasks for a few seconds, or until stop is called.
 func (h *hosting) runFineTasks() (frameworkID string, stop func()) {
 	st := h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
-	ctx, cancel := context.WithCancel(h.tb.Context())
+	ctx, cancel := context.WithTimeout(h.tb.Context(), 5*time.Second)
 	go (&taskDriver{hosting: h, running: map[int64]string{}, done: map[string]int{}}).run(ctx)
 	return st.ApplicationID, cancel
 }

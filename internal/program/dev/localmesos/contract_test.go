@@ -51,6 +51,8 @@ type setting struct {
 	waits  bool // the test mostly waits, so it runs beside others
 	// patient makes a restarted agent wait for its executors for longer than Mesos' default of 2 s.
 	patient bool
+
+	switchesUser bool // the real agent tries that even without root
 }
 
 // onEachMesos runs a test with a framework on both.
@@ -89,6 +91,9 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 		if s.lossy {
 			// An agent gives up on its master after timeout times count, which must be longer than the interval between pings.
 			env = append(env, "MESOS_AGENT_PING_TIMEOUT=1secs", "MESOS_MAX_AGENT_PING_TIMEOUTS=4")
+		}
+		if s.switchesUser {
+			env = append(env, "MESOS_SWITCH_USER=true")
 		}
 		if !s.patient {
 			env = append(env, "MESOS_EXECUTOR_REREGISTRATION_TIMEOUT=2secs")

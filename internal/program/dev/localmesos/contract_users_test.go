@@ -1,7 +1,6 @@
 package localmesos_test
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -14,10 +13,7 @@ import (
 const missingUser = "no-such-user"
 
 func TestAnAgentDropsATaskWhoseUserItLacksOnEachMesos(t *testing.T) {
-	onEachMesos(t, setting{}, func(t *testing.T, _ eachMesos, f *framework) {
-		if strings.HasSuffix(t.Name(), "/real") && os.Geteuid() != 0 {
-			t.Skip("an agent needs root to switch users")
-		}
+	onEachMesos(t, setting{switchesUser: true}, func(t *testing.T, _ eachMesos, f *framework) {
 		command, custom := shell("command", "true"), onExecutor(executorInfo("e", "plain"), "custom", "finish")
 		command.Command.User, custom.Executor.Command.User = new(missingUser), new(missingUser)
 		for _, task := range []mesos.TaskInfo{command, custom} {
