@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -25,7 +26,10 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	var work sync.WaitGroup
 	work.Go(func() { c.watchFitness(ctx) })
 	work.Go(func() { c.renewTokens(ctx) })
-	refused := func() bool { return framework.Refused(c.engine.Status().Err) }
+	refused := func() bool {
+		err := c.engine.Status().Err
+		return framework.Refused(err) || errors.Is(err, ErrOtherOwner)
+	}
 	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake, refused))
 	c.engine.Run(ctx, term)
 	c.forget("")
@@ -39,7 +43,7 @@ func (c *application) newEngine(policy func(*framework.Session) framework.Policy
 	return framework.New(framework.Config{
 		Log: c.cfg.Log, Feed: c.cfg.Feed, Record: record{c.cfg.State, c.cfg.AppID, c.settings.Framework.ID != ""},
 		Ready: c.ready, NewPolicy: policy, Stopped: c.stopped, StopWithin: c.settings.ShutdownTimeout, TaskLevel: c.taskLevel, MaxResult: c.maxResult,
-		Gone: c.gone, Vacant: c.vacant, AwaitFailures: true,
+		Gone: c.gone, Vacant: c.vacant, AwaitFailures: true, AppID: c.cfg.AppID, Parent: c.cfg.State.Framework,
 		NewMesos: func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 			f := c.settings.Framework
 			f.ID, f.Checkpoint = id, c.checkpoints()

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"maps"
@@ -60,7 +61,7 @@ func (c *application) StatusIn(v *fsm.View) Status {
 		out.Problem = err
 	} else if lead.Err == nil {
 		out.Problem = c.explain(v, out.Problem)
-	} else if c.cfg.Worker != nil && framework.Refused(lead.Err) {
+	} else if (c.cfg.Worker != nil && framework.Refused(lead.Err)) || errors.Is(lead.Err, ErrOtherOwner) {
 		out.Problem = lead.Err
 	}
 	return out

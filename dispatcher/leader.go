@@ -142,7 +142,7 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	}
 	// UnlessRetired ends this leadership too, a moment later.
 	if fw.Retired {
-		return &framework.BlockedError{Err: errors.New(fsm.RetiredReason)}
+		return &framework.BlockedError{Err: errors.New(fw.WhyRetired())}
 	}
 	if err := l.svc.AwaitsImport(); err != nil {
 		return &framework.BlockedError{Err: err}
@@ -176,7 +176,7 @@ func (l *Leader) endFramework(ctx context.Context, id string) {
 	m, err := l.svc.cfg.NewMesos(id, l.svc.log.VerifyLeader)
 	if err == nil {
 		ended := make(chan error, 1)
-		go func() { ended <- m.Run(ctx) }()
+		go func() { ended <- m.Run(framework.UnlessOwnedElsewhere(ctx, l.svc.log, id)) }()
 		for ev := range m.Events() {
 			if _, ok := ev.(scheduler.EventSubscribed); ok && m.Teardown(ctx) != nil {
 				cancel()
@@ -184,7 +184,7 @@ func (l *Leader) endFramework(ctx context.Context, id string) {
 		}
 		err = <-ended
 	}
-	if err != nil && !errors.Is(err, scheduler.ErrFrameworkRemoved) {
+	if err != nil && !errors.Is(err, scheduler.ErrFrameworkRemoved) && !errors.Is(err, framework.ErrOtherOwner) {
 		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there", "framework", id, "error", err)
 	}
 }

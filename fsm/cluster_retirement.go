@@ -1,10 +1,21 @@
 package fsm
 
-import "github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+import (
+	"cmp"
 
-// RetiredReason says why a retired cluster refuses requests.
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+)
+
+// RetiredReason says why a cluster refuses requests after a rollback; see Framework.WhyRetired.
 const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
 	"or see 'ha-dispatcher cluster reinstate --help'"
+
+// drillReason is the message of a cluster that was retired before it had done anything.
+const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done"
+
+// WhyRetired says why a retired cluster refuses requests.
+func (f Framework) WhyRetired() string { return cmp.Or(f.Message, RetiredReason) }
 
 // worksWhenRetired lists the commands that a retired cluster still executes. They keep its nodes running and let
 // operators in. Any other would outdate the plan of the rollback.
@@ -16,24 +27,37 @@ var worksWhenRetired = map[Number]bool{
 
 func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	fw := t.scalars.framework
-	was := fw.State
+	reclaimed := !c.Retired && t.reclaimApps()
 	switch {
+	case reclaimed && !fw.Retired:
+		return ok()
 	case fw.Retired == c.Retired:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
-	case was == FrameworkSubscribed && !c.EvenIfSubscribed:
+	case fw.State == FrameworkSubscribed && !c.EvenIfSubscribed:
 		return refuse(CodeConflict, "the cluster is connected to Mesos")
 	}
 	fw.setRetired(c.Retired)
-	fw.SinceMs = t.timeMs
-	t.scalars.framework = fw
-	t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: FrameworkDisconnect, From: string(was), To: string(fw.State)})
+	if fw.Owner.YieldedTo != "" {
+		fw.reclaim(fw.Owner.YieldedTo)
+	}
+	if c.Retired && t.set >= commandset.OwnersSince && fw.Master == "" && t.records.bySeq.Len() == 0 {
+		fw.Message = drillReason
+	}
+	t.storeFramework(nil, fw, true)
 	return ok()
 }
 
 func (f *Framework) setRetired(retired bool) {
-	f.Retired, f.Message = retired, ""
-	if f.State == FrameworkSubscribed {
-		f.State = FrameworkDisconnected
+	f.Retired = retired
+	f.stayAway("")
+}
+
+// stayRetired carries a retirement over into the state from an archive.
+func (f *Framework) stayRetired(before Framework) {
+	f.setRetired(true)
+	f.Message, f.Owner.YieldedTo = before.Message, before.Owner.YieldedTo
+	if before.Message == drillReason {
+		f.Master = "" // or the nodes would ask it about agents and files
 	}
 }
 

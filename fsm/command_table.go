@@ -46,6 +46,7 @@ const (
 	NumberGiveSchedule    Number = 24
 	NumberConfirmLaunches Number = 25
 	NumberSetRetired      Number = 26
+	NumberSetOwner        Number = 27
 
 	NumberAddFile     Number = 30
 	NumberUpdateFiles Number = 31
@@ -135,6 +136,7 @@ var commands = map[Number]command{
 	NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
 	NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
 	NumberSetRetired:      {"set retired", 9, idempotent, handlerOf(applySetRetired)},
+	NumberSetOwner:        {"set owner", 10, idempotent, handlerOf(applySetOwner)},
 
 	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
 	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},

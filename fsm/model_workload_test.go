@@ -40,6 +40,12 @@ func (c *workload) command(s *State) (Number, proto.Message) {
 		return NumberSetRetired, &fsmpb.SetRetired{}
 	case c.count%97 == 0 && c.set() >= NumberSetRetired.Since():
 		return NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true}
+	case c.count%89 == 0 && c.set() >= NumberSetOwner.Since():
+		owner := &fsmpb.SetOwner{FrameworkId: s.Framework().ID, Generation: uint64(c.pick("generation", 4)), Replaces: "A"}
+		if c.oneIn(2) {
+			owner.YieldTo = "B"
+		}
+		return NumberSetOwner, owner
 	case v.Policy().MaxDrivers > 5 && c.oneIn(4):
 		return NumberSetPolicy, c.policy()
 	}

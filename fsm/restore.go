@@ -40,7 +40,7 @@ func PrepareRestoreAt(r io.Reader, now Present) (*View, error) {
 	if err := s.Restore(r); err != nil {
 		return nil, err
 	}
-	s.goBack(now)
+	s.goBack(now, now.State)
 	s.scalars.fromArchive = true
 	return s.View(), nil
 }
@@ -48,14 +48,15 @@ func PrepareRestoreAt(r io.Reader, now Present) (*View, error) {
 // Recover changes the state of a node that has survived a quorum loss, as PrepareRestoreAt changes an archive's. now may be
 // zero. Nothing else may use the state meanwhile.
 func (s *State) Recover(now time.Time) {
-	s.goBack(Present{Time: now})
+	s.goBack(Present{Time: now}, s.View())
 	t := &txn{State: s, timeMs: s.scalars.timeMs, clockMs: s.scalars.clockMs, set: s.scalars.set}
 	t.recordEvent(&ClusterEvent{What: JournalSnapshotRestored, Message: "the state of one node, after the loss of the majority"})
 }
 
 // goBack prepares a state that may be old for continuing from it. A restore, a move to a new cluster and a recovery all
 // take this step. It runs before the state is replicated, so a change needs no gate unless it sets a new field.
-func (s *State) goBack(now Present) {
+// own is the state that the cluster has now, or nil.
+func (s *State) goBack(now Present, own *View) {
 	now.State = cmp.Or(now.State, New().View())
 	now.CommandSet = max(now.CommandSet, now.State.scalars.set, s.scalars.set)
 	s.scalars.clockMs = max(s.scalars.clockMs, now.ClockMs)
@@ -66,6 +67,9 @@ func (s *State) goBack(now Present) {
 	s.markSchedulesRestored(now)
 	s.markDriversUnconfirmed()
 	s.forgetNodeStorage()
+	if now.CommandSet >= commandset.OwnersSince {
+		s.markOwnershipPending(cmp.Or(own, now.State))
+	}
 }
 
 // forgetNodeStorage drops what an archive says about the nodes' keys and backups, which may have changed since.
@@ -108,10 +112,10 @@ func (s *scalars) continueFrom(before *scalars) {
 	s.nextSeq, s.nextAppSeq = max(s.nextSeq, before.nextSeq), max(s.nextAppSeq, before.nextAppSeq)
 	s.journal = before.journal
 	if before.framework.Retired { // the other dispatcher still runs
-		s.framework.setRetired(true)
+		s.framework.stayRetired(before.framework)
 	}
 	s.framework.Former = ""
-	if before.framework.ID != s.framework.ID {
+	if before.framework.ID != s.framework.ID && before.framework.Owner.YieldedTo == "" {
 		s.framework.Former = before.framework.ID
 	}
 }

@@ -5,14 +5,14 @@ import "github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 func frameworkToPB(f Framework) *fsmpb.Framework {
 	return &fsmpb.Framework{
 		State: string(f.State), Id: f.ID, Master: f.Master, Message: f.Message, SinceMs: f.SinceMs, Restored: f.Restored, Former: f.Former,
-		Retired: f.Retired,
+		Retired: f.Retired, Owner: ownershipToPB(f.Owner),
 	}
 }
 
 func frameworkFromPB(p *fsmpb.Framework) Framework {
 	return Framework{
 		State: FrameworkState(p.GetState()), ID: p.GetId(), Master: p.GetMaster(), Message: p.GetMessage(), SinceMs: p.GetSinceMs(),
-		Restored: p.GetRestored(), Former: p.GetFormer(), Retired: p.GetRetired(),
+		Restored: p.GetRestored(), Former: p.GetFormer(), Retired: p.GetRetired(), Owner: ownershipFromPB(p.GetOwner()),
 	}
 }
 

@@ -90,6 +90,7 @@ func small(t testing.TB) *node {
 	smallLimits(n)
 	smallSet9(n)
 	smallSchedules(n)
+	n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: n.s.Framework().ID, Generation: 3, Replaces: "A"})
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	return n
 }

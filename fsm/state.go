@@ -33,9 +33,10 @@ type Framework struct {
 	// Former is the cluster's previous framework, which must be removed from Mesos.
 	// The next subscription clears it.
 	Former string `json:",omitempty"`
-	// Retired means that the cluster has handed the framework back to another dispatcher. It stays away from Mesos, and
+	// Retired means that the cluster leaves the framework to another dispatcher or cluster. It stays away from Mesos, and
 	// its drivers, schedules and applications don't change.
-	Retired bool `json:",omitempty"`
+	Retired bool      `json:",omitempty"`
+	Owner   Ownership `json:",omitzero"`
 }
 
 // DefaultPolicy returns Spark's defaults.
@@ -189,7 +190,7 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	}
 	t.scalars.clockMs = max(t.scalars.clockMs, c.ClockMs)
 	if t.scalars.framework.Retired && !worksWhenRetired[Number(c.Number)] {
-		return refuse(CodeNotReady, "%s", RetiredReason)
+		return refuse(CodeNotReady, "%s", t.scalars.framework.WhyRetired())
 	}
 	r := row.apply(t, body)
 	t.startBlocked()

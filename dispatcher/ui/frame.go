@@ -106,6 +106,9 @@ func (v *pageRequest) mesosAlerts() []alert {
 	} else if fw.Message != "" {
 		because = " Last error: " + query.Text(fw.Message) + "."
 	}
+	if fw.Retired && fw.Message != "" {
+		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Text(fw.Message) + "."}}
+	}
 	if fw.Retired {
 		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",
 			Remedy: "To undo that, stop Spark's dispatcher and run", Command: "ha-dispatcher cluster reinstate"}}

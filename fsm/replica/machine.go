@@ -93,7 +93,8 @@ func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state i
 	now.Apps(func(*fsm.App) bool { used = true; return false })
 	if used && a.Cluster != cluster && restored.Framework().ID != now.Framework().ID {
 		return nil, fmt.Errorf("%w: the archive is from cluster %s, but this one has drivers or applications of its own; "+
-			"restore it into a new cluster", raftstore.ErrWrongCluster, cmp.Or(a.Cluster, "without an id"))
+			"restore it into a new cluster. Before you empty this one's data directories, kill its drivers and stop its applications, "+
+			"or they will keep running in an abandoned framework", raftstore.ErrWrongCluster, cmp.Or(a.Cluster, "without an id"))
 	}
 	return restored, nil
 }

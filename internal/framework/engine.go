@@ -55,6 +55,9 @@ type Config struct {
 	Log    Log
 	Feed   Feed
 	Record Record
+	// AppID is empty for the dispatcher's framework. For an application, Parent returns that framework. Optional.
+	AppID  string
+	Parent func() fsm.Framework
 	// Ready returns nil once the framework has a committed id to subscribe with.
 	// ErrOver ends Run, a *BlockedError waits for the state to change, and any other
 	// error is retried.
@@ -166,7 +169,7 @@ type Status struct {
 type Engine struct {
 	cfg    Config
 	wakeup chan struct{}
-
+	rival  *rivalError // see yield
 	mu     sync.Mutex
 	status Status
 	mesos  Mesos // the current session's client

@@ -35,9 +35,10 @@ const tryAgain = 100 * time.Millisecond
 type leadership struct {
 	engine    *Engine
 	writer    *Writer
-	endTurn   func()    // lets the next engine subscribe; may be called repeatedly
-	takeovers int       // consecutive takeovers by another scheduler
-	stoppedAt time.Time // when this leader noticed that the framework has stopped
+	owner     *ownerCheck // of the current session
+	endTurn   func()      // lets the next engine subscribe; may be called repeatedly
+	takeovers int         // consecutive takeovers by another scheduler
+	stoppedAt time.Time   // when this leader noticed that the framework has stopped
 }
 
 // Run keeps the framework subscribed until ctx is done or the framework has ended permanently. term is the Raft
@@ -48,7 +49,7 @@ func (e *Engine) Run(ctx context.Context, term uint64) {
 	defer e.setStatus(Status{})
 	for ctx.Err() == nil {
 		next := e.cfg.Feed.Next() // before Ready reads the state, so that no change is missed
-		err := e.cfg.Ready(ctx, l.writer)
+		err := l.ready(ctx)
 		var blocked *BlockedError
 		switch {
 		case err == nil:
@@ -82,6 +83,7 @@ func (e *Engine) awaitChange(ctx context.Context, number uint64) {
 // session runs one session, and then handles the error that ended it.
 func (l *leadership) session(ctx context.Context) {
 	e := l.engine
+	l.owner = l.newOwnerCheck(ctx)
 	if !l.takeTurn(ctx) {
 		return
 	}
@@ -97,7 +99,10 @@ func (l *leadership) session(ctx context.Context) {
 		log = log.With("possible_cause", "a delayed older subscription, or Spark's dispatcher was restarted after a migration: "+
 			"if so, stop it and repeat 'ha-dispatcher migrate' to find the submissions that it has accepted")
 	}
+	var rival *rivalError
 	switch {
+	case errors.As(err, &rival):
+		l.yield(ctx, rival)
 	case errors.Is(err, errTornDown):
 		err = l.recordEnd(ctx, fsm.FrameworkTearDown, "")
 	case errors.Is(err, scheduler.ErrFrameworkRemoved):
@@ -111,7 +116,7 @@ func (l *leadership) session(ctx context.Context) {
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
 	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
-		log.Warn("another scheduler has taken over the framework; taking it back")
+		log.Warn("another scheduler has taken over the framework; taking it back, unless another cluster owns it")
 	case isLogError(err):
 		// The next session rereads the state. If leadership was lost, ctx is about to be canceled.
 		log.Warn("resubscribing after a failed write to the log", "error", err)

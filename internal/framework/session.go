@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -66,7 +67,7 @@ func (s *Session) run(ctx context.Context) error {
 	s.acks = newAcks(ctx, s.mesos, s.log)
 	defer s.acks.awaitIdle()
 	g.Go(func() error {
-		if err := s.mesos.Run(ctx); err != nil {
+		if err := s.mesos.Run(frameworklist.WithHook(ctx, s.lead.owner.beforeSubscribing)); err != nil {
 			return err
 		}
 		if s.engine.stopped() {
@@ -195,6 +196,9 @@ func (s *Session) onSubscribed(ctx context.Context, e scheduler.EventSubscribed)
 	}
 	if s.engine.stopped() && s.engine.cfg.Record.Framework().State == fsm.FrameworkTornDown { // its end was forced
 		return cmp.Or(s.mesos.Teardown(ctx), errTornDown)
+	}
+	if err := s.lead.owner.commit(ctx, s.lead.writer); err != nil {
+		return err
 	}
 	err := s.lead.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: e.FrameworkID, Master: e.MasterURL})
 	if err != nil {

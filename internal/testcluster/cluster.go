@@ -31,6 +31,8 @@ type Options struct {
 	Mesos localmesos.Options
 	// Master is the host:port of a real Mesos. The cluster then runs in real time and over TCP, without Cluster.Mesos.
 	Master string
+	// Beside is a cluster whose Mesos and journal this one shares.
+	Beside *Cluster
 	// Conf are spark.* properties of all nodes.
 	Conf map[string]string
 	// Backends enables hosting of applications in client mode. TuneHost changes its configuration.
@@ -103,6 +105,11 @@ func New(t storetest.TB, opts Options) *Cluster {
 
 // startMesos starts a network and a Mesos in virtual time. By default, that has two agents with 16 CPUs.
 func (c *Cluster) startMesos() {
+	if first := c.opts.Beside; first != nil {
+		c.Mesos, c.Journal = first.Mesos, first.Journal
+		c.Loopback = first.Loopback
+		return
+	}
 	if !simnet.InVirtualTime() {
 		c.t.Fatal("testcluster: call New within InVirtualTime")
 	}

@@ -119,4 +119,6 @@ const (
 const (
 	// TaskUserSince: every leader can set the Unix user of tasks, and a task fails if agents cannot run it as its user.
 	TaskUserSince = 10
+	// OwnersSince: the state records a framework's generation, and that the cluster has yielded it to another.
+	OwnersSince = 10
 )

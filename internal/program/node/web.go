@@ -67,7 +67,7 @@ func (n *Node) checkMesos() Check {
 	fw := n.state.Framework()
 	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
 	if fw.Retired {
-		c.Message = fsm.RetiredReason
+		c.Message = fw.WhyRetired()
 		return c
 	}
 	switch fw.State {

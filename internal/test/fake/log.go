@@ -14,7 +14,8 @@ import (
 
 // Log is the log of a single node, in memory.
 type Log struct {
-	State *fsm.State
+	State   *fsm.State
+	Cluster string // its id. Optional.
 	// Answer answers the questions of other nodes. Optional.
 	Answer func(ctx context.Context, question []byte) ([]byte, error)
 
@@ -120,7 +121,7 @@ func (l *Log) SetMembers(ids ...string) {
 }
 
 func (l *Log) Status() raftstore.Status {
-	st := raftstore.Status{LeaderID: "n1", MinVersion: cmp.Or(l.Version.Load(), fsm.CommandVersion)}
+	st := raftstore.Status{Cluster: l.Cluster, LeaderID: "n1", MinVersion: cmp.Or(l.Version.Load(), fsm.CommandVersion)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range l.members {

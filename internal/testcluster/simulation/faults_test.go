@@ -41,6 +41,7 @@ func (p *program) Faults() []sim.Fault {
 		sim.Fault{Name: "unanswered", Procedure: true, Inject: p.unanswered},
 		sim.Fault{Name: "forgetful-recovery", Procedure: true, Inject: p.forgetfulRecovery},
 		sim.Fault{Name: "restore", Procedure: true, Inject: p.restore},
+		sim.Fault{Name: "spare-copy", Procedure: true, Inject: p.spareCopy},
 		sim.Fault{Name: "upload", Procedure: true, Inject: p.upload},
 		sim.Fault{Name: "unhealthy", Procedure: true, Inject: p.unhealthy},
 	)

@@ -37,7 +37,7 @@ func TestSimulation(t *testing.T) { sim.Campaigns(t, 2, newProgram) }
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	for _, faults := range []string{
 		"old-secret other-master",
-		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "restore",
+		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.Usual, newProgram, func(w *sim.World) {

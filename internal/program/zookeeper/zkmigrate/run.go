@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
 // Errors of Run. Unless an import was interrupted, the cluster has not changed.
@@ -82,6 +83,9 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	c, err := compare(ctx, target, plan)
 	if err != nil {
 		return r, err
+	}
+	if why := c.framework.Problem; c.framework.Retired && why != "" && why != fsm.RetiredReason {
+		return r, fmt.Errorf("%w: %s", ErrInUse, why)
 	}
 	if c.framework.Retired {
 		return r, fmt.Errorf("%w: it was retired by a rollback. "+

@@ -1,0 +1,152 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+// Ownership is what a cluster knows about its right to a framework. Copies of a cluster have the same framework ids, so
+// the framework's labels in Mesos name the owner; see docs/architecture.md.
+type Ownership struct {
+	// Generation is the latest one that this cluster has had or yielded to.
+	Generation uint64 `json:",omitempty"`
+	// Pending means that the next subscription raises the generation: after a restore, a recovery or a reinstatement.
+	Pending bool `json:",omitempty"`
+	// Replaces is the cluster from which this one has taken the framework, or may take it.
+	Replaces string `json:",omitempty"`
+	// YieldedTo is the cluster that was found to own the framework. This one stays away until it is reinstated.
+	YieldedTo string `json:",omitempty"`
+}
+
+func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
+	fw := t.scalars.framework
+	var app *App
+	if c.AppId != "" {
+		var refusal *fsmpb.Result
+		if app, refusal = t.knownApp(c.AppId); refusal != nil {
+			return refusal
+		}
+		fw = app.Framework
+	}
+	switch {
+	case c.FrameworkId != fw.ID || !fw.subscribable():
+		return refuse(CodeFrameworkID, "framework %s has ended, or was replaced", clip(c.FrameworkId))
+	case fw.Owner.YieldedTo != "":
+		return refuse(CodeConflict, "%s", fw.Message)
+	}
+	fw.Owner = Ownership{Generation: max(fw.Owner.Generation, c.Generation), Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo)}
+	if c.YieldTo != "" {
+		fw.stayAway(clip(c.Message))
+		fw.Retired = app == nil // an application's framework id can come from a user, who must not be able to stop the cluster
+		t.recordEvent(&ClusterEvent{What: journalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
+	}
+	t.storeFramework(app, fw, c.YieldTo != "")
+	return ok()
+}
+
+// subscribable reports whether a leader may subscribe with the framework's id.
+func (f *Framework) subscribable() bool {
+	return f.ID != "" && f.State != FrameworkRemoved && f.State != FrameworkTornDown
+}
+
+// stayAway records that no leader holds the subscription, and why.
+func (f *Framework) stayAway(why string) {
+	f.Message = why
+	if f.State == FrameworkSubscribed {
+		f.State = FrameworkDisconnected
+	}
+}
+
+// storeFramework stores the framework of an application, or the dispatcher's if app is nil. With announce, it tells the
+// leader and the clients.
+func (t *txn) storeFramework(app *App, fw Framework, announce bool) {
+	if announce {
+		fw.SinceMs = t.timeMs
+	}
+	change := Change{Kind: ChangeFramework, ID: fw.ID, Event: FrameworkDisconnect, To: string(fw.State), Reason: fw.Message}
+	if app == nil {
+		change.From = string(t.scalars.framework.State)
+		t.scalars.framework = fw
+	} else {
+		next := *app
+		next.Framework = fw
+		t.records.apps.Set(next.ID, &next)
+		change.Kind, change.ID = ChangeApp, app.ID
+		change.From, change.App = string(app.Framework.State), &next
+	}
+	if announce {
+		t.emit(change)
+	}
+}
+
+// reclaim lets the next subscription take the framework from a cluster, even if that is connected.
+func (f *Framework) reclaim(from string) {
+	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true, Replaces: from}
+	f.stayAway("")
+}
+
+// reclaimApps undoes the yielding of applications, and reports whether there were any. If the whole cluster has yielded,
+// they all have.
+func (t *txn) reclaimApps() bool {
+	owner := func(a *App) string { return cmp.Or(a.Framework.Owner.YieldedTo, t.scalars.framework.Owner.YieldedTo) }
+	var yielded []*App
+	t.records.apps.Scan(func(_ string, a *App) bool {
+		if a.Framework.subscribable() && owner(a) != "" {
+			yielded = append(yielded, a)
+		}
+		return true
+	})
+	for _, a := range yielded {
+		fw := a.Framework
+		fw.reclaim(owner(a))
+		t.storeFramework(a, fw, true)
+	}
+	return len(yielded) > 0
+}
+
+// markOwnershipPending makes the next subscription of each framework raise its generation. Whether the cluster has
+// yielded is a fact about the present, so that comes from current instead of the old state.
+func (s *State) markOwnershipPending(current *View) {
+	s.scalars.framework.goBack(current.Framework())
+	s.View().Apps(func(a *App) bool {
+		var now Framework
+		if same, found := current.App(a.ID); found {
+			now = same.Framework
+		}
+		next := *a
+		next.Framework.goBack(now)
+		s.records.apps.Set(next.ID, &next)
+		return true
+	})
+}
+
+func (f *Framework) goBack(now Framework) {
+	if !f.subscribable() {
+		return
+	}
+	if f.Owner.YieldedTo != "" {
+		f.setRetired(false)
+	}
+	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true}
+	if now.ID != f.ID {
+		return
+	}
+	f.Owner.Generation = max(f.Owner.Generation, now.Owner.Generation)
+	f.Owner.YieldedTo = now.Owner.YieldedTo
+	if f.Owner.YieldedTo != "" {
+		f.Retired = now.Retired
+		f.stayAway(now.Message)
+	}
+}
+
+func ownershipToPB(o Ownership) *fsmpb.Ownership {
+	if o == (Ownership{}) {
+		return nil
+	}
+	return &fsmpb.Ownership{Generation: o.Generation, Pending: o.Pending, Replaces: o.Replaces, YieldedTo: o.YieldedTo}
+}
+
+func ownershipFromPB(p *fsmpb.Ownership) Ownership {
+	return Ownership{Generation: p.GetGeneration(), Pending: p.GetPending(), Replaces: p.GetReplaces(), YieldedTo: p.GetYieldedTo()}
+}

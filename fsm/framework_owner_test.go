@@ -1,0 +1,77 @@
+package fsm
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+)
+
+func (n *node) yield(app, framework string) *fsmpb.Result {
+	return n.do(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: framework, Generation: 4, YieldTo: "B", Message: "B owns it"})
+}
+
+func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
+	for app, id := range map[string]string{"": "fw", "app": "app-fw"} {
+		n := subscribed(t)
+		n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+		framework := func(n *node) Framework {
+			if a, found := n.s.App(app); found {
+				return a.Framework
+			}
+			return n.s.Framework()
+		}
+		wantYielded := func(when string) {
+			t.Helper()
+			fw := framework(n)
+			if fw.Owner.YieldedTo != "B" || fw.Message != "B owns it" || fw.State == FrameworkSubscribed || n.s.Framework().Retired != (app == "") {
+				t.Errorf("%s, the framework is %+v", when, fw)
+			}
+		}
+		earlier := snapshot(t, n.s)
+		wantCode(t, n.yield(app, "replaced").Code, CodeFrameworkID)
+		wantCode(t, n.yield(app, id).Code, CodeOK)
+		n.do(NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: id})
+		wantYielded("after a late subscription")
+		n.s = restored(t, snapshot(t, n.s))
+		wantYielded("after a restart")
+		n.s.Recover(time.Time{})
+		wantYielded("after a recovery")
+		n.restoreAt(earlier, Present{State: n.s.View()})
+		wantYielded("after a restore")
+
+		heir := newNode(t)
+		heir.restoreAt(snapshot(t, n.s), Present{})
+		wantEqual(t, "a new cluster's ownership", framework(heir).Owner, Ownership{Generation: 4, Pending: true})
+		wantEqual(t, "a new cluster is retired", heir.s.Framework().Retired, false)
+
+		next := n.s.Feed().Next()
+		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+		wantEqual(t, "the leader is woken", n.s.Feed().Next() > next, true)
+		n.s = restored(t, snapshot(t, n.s))
+		wantEqual(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B"})
+		n.restoreAt(snapshot(t, n.s), Present{})
+		wantEqual(t, "a copy's ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true})
+	}
+}
+
+func TestAYieldedFrameworkIsNotTornDownByARestore(t *testing.T) {
+	n, other := subscribed(t), newNode(t)
+	other.framework(FrameworkSubscribe, "other")
+	n.yield("", "fw")
+	n.restoreAt(snapshot(t, other.s), Present{State: n.s.View()})
+	wantEqual(t, "Former", n.s.Framework().Former, "")
+}
+
+func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
+	for set, want := range map[uint32][2]string{9: {"master:5050", RetiredReason}, 10: {"", drillReason}} {
+		production, spare := newNode(t), newNode(t)
+		production.set, spare.set = set, set
+		production.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "master:5050"})
+		spare.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+		spare.restoreAt(snapshot(t, production.s), Present{State: spare.s.View()})
+		fw := spare.s.Framework()
+		wantEqual(t, "master and reason", [2]string{fw.Master, fw.WhyRetired()}, want)
+		wantEqual(t, "Pending", fw.Owner.Pending, set == 10)
+	}
+}

@@ -1,0 +1,90 @@
+package framework
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+)
+
+// The labels of a framework that name its owner. Other releases read them, so they never change.
+const (
+	clusterLabel    = "ha-dispatcher.cluster"
+	generationLabel = "ha-dispatcher.generation"
+)
+
+var clusterID = regexp.MustCompile(`^[\w-]{1,64}$`)
+
+// holder is the cluster that has subscribed as a framework last. It is zero if the labels are missing.
+type holder struct {
+	cluster    string
+	generation uint64
+	connected  bool
+	host       string
+}
+
+func holderOf(f frameworklist.Framework) holder {
+	generation, err := strconv.ParseUint(f.Label(generationLabel), 10, 63)
+	if err != nil || !clusterID.MatchString(f.Label(clusterLabel)) {
+		return holder{}
+	}
+	return holder{cluster: f.Label(clusterLabel), generation: generation, connected: f.Connected, host: fsm.Clip(f.Info.Hostname, 255)}
+}
+
+func (h holder) String() string {
+	text := "cluster " + h.cluster
+	if h.host != "" {
+		text += fmt.Sprintf(" on %q", h.host)
+	}
+	if h.connected {
+		return text + " was connected to Mesos as this framework"
+	}
+	return text + " has taken it over after a restore or a recovery"
+}
+
+// claimant is a cluster that is about to subscribe.
+type claimant struct {
+	cluster      string
+	predecessors []string // the clusters that it may replace even if they are connected
+	remembers    bool     // its command set can store an fsm.Ownership
+}
+
+// mustYield reports whether the cluster has to leave a framework to its holder.
+func (c claimant) mustYield(fw fsm.Framework, h holder) bool {
+	if h.cluster == "" || h.cluster == c.cluster {
+		return false
+	}
+	// Mesos takes a cluster whose machines have lost power for connected, until TCP gives up.
+	replaces := h.cluster == fw.Owner.Replaces || slices.Contains(c.predecessors, h.cluster)
+	switch {
+	case raises(fw), !c.remembers, h.generation < fw.Owner.Generation:
+		return h.connected && !replaces
+	case h.generation == fw.Owner.Generation:
+		return h.connected
+	}
+	return true
+}
+
+// raises reports whether the next subscription goes beyond any generation that it finds. An old backup cannot know the
+// latest one. Nor can an application that registers again, because it was not in the backup.
+func raises(fw fsm.Framework) bool { return fw.Owner.Pending || fw.State == fsm.FrameworkNew }
+
+// ownership returns what the cluster has once it has subscribed in place of the holder.
+func (c claimant) ownership(fw fsm.Framework, h holder) fsm.Ownership {
+	next := fsm.Ownership{Generation: max(fw.Owner.Generation, h.generation), Replaces: fw.Owner.Replaces}
+	takes := raises(fw) && h.cluster != "" && h.cluster != c.cluster
+	if takes {
+		next.Replaces = h.cluster
+	}
+	if takes || fw.Owner.Pending {
+		next.Generation++
+	}
+	return next
+}
+
+func (c claimant) labels(o fsm.Ownership) []frameworklist.Label {
+	return []frameworklist.Label{{Key: clusterLabel, Value: c.cluster}, {Key: generationLabel, Value: strconv.FormatUint(o.Generation, 10)}}
+}

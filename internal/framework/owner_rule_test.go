@@ -1,0 +1,100 @@
+package framework
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+)
+
+func TestWhoMayTakeAFramework(t *testing.T) {
+	const yields = -1
+	settled, pending := fsm.Ownership{Generation: 2, Replaces: "old"}, fsm.Ownership{Generation: 2, Pending: true}
+	connected := func(cluster string, n uint64) holder { return holder{cluster: cluster, generation: n, connected: true} }
+	gone := func(cluster string, n uint64) holder { return holder{cluster: cluster, generation: n} }
+	for name, tc := range map[string]struct {
+		own      fsm.Ownership
+		state    fsm.FrameworkState
+		held     bool
+		found    holder
+		want     int // generation
+		replaces string
+	}{
+		"no labels":                              {own: settled, want: 2, replaces: "old"},
+		"the previous leader":                    {own: settled, found: connected("self", 2), want: 2, replaces: "old"},
+		"a raise that was not committed":         {own: settled, found: gone("self", 3), want: 3, replaces: "old"},
+		"a later generation that is down":        {own: settled, found: gone("other", 3), want: yields},
+		"an earlier generation that is up":       {own: settled, found: connected("other", 1), want: yields},
+		"an earlier generation that is down":     {own: settled, found: gone("other", 1), want: 2, replaces: "old"},
+		"the same generation is down":            {own: settled, found: gone("other", 2), want: 2, replaces: "old"},
+		"the replaced cluster has slipped in":    {own: settled, found: connected("old", 1), want: 2, replaces: "old"},
+		"the replaced cluster has drawn level":   {own: settled, found: connected("old", 2), want: yields},
+		"the replaced cluster was reinstated":    {own: settled, found: connected("old", 3), want: yields},
+		"restored without labels":                {own: pending, want: 3},
+		"restored in place":                      {own: pending, found: connected("self", 2), want: 3},
+		"restored beside the cluster":            {own: pending, found: connected("other", 2), want: yields},
+		"restored from an old backup":            {own: pending, found: gone("other", 7), want: 8, replaces: "other"},
+		"recovered while the lost nodes linger":  {own: pending, found: connected("lost", 2), want: 3, replaces: "lost"},
+		"a new application":                      {state: fsm.FrameworkNew},
+		"an application that registers again":    {state: fsm.FrameworkNew, found: gone("other", 4), want: 5, replaces: "other"},
+		"an application with another's id":       {state: fsm.FrameworkNew, found: connected("other", 0), want: yields},
+		"held, after the rollback of an upgrade": {held: true, found: gone("other", 4), want: 4},
+		"held, beside the cluster":               {held: true, found: connected("other", 0), want: yields},
+		"held, and recovered":                    {held: true, found: connected("lost", 0)},
+	} {
+		self := claimant{cluster: "self", predecessors: []string{"lost"}, remembers: !tc.held}
+		fw := fsm.Framework{State: tc.state, Owner: tc.own}
+		if got := self.mustYield(fw, tc.found); got != (tc.want == yields) {
+			t.Errorf("%s: mustYield = %v", name, got)
+		}
+		want := fsm.Ownership{Generation: uint64(tc.want), Replaces: tc.replaces}
+		if got := self.ownership(fw, tc.found); tc.want != yields && got != want {
+			t.Errorf("%s: ownership = %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestMalformedLabelsCountAsMissing(t *testing.T) {
+	for _, labels := range [][2]string{{"A", ""}, {"A", "-1"}, {"A", "18446744073709551615"}, {"", "1"}, {"A\x1b[2J", "1"}} {
+		f := frameworklist.Framework{Connected: true}
+		f.Info.Labels.Labels = []frameworklist.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
+		if got := holderOf(f); got != (holder{}) {
+			t.Errorf("the labels %q name %v", labels, got)
+		}
+	}
+}
+
+func TestAListingIsSharedOnlyWithThoseWhoWaitedForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared, reads := new(listings), 0
+		master := frameworklist.Master{List: func(ctx context.Context) (map[string]frameworklist.Framework, error) {
+			reads++
+			return nil, ctx.Err()
+		}}
+		wantReads := func(why string, after uint64, want int) {
+			t.Helper()
+			if _, err := shared.read(t.Context(), master, glanceLimit, after); err != nil || reads != want {
+				t.Errorf("%s: %d reads, want %d; error %v", why, reads, want, err)
+			}
+		}
+		wantReads("the first", 0, 1)
+		wantReads("one that has waited as long", 0, 1)
+		wantReads("a later one", 1, 2)
+		master.Viewer.Principal = "other"
+		wantReads("another principal", 0, 3)
+		time.Sleep(listingKept + time.Second)
+		wantReads("much later", 0, 4)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		quitter := master
+		quitter.List = func(ctx context.Context) (map[string]frameworklist.Framework, error) {
+			cancel()
+			return nil, ctx.Err()
+		}
+		_, _ = shared.read(ctx, quitter, glanceLimit, 4)
+		wantReads("after one that has given up", 4, 5)
+	})
+}

@@ -1,0 +1,184 @@
+package testcluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+)
+
+// site is a cluster with work, and a backup that lacks some of it.
+type site struct {
+	*hosting
+	conf   map[string]string
+	backup []byte
+}
+
+func newSite(t *testing.T, conf map[string]string) *site {
+	s := &site{hosting: newHosting(t, testcluster.Options{Conf: conf}), conf: conf}
+	s.Ready()
+	s.register(application("app"))
+	s.addWork("old", 1)
+	var backup bytes.Buffer
+	s.Do(clientOf(t, s.Cluster).SaveSnapshot(s.Ctx(), &backup))
+	s.backup = backup.Bytes()
+	s.addWork("new", 2)
+	return s
+}
+
+// addWork starts a driver, and brings the application to a number of executors.
+func (h *hosting) addWork(driver string, executors int) {
+	h.In(h.Submit(h.Ready(), testcluster.Submission{Key: driver}), fsm.DriverRunning)
+	h.scale("app", int64(executors))
+	h.await("app", "its executors", func(st api.AppStatus) bool { return st.Running == executors })
+}
+
+// restored returns a new cluster with the backup.
+func (s *site) restored(t *testing.T) *hosting {
+	c := newHosting(t, testcluster.Options{Beside: s.Cluster, Conf: s.conf})
+	c.Ready()
+	s.restoreInto(t, c)
+	return c
+}
+
+func (s *site) restoreInto(t *testing.T, c *hosting) {
+	c.Do(clientOf(t, c.Cluster).RestoreSnapshot(c.Ctx(), bytes.NewReader(s.backup)))
+	time.Sleep(3 * time.Second)
+}
+
+// halt crashes all nodes, and returns a function that starts them.
+func (h *hosting) halt() (start func()) {
+	for _, n := range h.Running() {
+		n.Crash()
+	}
+	return func() {
+		for _, n := range h.Nodes() {
+			n.Start()
+		}
+		h.Leader()
+		time.Sleep(3 * time.Second)
+	}
+}
+
+// keepsTasks returns a function that fails the test if a task has started or ended since.
+func (h *hosting) keepsTasks() (check func()) {
+	states := func() map[string]string {
+		all := make(map[string]string)
+		for _, task := range h.Mesos.Tasks() {
+			all[task.ID] = fmt.Sprint(task.State)
+		}
+		return all
+	}
+	before := states()
+	return func() {
+		h.tb.Helper()
+		if now := states(); !maps.Equal(now, before) {
+			h.tb.Fatalf("the tasks are %v, and were %v", now, before)
+		}
+	}
+}
+
+func (h *hosting) wantYieldedTo(owner string) {
+	h.tb.Helper()
+	var c api.Cluster
+	h.ok("GET", "/v1/cluster", nil, &c)
+	if c.Framework.State != "DISCONNECTED" || !strings.Contains(c.Framework.Problem, "cluster "+owner) {
+		h.tb.Fatalf("the framework is %+v, want it to be left to %s", c.Framework, owner)
+	}
+}
+
+func (h *hosting) id() string { return h.Leader().Store().Status().Cluster }
+
+var heldAt9 = map[string]string{sparkconf.HoldCommandSet.Name: "9"}
+
+func TestARestoredCopyStaysAwayWhileProductionRestarts(t *testing.T) {
+	for name, conf := range map[string]map[string]string{"upgraded": nil, "held": heldAt9} {
+		subtest(t, name, func(t *testing.T) {
+			production := newSite(t, conf)
+			owner, undisturbed := production.id(), production.keepsTasks()
+			spare := production.restored(t)
+			spare.wantYieldedTo(owner)
+
+			restart := production.halt()
+			if conf == nil {
+				spare.halt()()
+				production.restoreInto(t, spare)
+			}
+			time.Sleep(20 * time.Second)
+			spare.wantYieldedTo(owner)
+			restart()
+			undisturbed()
+			production.addWork("later", 3)
+		})
+	}
+}
+
+func TestAClusterThatHasMovedStaysAwayEvenWhileItsHeirIsDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		old := newSite(t, nil)
+		boot := old.halt()
+		heir := old.restored(t)
+		heir.addWork("later", 3)
+		owner, undisturbed := heir.id(), heir.keepsTasks()
+		restart := heir.halt()
+		boot()
+		old.wantYieldedTo(owner)
+		if answer := old.Leader().Submit(old.Ctx(), testcluster.Submission{Key: "stray"}); answer.SubmissionID != "" {
+			t.Errorf("the old cluster has accepted a driver: %+v", answer)
+		}
+		restart()
+		undisturbed()
+		heir.addWork("last", 4)
+	})
+}
+
+func TestABackupCanBeRestoredAfterLaterGenerations(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		s.restoreInto(t, s.hosting)
+		s.restoreInto(t, s.hosting)
+		s.halt()
+		heir := s.restored(t)
+		heir.addWork("later", 3)
+		if got := heir.Leader().State().Framework().Owner; got.Generation != 3 || got.Pending {
+			t.Errorf("the heir has %+v, want generation 3", got)
+		}
+	})
+}
+
+func TestAnOperatorChoosesBetweenTwoConnectedClusters(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		chosen, other := s.restored(t), s.hosting
+		for round := range 2 {
+			_, err := clientOf(t, chosen.Cluster).Reinstate(chosen.Ctx())
+			chosen.Do(err)
+			time.Sleep(3 * time.Second)
+			other.wantYieldedTo(chosen.id())
+			chosen.addWork(fmt.Sprint("later-", round), 3+round)
+			chosen, other = other, chosen
+		}
+	})
+}
+
+func TestAnApplicationWithAnotherClustersFrameworkDisturbsNeither(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		undisturbed := s.keepsTasks()
+		other := newHosting(t, testcluster.Options{Beside: s.Cluster})
+		other.Ready()
+		other.register(application("twin", sparkconf.FrameworkID.Name, s.status("app").ApplicationID))
+		other.await("twin", "the reason", func(st api.AppStatus) bool { return strings.Contains(fmt.Sprint(st), s.id()) })
+		other.ok("DELETE", "/v1/apps/twin", nil, nil)
+		other.await("twin", "its end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
+		undisturbed()
+		other.In(other.Submit(other.Ready(), testcluster.Submission{Key: "own"}), fsm.DriverRunning)
+	})
+}

@@ -1,0 +1,98 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// spareCopy restores a backup on a spare node, and restarts that while the cluster is down. It must never subscribe.
+func (p *program) spareCopy(s sim.Strike) {
+	var backup bytes.Buffer
+	p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) error {
+		backup.Reset()
+		return c.SaveSnapshot(ctx, &backup)
+	})
+	network := p.Net.Start("spare")
+	defer network.PowerOff()
+	master := &watchedMaster{program: p, framework: p.view().Framework().ID}
+	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.Over(network, net.Dialer{}), DisableKeepAlives: true}}
+	listener, err := network.Listen("spare:5050")
+	if err != nil {
+		p.Failf("listen: %v", err)
+		return
+	}
+	server := &http.Server{Handler: master}
+	go func() { _ = server.Serve(listener) }()
+	defer server.Close()
+
+	ctx, cancel := p.Within(20 * time.Minute)
+	defer cancel()
+	cfg := node.Config{
+		RESTAddr: "spare:7077", WebUIAddr: "spare:8081", Master: "spare:5050", Network: network, Backends: true,
+		REST: rest.Config{Auth: rest.AuthConfig{AllowUnauthenticated: true}}, Env: func(string) (string, bool) { return "", false },
+	}.WithRaft(raftstore.Config{
+		NodeID: "spare", DataDir: p.T.TempDir(), BindAddr: "spare:7177", Peers: []raftstore.Peer{{ID: "spare", Addr: "spare:7177"}},
+		Transport: network, Logger: slog.Default(),
+	})
+	withSpare := func(use func(*node.Node)) {
+		spare, err := node.Start(ctx, cfg)
+		if err != nil {
+			p.Failf("start the spare node: %v", err)
+			return
+		}
+		defer spare.Crash()
+		use(spare)
+	}
+	withSpare(func(spare *node.Node) {
+		p.Until(time.Minute, "the restore", func() error { return spare.Store().RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+		p.Until(calmLimit, "the copy to yield", func() error {
+			if fw := spare.State().Framework(); !fw.Retired {
+				return fmt.Errorf("its framework is %+v", fw)
+			}
+			return nil
+		})
+	})
+	master.seen.Store(true)
+	defer p.Stop(sim.Kill, p.Hosts()...)()
+	withSpare(func(*node.Node) { p.Sleep(3 * time.Second) })
+}
+
+// watchedMaster is the spare node's way to Mesos. A copy may take over if its first look finds the cluster gone. So
+// until it has seen the cluster, the master is unavailable during the cluster's accidents.
+type watchedMaster struct {
+	*program
+	mesos     operator.Client
+	framework string
+	seen      atomic.Bool
+}
+
+func (m *watchedMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	if bytes.Contains(body, []byte(m.framework)) && bytes.Contains(body, []byte("ha-dispatcher.cluster")) {
+		m.Failf("a copy of the cluster subscribes as its framework")
+	}
+	var reply frameworklist.Reply
+	lists := string(body) == frameworklist.Call && m.mesos.Call(r.Context(), "http://"+m.program.mesos.Addr()+"/api/v1", body, &reply) == nil
+	if !lists || (!reply.ByID()[m.framework].Connected && !m.seen.Load()) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(reply) // the spare may have stopped
+}

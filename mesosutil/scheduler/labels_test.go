@@ -1,0 +1,52 @@
+package scheduler
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+)
+
+func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
+	credentials, err := mesosutil.NewCredentials("spark", "secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, secret, _ := r.BasicAuth(); secret == "secret" && r.URL.Path == "/api/v1" {
+			fmt.Fprint(w, `{"get_frameworks":{"frameworks":[{"framework_info":{"id":{"value":"fw"}},"connected":true}]}}`)
+		}
+	}))
+	defer leader.Close()
+	for status, want := range map[int]string{307: "listed", 200: "hidden", 401: "hidden", 404: "hidden", 502: "failed", 503: "failed"} {
+		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Location", leader.URL+"/api/v1")
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(first.Close)
+		d, err := New(Config{Master: first.URL, Framework: &mesos.FrameworkInfo{Name: "f"}, Credentials: credentials})
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, err := d.frameworks(t.Context(), d.masters.endpoint(first.URL))
+		d.stop()
+		if all["fw"].Connected != (want == "listed") || (err == nil) != (want == "listed") ||
+			errors.Is(err, frameworklist.ErrHidden) != (want == "hidden") {
+			t.Errorf("status %d gives %v and %v, want %s", status, all, err, want)
+		}
+	}
+}
+
+func TestAProgramKeepsItsOwnLabels(t *testing.T) {
+	info := &mesos.FrameworkInfo{Labels: &mesos.Labels{Labels: []mesos.Label{{Key: "own"}}}}
+	addLabels(info, []frameworklist.Label{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}})
+	if got := info.Labels.Format(); got != "own,a=1,b=2" {
+		t.Errorf("the labels are %s", got)
+	}
+}
