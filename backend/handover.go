@@ -56,7 +56,7 @@ func (c *application) takeDuty() (resign func()) {
 	}
 	c.duty.Store(d)
 	release := log.AddDuty(raftstore.Duty{
-		Name: name, Able: check, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(),
+		Name: name, Able: check, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(), Yielded: c.yielded, Reinstate: c.reinstate,
 		HandoverOnly: d.fitness == nil, // reach has to guess, which must not fail a health check
 	})
 	return func() {

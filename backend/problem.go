@@ -10,7 +10,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
 // startFailureShownFor is how long a refused launch remains a problem after its back-off. So does a failed start, if
@@ -22,12 +21,10 @@ var (
 	errConstraints = errors.New("no offered agent meets spark.mesos.constraints; compare them with the agents' attributes")
 )
 
-// lifecycleProblem says why an application asks Mesos for nothing. The caller holds c.mu.
+// lifecycleProblem says why an application with a Worker asks Mesos for nothing. The caller holds c.mu.
 func (c *application) lifecycleProblem(v *fsm.View) error {
 	a, found := v.App(c.cfg.AppID)
 	switch {
-	case found && !a.Stopped && framework.Yielded(a.Framework) != nil:
-		return framework.Yielded(a.Framework)
 	case c.cfg.Worker == nil:
 	case !found:
 		return ErrNotStarted

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -10,16 +11,21 @@ import (
 )
 
 // ErrOtherOwner is in Status.Problem while the cluster stays away from its framework, because a copy of the cluster owns
-// it. That can happen after a restore or a recovery. See Reinstate.
+// it. That can happen after a restore or a recovery. raftstore.Store.Reinstate takes the framework back.
 var ErrOtherOwner = framework.ErrOtherOwner
 
-// Reinstate takes back all frameworks of this log that report ErrOtherOwner. The other cluster then stays away instead,
-// and the tasks that only it knows are killed. So call it only when an operator says so. It does not wait for Mesos.
-//
-// Errors: ErrOldMember, and those of the log.
-func (c *application) Reinstate(ctx context.Context) error {
+// yielded is a raftstore.Duty's Yielded.
+func (c *application) yielded() error {
+	if a, found := c.app(); found && !a.Stopped {
+		return c.engine.Yielded()
+	}
+	return nil
+}
+
+// reinstate is a raftstore.Duty's Reinstate.
+func (c *application) reinstate(ctx context.Context) error {
 	if err := c.needs(commandset.OwnersSince); err != nil {
-		return err
+		return fmt.Errorf("%w; until then, stop the other cluster and restart this one", err)
 	}
 	_, err := c.request(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{})
 	return err

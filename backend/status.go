@@ -1,8 +1,8 @@
 package backend
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"log/slog"
 	"maps"
@@ -57,11 +57,11 @@ func (c *application) StatusIn(v *fsm.View) Status {
 	}
 	lead := c.engine.Status()
 	out.LeaderStatus = LeaderStatus{lead.Leading, lead.Subscribed, lead.Err}
-	if err := c.lifecycleProblem(v); err != nil {
+	if err := cmp.Or(c.lifecycleProblem(v), c.yielded()); err != nil {
 		out.Problem = err
 	} else if lead.Err == nil {
 		out.Problem = c.explain(v, out.Problem)
-	} else if (c.cfg.Worker != nil && framework.Refused(lead.Err)) || errors.Is(lead.Err, ErrOtherOwner) {
+	} else if c.cfg.Worker != nil && framework.Refused(lead.Err) {
 		out.Problem = lead.Err
 	}
 	return out

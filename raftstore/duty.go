@@ -35,6 +35,10 @@ type Duty struct {
 	Done func() bool
 	// Stuck is called whenever this node has resigned from the duty, but finds no node to hand over to. Optional.
 	Stuck func(why error)
+	// Yielded returns an error while the cluster leaves the work to a copy of itself, until Reinstate is called. It must not
+	// block. The error shows in Member.CannotLead, and stops automatic backups. Both are optional.
+	Yielded   func() error
+	Reinstate func(context.Context) error
 	// HandoverOnly leaves Able out of Member.CannotLead, so that it is only called when a leader looks for a successor.
 	HandoverOnly bool
 	// Settings are like Config.Settings, but are only compared among the nodes that have this duty. Optional.

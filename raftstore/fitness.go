@@ -112,6 +112,9 @@ func (s *Store) cannotLead() string {
 	if why := s.behind(); why != "" || !s.node.IsVoter(s.cfg.NodeID) {
 		return why
 	}
+	if _, why := s.duties.yielded(); len(why) > 0 {
+		return why[0].Error()
+	}
 	if latest := s.latestCheck(); latest != nil {
 		return latest.why
 	}

@@ -71,6 +71,8 @@ type Status struct {
 	// Cluster is the cluster's id. It is empty if the node belongs to no cluster, or
 	// to one that an earlier release founded and that has no id yet.
 	Cluster string
+	// Predecessors are the ids of the clusters that this one was recovered from, except those that have kept serving.
+	Predecessors []string
 	// Waiting is why the node is not admitted to a cluster, or has yet to receive its log. Otherwise, it is empty.
 	Waiting string
 	// MinVersion is the command version that all members support: commands up to
@@ -94,6 +96,11 @@ func (s *Store) Status() Status {
 	}
 	st.MinVersion = s.membership.MinVersion()
 	st.Cluster = s.storage.Dir.Info().Cluster
+	for _, r := range s.membership.Recoveries() {
+		if !r.Void && r.Of != st.Cluster {
+			st.Predecessors = append(st.Predecessors, r.Of)
+		}
+	}
 	if err := s.membership.CheckAdmitted(); err != nil {
 		st.Waiting = err.Error()
 	} else if s.membership.Replaying() { // its list of members is from the past

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -169,7 +170,7 @@ type Status struct {
 type Engine struct {
 	cfg    Config
 	wakeup chan struct{}
-	rival  *rivalError // see yield
+	rival  atomic.Pointer[rivalError] // see yield
 	mu     sync.Mutex
 	status Status
 	mesos  Mesos // the current session's client

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -20,14 +21,21 @@ import (
 // ErrOtherOwner means that this cluster stays away from a framework, because another cluster owns it.
 var ErrOtherOwner = errors.New("another cluster owns the framework")
 
+// objectionTime is how long a recovered cluster gives a predecessor that looks connected to report that it has kept serving.
+const objectionTime = 1500 * time.Millisecond
+
 // yieldedError is an ErrOtherOwner with the message that the state has for it.
 type yieldedError string
 
 func (e yieldedError) Error() string { return string(e) }
 func (yieldedError) Unwrap() error   { return ErrOtherOwner }
 
-// Yielded returns an ErrOtherOwner if the state says that the cluster stays away from a framework, or else nil.
-func Yielded(fw fsm.Framework) error {
+// Yielded returns an ErrOtherOwner if the cluster stays away from the framework, or else nil.
+func (e *Engine) Yielded() error {
+	fw := e.cfg.Record.Framework()
+	if rival := e.rival.Load(); rival != nil && rival.framework == fw.ID {
+		return yieldedError(rival.advice())
+	}
 	if fw.Owner.YieldedTo == "" {
 		return nil
 	}
@@ -58,13 +66,14 @@ func claimantOf(log Log) claimant {
 		return claimant{}
 	}
 	st := known.Status()
-	return claimant{cluster: st.Cluster, remembers: st.MinVersion >= commandset.OwnersSince}
+	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, remembers: st.MinVersion >= commandset.OwnersSince}
 }
 
 // ownerCheck reads the framework's labels before each subscription of one session.
 type ownerCheck struct {
 	cfg       *Config
 	listings  *listings
+	began     time.Time
 	contested bool                          // another scheduler has ended a session of this leader
 	after     *uint64                       // for the first attempt: the latest listing when the engine began to wait
 	sent      atomic.Pointer[fsm.Ownership] // in the latest attempt
@@ -72,7 +81,7 @@ type ownerCheck struct {
 
 func (l *leadership) newOwnerCheck(ctx context.Context) *ownerCheck {
 	shared := listingsOf(ctx)
-	return &ownerCheck{cfg: &l.engine.cfg, listings: shared, contested: l.takeovers > 0, after: new(shared.begun.Load())}
+	return &ownerCheck{cfg: &l.engine.cfg, began: time.Now(), listings: shared, contested: l.takeovers > 0, after: new(shared.begun.Load())}
 }
 
 // beforeSubscribing is a frameworklist.Hook.
@@ -86,12 +95,16 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	if err != nil {
 		return nil, err
 	}
+	h := holderOf(listed[fw.ID])
+	if h.connected && slices.Contains(self.predecessors, h.cluster) {
+		retry.Sleep(ctx, time.Until(o.began.Add(objectionTime)))
+		self = claimantOf(o.cfg.Log)
+	}
 	var parent fsm.Framework
 	if o.cfg.Parent != nil {
 		parent = o.cfg.Parent()
 	}
 	self.predecessors = append(slices.Clip(self.predecessors), parent.Owner.Replaces)
-	h := holderOf(listed[fw.ID])
 	if self.mustYield(fw, h) {
 		return nil, &rivalError{fw.ID, h}
 	}
@@ -142,7 +155,7 @@ func (l *leadership) yield(ctx context.Context, to *rivalError) {
 	cfg := &l.engine.cfg
 	cfg.Logger.Error(to.advice(), "framework", to.framework)
 	if !claimantOf(cfg.Log).remembers {
-		l.engine.rival = to
+		l.engine.rival.Store(to)
 		return
 	}
 	command := &fsmpb.SetOwner{
@@ -161,18 +174,14 @@ func (l *leadership) ready(ctx context.Context) error {
 	if err := e.cfg.Ready(ctx, l.writer); err != nil {
 		return err
 	}
-	fw := e.cfg.Record.Framework()
-	why := Yielded(fw)
-	if e.rival != nil && e.rival.framework == fw.ID {
-		why = yieldedError(e.rival.advice())
-		l.notSubscribed(ctx, why)
-	}
+	why := e.Yielded()
 	switch {
 	case why == nil:
 		return nil
 	case e.stopped(): // its tasks belong to the other cluster
 		return cmp.Or(l.recordEnd(ctx, fsm.FrameworkTearDown, ""), ErrOver)
 	}
+	l.notSubscribed(ctx, why)
 	return &BlockedError{Err: why}
 }
 

@@ -8,6 +8,12 @@ import (
 	"testing"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -180,5 +186,73 @@ func TestAnApplicationWithAnotherClustersFrameworkDisturbsNeither(t *testing.T) 
 		other.await("twin", "its end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		undisturbed()
 		other.In(other.Submit(other.Ready(), testcluster.Submission{Key: "own"}), fsm.DriverRunning)
+	})
+}
+
+// recoverAlone makes a stopped node a cluster of its own.
+func (h *hosting) recoverAlone(n *testcluster.Node) {
+	h.Do(raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+	n.Start()
+}
+
+func TestARecoveredClusterReplacesAPredecessorThatLooksConnected(t *testing.T) {
+	for name, conf := range map[string]map[string]string{"upgraded": nil, "held": heldAt9} {
+		subtest(t, name, func(t *testing.T) {
+			s := newSite(t, conf)
+			lost := s.Ready()
+			survivor := s.Others(lost)[0]
+			s.lingerAs(s.id(), lost.State().Framework().ID)
+			s.recoverAlone(survivor)
+			s.addWork("later", 3)
+		})
+	}
+}
+
+// lingerAs crashes all nodes, but leaves a connection with the cluster's labels, as after a power failure.
+func (h *hosting) lingerAs(cluster, framework string) {
+	h.halt()
+	info, err := scheduler.Framework{ID: framework, Name: "lost", FailoverTimeout: time.Hour}.Info()
+	h.Do(err)
+	info.Labels = &mesos.Labels{Labels: []mesos.Label{
+		{Key: "ha-dispatcher.cluster", Value: &cluster}, {Key: "ha-dispatcher.generation", Value: new("0")},
+	}}
+	m, err := scheduler.New(scheduler.Config{Master: h.Mesos.Addr(), Dialer: h.Loopback, Framework: info, Suppressed: true, Logger: h.Logger()})
+	h.Do(err)
+	go func() { _ = m.Run(h.tb.Context()) }() // until it is displaced
+	time.Sleep(5 * time.Second)
+	if st := m.Status(); !st.Subscribed {
+		h.tb.Fatalf("the lingering connection is %+v", st)
+	}
+}
+
+func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		leader := s.Ready()
+		stray := s.Others(leader)[0]
+		stray.Crash()
+		s.addWork("later", 3)
+		undisturbed := s.keepsTasks()
+		s.recoverAlone(stray)
+		time.Sleep(10 * time.Second)
+		undisturbed()
+		if !leader.Leads() || !stray.State().Framework().Retired {
+			t.Errorf("the majority has %+v, and the recovered node %+v", leader.State().Framework(), stray.State().Framework())
+		}
+	})
+}
+
+func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, heldAt9) // or the copy would be retired
+		undisturbed := s.keepsTasks()
+		spare := newHosting(t, testcluster.Options{Beside: s.Cluster, Conf: heldAt9})
+		spare.Ready()
+		var own bytes.Buffer
+		s.Do(clientOf(t, spare.Cluster).SaveSnapshot(s.Ctx(), &own))
+		s.restoreInto(t, spare)
+		s.backup = own.Bytes()
+		s.restoreInto(t, spare)
+		undisturbed()
 	})
 }

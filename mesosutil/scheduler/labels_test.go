@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -48,5 +49,17 @@ func TestAProgramKeepsItsOwnLabels(t *testing.T) {
 	addLabels(info, []frameworklist.Label{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}})
 	if got := info.Labels.Format(); got != "own,a=1,b=2" {
 		t.Errorf("the labels are %s", got)
+	}
+}
+
+func TestTheGateOverrulesWhatTheHookHasFound(t *testing.T) {
+	wrongMesos, rival := errors.New("another Mesos"), fmt.Errorf("%w: another owner", ErrGate)
+	d, err := New(Config{Master: "127.0.0.1:1", Framework: &mesos.FrameworkInfo{Name: "f"}, Gate: func(context.Context) error { return wrongMesos }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	hook := func(context.Context, frameworklist.Master) ([]frameworklist.Label, error) { return nil, rival }
+	if err := d.Run(frameworklist.WithHook(t.Context(), hook)); !errors.Is(err, wrongMesos) || errors.Is(err, rival) {
+		t.Errorf("Run = %v, want only the gate's error", err)
 	}
 }

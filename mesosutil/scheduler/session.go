@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,8 @@ func (s *subscription) cause(err error) error {
 func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription, error) {
 	labels, err := d.labels(ctx, endpoint)
 	if err != nil {
-		return nil, fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
+		// What the hook has found means nothing if the gate keeps this client away from that Mesos.
+		return nil, cmp.Or(d.gate(ctx), fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err))
 	}
 	call := d.subscribeCall()
 	addLabels(call.Subscribe.FrameworkInfo, labels)

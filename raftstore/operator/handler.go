@@ -43,6 +43,7 @@ type HandlerConfig struct {
 //	POST   /cluster/verify        compares the members' states
 //	GET    /cluster/backup        an archive of the state
 //	POST   /cluster/restore       replaces the state with the archive in the body
+//	POST   /cluster/reinstate     takes back the duties that the cluster has yielded
 //
 // All but /readyz need the header "Authorization: Bearer TOKEN", so serve them over TLS. Errors have the body
 // that Respond describes.
@@ -62,6 +63,7 @@ func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err e
 	private.HandleFunc("POST /cluster/verify", h.verify)
 	private.HandleFunc("GET /cluster/backup", h.backup)
 	private.HandleFunc("POST /cluster/restore", h.change(h.restore))
+	private.HandleFunc("POST /cluster/reinstate", h.change(h.reinstate))
 	if cfg.Metrics != nil {
 		private.Handle("GET /metrics", promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}))
 	}

@@ -26,6 +26,7 @@ var verbs = []verb{
 	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
 	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
 	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
+	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*session).reinstate},
 	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
 	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
 	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},

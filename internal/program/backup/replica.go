@@ -16,6 +16,9 @@ import (
 // leaderWait is how long one attempt at a backup waits for a leader.
 const leaderWait = 5 * time.Second
 
+// ErrCopy is why a cluster that leaves the work to another saves nothing.
+var ErrCopy = errors.New("the cluster stays away from Mesos, and its backups could be taken for those of the one that does the work")
+
 // Replica is the Source of a node. It saves that node's own state, with that node's key.
 type Replica struct {
 	Store   *raftstore.Store
@@ -48,6 +51,9 @@ func (r Replica) Ready(ctx context.Context) error {
 	st := r.Store.Status()
 	if slices.ContainsFunc(st.Members, func(m raftstore.Member) bool { return m.ID == st.NodeID && m.Differs }) {
 		return errors.New("its state may be wrong, and would replace good backups; " + r.Repair)
+	}
+	if r.Store.Yielded() != nil {
+		return ErrCopy
 	}
 	if r.Store.Sidecar().Encrypts(st.NodeID) {
 		return nil

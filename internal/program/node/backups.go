@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
@@ -43,6 +44,16 @@ type backupSource struct {
 }
 
 func (s backupSource) Empty() bool { return !hasUserRecords(s.n.state.View()) }
+
+func (s backupSource) Ready(ctx context.Context) error {
+	if err := s.Replica.Ready(ctx); err != nil {
+		return err
+	}
+	if fw := s.n.state.Framework(); fw.Retired && fw.WhyRetired() != fsm.RetiredReason {
+		return backup.ErrCopy
+	}
+	return nil
+}
 
 func (s backupSource) Write(ctx context.Context, w io.Writer) error {
 	return s.n.WriteBackup(ctx, w, s.n.cfg.Backup.WithFiles)

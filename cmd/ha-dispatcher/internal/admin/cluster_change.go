@@ -77,15 +77,17 @@ first. It is also refused if the node has the only copy of an uploaded file.`,
 
 func newReinstate() *cobra.Command {
 	yes := false
-	c := change("reinstate --yes", "Undo the retirement of the cluster by 'migrate --rollback'",
-		`Puts a cluster back to work after 'migrate --rollback' has retired it. The cluster connects to Mesos again, and
-continues where it stopped.
+	c := change("reinstate --yes", "Take the framework back from another cluster, or after 'migrate --rollback'",
+		`Puts a cluster back to work that has yielded its framework to a copy of itself, or that 'migrate --rollback' has retired.
+The cluster connects to Mesos again, and continues where it stopped. It kills the drivers that it does not know.
 
-Use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md describes.
-Otherwise, the cluster kills the drivers that Spark's dispatcher has launched, and repeats those that you submitted there.`,
+If it has yielded, follow 'Choose between two clusters' in docs/runbooks.md.
+
+After a rollback, use this only if Spark's dispatcher has not run since. If it has, migrate again, as docs/migration.md
+describes. Otherwise, the cluster also repeats the drivers that you submitted there.`,
 		cobra.NoArgs,
 		func(c *cobra.Command) {
-			c.Flags().BoolVar(&yes, "yes", false, "confirm that Spark's dispatcher has not run since the retirement")
+			c.Flags().BoolVar(&yes, "yes", false, "confirm that this cluster is to have the framework")
 			cli.NeverAValue(c.Flags(), "--yes")
 		},
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
@@ -93,11 +95,11 @@ Otherwise, the cluster kills the drivers that Spark's dispatcher has launched, a
 		})
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !yes {
-			return cli.UsageError("if Spark's dispatcher has run since the retirement, this kills and repeats drivers; add --yes if it has not")
+			return cli.UsageError("if Spark's dispatcher or another cluster has had the framework, this kills and repeats drivers; add --yes to continue")
 		}
 		return nil
 	}
-	c.Example = `  # Only if Spark's dispatcher has not run since the rollback
+	c.Example = `  # Once the other cluster or dispatcher has stopped
   ha-dispatcher cluster reinstate --yes`
 	return c
 }

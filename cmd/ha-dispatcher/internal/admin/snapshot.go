@@ -98,7 +98,7 @@ func newSnapshotInspect() *cobra.Command {
 
 func newSnapshotRestore() *cobra.Command {
 	var cf cli.ClientFlags
-	var yes, discard bool
+	var yes, discard, drill bool
 	var keyFile string
 	c := &cobra.Command{
 		Use:   "restore FILE",
@@ -109,7 +109,10 @@ later are killed. Afterward, follow 'After going back in time' in docs/runbooks.
 The command first saves the present state beside FILE, without uploaded files, and prints the name of that copy.
 
 Without --yes, the command only shows what the file contains. If the file is encrypted and the leader does not have the
-key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.`,
+key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.
+
+If the backup's cluster is still connected to Mesos, the restored one stays away, and 'cluster health' says so.
+To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 		Example: `  # Check the backup's cluster and time, and then restore it
   ha-dispatcher cluster snapshot inspect backup.snap
   ha-dispatcher cluster snapshot restore backup.snap --yes`,
@@ -128,15 +131,23 @@ key, add --encryption-key-file. A cluster that has drivers or applications refus
 				a.print(os.Stderr)
 				last = a.LastChange.Format(time.DateTime)
 			}
-			if !yes {
+			if !yes && !drill {
 				return cli.UsageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+
 					"add --yes to continue", last)
 			}
-			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return restore(c.Context(), cl, b, discard) })
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
+				if drill {
+					if err := prepareDrill(c.Context(), cl); err != nil {
+						return err
+					}
+				}
+				return restore(c.Context(), cl, b, discard || drill)
+			})
 		},
 	}
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the state")
+	c.Flags().BoolVar(&drill, "drill", false, "only test the backup, on a spare node that then stays away from Mesos")
 	c.Flags().BoolVar(&discard, nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
 	cli.NotARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)

@@ -1,0 +1,48 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Yielded returns an error if the cluster leaves one of this node's duties to a copy of itself; see Duty.Yielded.
+func (s *Store) Yielded() error {
+	_, why := s.duties.yielded()
+	return errors.Join(why...)
+}
+
+// Reinstate takes back the duties that Yielded reports. A backend then kills the tasks that only the other cluster
+// knows, so call it only when an operator says so. It does not wait until the work has resumed.
+func (s *Store) Reinstate(ctx context.Context) error {
+	if _, err := s.Linearize(ctx); err != nil {
+		return err
+	}
+	yielded, _ := s.duties.yielded()
+	for _, d := range yielded {
+		if d.Reinstate == nil {
+			return fmt.Errorf("raftstore: %s cannot be reinstated; set Duty.Reinstate", d.Name)
+		}
+		if err := d.Reinstate(ctx); err != nil {
+			return fmt.Errorf("%s: %w", d.Name, err)
+		}
+	}
+	return nil
+}
+
+func (ds *duties) yielded() (yielded []*Duty, why []error) {
+	held, _ := ds.list()
+	for _, name := range slices.Sorted(maps.Keys(held)) {
+		d := held[name]
+		if d.Yielded == nil {
+			continue
+		}
+		if err := d.Yielded(); err != nil {
+			yielded = append(yielded, d)
+			why = append(why, fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	return yielded, why
+}
