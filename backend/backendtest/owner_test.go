@@ -2,6 +2,7 @@ package backendtest_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"strings"
 	"testing"
@@ -26,7 +27,8 @@ func TestARestoredCopyLeavesTheFrameworkAloneUntilItIsReinstated(t *testing.T) {
 		}
 		scale(original, original.Leader(), 2)
 		spare := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
-			if err := cfg.Log.(*raftstore.Store).RestoreSnapshot(t.Context(), &archive); err != nil {
+			store := cfg.Log.(*raftstore.Store)
+			if err := cmp.Or(store.WaitLeader(t.Context()), store.RestoreSnapshot(t.Context(), &archive)); err != nil {
 				return nil, err
 			}
 			return coarse(cfg)

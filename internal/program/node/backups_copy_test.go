@@ -1,0 +1,20 @@
+package node_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+)
+
+func TestTheSpareOfADrillSavesNoBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSaving(t, 1, t.TempDir(), func(*node.Config) {})
+		c.wantSaving("n1", "before the drill", true)
+		retire := dispatcher.Operation{Retirement: &dispatcher.Retirement{}}
+		_, err := c.Leader().Inside().Service().Perform(t.Context(), retire, dispatcher.Request{})
+		must(t, err)
+		c.wantSaving("n1", "during the drill", false)
+	})
+}
