@@ -11,7 +11,6 @@ import (
 )
 
 func TestStatusFailsUntilAYieldedDutyIsReinstated(t *testing.T) {
-	t.Parallel()
 	s := newService(t, storetest.Options{Nodes: 1})
 	var reinstated atomic.Bool
 	s.Leader().Store().AddDuty(raftstore.Duty{

@@ -22,7 +22,7 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 			if r.Method != http.MethodGet {
 				changes = append(changes, path.Base(r.URL.Path))
 			}
-			fmt.Fprintf(w, "{%s}", cluster)
+			fmt.Fprintf(w, `{%s,"nodes":[{"id":"n1","rest":"http://%s"}]}`, cluster, r.Host)
 		}))
 		code, out := command(t, "cluster", "snapshot", "restore", "b", "--drill", "--server", s.URL)
 		s.Close()
