@@ -15,9 +15,10 @@ func withoutFoundersDisk(t *testing.T, test func(*site)) {
 	inVirtualTime(t, func(t *testing.T) {
 		began := time.Now()
 		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		opened := time.Now()
 		s := &site{cluster: c, t: t, n1: c.Leader(), n2: c.Add(), n3: c.Add()}
-		if took := time.Since(began); took > 400*time.Millisecond {
-			t.Errorf("the first start took %v", took)
+		if took := time.Since(began); took > 400*time.Millisecond || time.Since(opened) > 50*time.Millisecond {
+			t.Errorf("the first start took %v, of which %v came after Open", took, time.Since(opened))
 		}
 		joinVoter(c, s.n1, s.n2)
 		joinVoter(c, s.n1, s.n3)

@@ -50,6 +50,7 @@ func (m *Manager) Start(ctx context.Context) error {
 	case storage.Empty, storage.Bootstrapping:
 		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
 			m.node.Background.Go(m.bootstrapWhenReady)
+			retry.Sleep(ctx, m.foundingDelay()) // callers count on a single node to lead right after its start
 		}
 	}
 	return nil

@@ -40,9 +40,7 @@ func (m *Manager) bootstrapWhenReady() {
 		case <-ctx.Done():
 		}
 	}()
-	if delay := m.foundingDelay(); delay > 0 {
-		retry.Sleep(ctx, delay)
-	}
+	retry.Sleep(ctx, m.foundingDelay())
 	for ctx.Err() == nil {
 		if m.dir.Info().Status() == storage.Member {
 			return
