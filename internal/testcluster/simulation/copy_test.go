@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -33,9 +35,11 @@ func (p *program) spareCopy(s sim.Strike) {
 	defer network.PowerOff()
 	master := &watchedMaster{program: p, framework: p.view().Framework().ID}
 	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.Over(network, net.Dialer{}), DisableKeepAlives: true}}
+	var invalid error
+	master.mesos.Credentials, invalid = mesosutil.NewCredentials("spark", credentials["spark"])
 	listener, err := network.Listen("spare:5050")
-	if err != nil {
-		p.Failf("listen: %v", err)
+	if err := errors.Join(invalid, err); err != nil {
+		p.Failf("start the spare's master: %v", err)
 		return
 	}
 	server := &http.Server{Handler: master}

@@ -12,7 +12,7 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	emptyBackup(t, "b")
 	for cluster, want := range map[string]string{
-		`"leader":"n1","framework":{"refusesDrivers":true}`:                   "[retire snapshot]",
+		`"leader":"n1","framework":{"refusesDrivers":true}`:                   "[retire restore]",
 		`"leader":"n1","framework":{"refusesDrivers":true,"master":"m:5050"}`: "[]",
 		`"leader":"n1","framework":{}`:                                        "[]", // it has imported drivers
 		`"framework":{"refusesDrivers":true}`:                                 "[]",
