@@ -35,7 +35,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		Retired:        fw.Retired,
 	}
 	if fw.Retired {
-		out.Framework.Problem = fw.WhyRetired()
+		out.Framework.Problem = s.state.View().WhyRetired()
 	}
 	if st.LeaderID == "" && fw.State == fsm.FrameworkSubscribed { // only a leader can be subscribed
 		out.Framework.State = string(fsm.FrameworkDisconnected)

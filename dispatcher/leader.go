@@ -142,7 +142,7 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	}
 	// UnlessRetired ends this leadership too, a moment later.
 	if fw.Retired {
-		return &framework.BlockedError{Err: errors.New(fw.WhyRetired())}
+		return &framework.BlockedError{Err: errors.New(l.svc.state.View().WhyRetired())}
 	}
 	if err := l.svc.AwaitsImport(); err != nil {
 		return &framework.BlockedError{Err: err}

@@ -7,15 +7,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// RetiredReason says why a cluster refuses requests after a rollback; see Framework.WhyRetired.
+// RetiredReason says why a cluster refuses requests after a rollback; see View.WhyRetired.
 const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
 	"or see 'ha-dispatcher cluster reinstate --help'"
 
 // drillReason is the message of a cluster that was retired before it had done anything.
-const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done"
+const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
+	"or see 'ha-dispatcher cluster reinstate --help' if it is to replace a lost cluster"
 
 // WhyRetired says why a retired cluster refuses requests.
-func (f Framework) WhyRetired() string { return cmp.Or(f.Message, RetiredReason) }
+func (v *View) WhyRetired() string {
+	why := v.scalars.framework.Message
+	for e := range v.Journal { // command set 9 has no other place for the reason
+		if why != "" || e.What == JournalClusterRetired || e.What == JournalMesosConnected {
+			break
+		}
+		if e.What == JournalFrameworkYielded {
+			why = e.Message
+		}
+	}
+	return cmp.Or(why, RetiredReason)
+}
 
 // worksWhenRetired lists the commands that a retired cluster still executes. They keep its nodes running and let
 // operators in. Any other would outdate the plan of the rollback.

@@ -39,7 +39,7 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 	if c.YieldTo != "" {
 		fw.stayAway(clip(c.Message))
 		fw.Retired = app == nil // an application's framework id can come from a user, who must not be able to stop the cluster
-		t.recordEvent(&ClusterEvent{What: journalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
+		t.recordEvent(&ClusterEvent{What: JournalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
 	}
 	t.storeFramework(app, fw, c.YieldTo != "")
 	return ok()
@@ -125,7 +125,7 @@ func (f *Framework) goBack(now Framework) {
 	if !f.subscribable() {
 		return
 	}
-	if f.Owner.YieldedTo != "" {
+	if f.Owner.YieldedTo != "" || (f.Message == drillReason && now.Message != drillReason) {
 		f.setRetired(false)
 	}
 	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true}

@@ -71,7 +71,9 @@ func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 		spare.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 		spare.restoreAt(snapshot(t, production.s), Present{State: spare.s.View()})
 		fw := spare.s.Framework()
-		wantEqual(t, "master and reason", [2]string{fw.Master, fw.WhyRetired()}, want)
+		wantEqual(t, "master and reason", [2]string{fw.Master, spare.s.View().WhyRetired()}, want)
 		wantEqual(t, "Pending", fw.Owner.Pending, set == 10)
+		production.restoreAt(snapshot(t, spare.s), Present{})
+		wantEqual(t, "the spare's backup retires a cluster", production.s.Framework().Retired, set == 9)
 	}
 }

@@ -49,7 +49,7 @@ const (
 	JournalRunsMissed           = "runs missed" // runs of a schedule
 	JournalQuotaSet             = "quota set"
 	JournalPreempted            = "executor preempted"
-	journalFrameworkYielded     = "framework yielded" // to another cluster
+	JournalFrameworkYielded     = "framework yielded" // to another cluster
 )
 
 // The limits of the journal. They are part of the log's contract.

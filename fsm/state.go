@@ -190,7 +190,7 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	}
 	t.scalars.clockMs = max(t.scalars.clockMs, c.ClockMs)
 	if t.scalars.framework.Retired && !worksWhenRetired[Number(c.Number)] {
-		return refuse(CodeNotReady, "%s", t.scalars.framework.WhyRetired())
+		return refuse(CodeNotReady, "%s", cmp.Or(t.scalars.framework.Message, RetiredReason))
 	}
 	r := row.apply(t, body)
 	t.startBlocked()

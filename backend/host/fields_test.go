@@ -36,7 +36,7 @@ func TestEveryFieldOfAnApplicationIsShown(t *testing.T) {
 	show := func(a *fsm.App) api.AppStatus { return h.status(fsm.New().View(), a) }
 	fill.Reads(t, fill.New[fsm.App], show, "Seq Spec Origin SecretHash SecretSalt Heard NextNumber NextEnd AgentExecutors Agents Owner.User Owner.TaskId "+
 		"Framework.State Framework.Master Framework.Message Framework.SinceMs Framework.Restored Framework.Former Framework.Retired "+
-		"Totals.Hosts.Tasks TotalsMs TotalsClockMs MaxAgentFailures ExcludeMs Options Spent "+
+		"Framework.Owner Totals.Hosts.Tasks TotalsMs TotalsClockMs MaxAgentFailures ExcludeMs Options Spent "+
 		"Exclusions.Failures Exclusions.Drops Exclusions.NotBeforeMs Exclusions.FailedMs")
 	fill.Written(t, new(show(fill.New[fsm.App]())), "Expired AgentExecutors Live Running Draining Cores GPUs "+
 		"Exclusions.ByDriver Exclusions.AgentID Exclusions.Until Nodes Leader LeaderURL HeldBack Problem Waiting DriverID "+

@@ -106,8 +106,8 @@ func (v *pageRequest) mesosAlerts() []alert {
 	} else if fw.Message != "" {
 		because = " Last error: " + query.Text(fw.Message) + "."
 	}
-	if fw.Retired && fw.Message != "" {
-		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Text(fw.Message) + "."}}
+	if why := v.view.WhyRetired(); fw.Retired && why != fsm.RetiredReason {
+		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Text(why) + "."}}
 	}
 	if fw.Retired {
 		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",

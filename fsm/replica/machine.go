@@ -96,5 +96,10 @@ func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state i
 			"restore it into a new cluster. Before you empty this one's data directories, kill its drivers and stop its applications, "+
 			"or they will keep running in an abandoned framework", raftstore.ErrWrongCluster, cmp.Or(a.Cluster, "without an id"))
 	}
+	// The restore would tear down a framework that this cluster has only inherited, with drivers that are older than the archive.
+	if fw := now.Framework(); fw.Restored && !fw.Retired && fw.ID != restored.Framework().ID && now.Counts().Active > 0 {
+		return nil, fmt.Errorf("%w: the archive has another Mesos framework, so restoring it would kill all running drivers; "+
+			"check that it is the right file, and kill them first if it is", raftstore.ErrWrongCluster)
+	}
 	return restored, nil
 }

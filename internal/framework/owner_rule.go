@@ -5,8 +5,10 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 )
 
@@ -14,6 +16,7 @@ import (
 const (
 	clusterLabel    = "ha-dispatcher.cluster"
 	generationLabel = "ha-dispatcher.generation"
+	challengeLabel  = "ha-dispatcher.challenger" // the connection is not the owner's
 )
 
 var clusterID = regexp.MustCompile(`^[\w-]{1,64}$`)
@@ -24,6 +27,7 @@ type holder struct {
 	generation uint64
 	connected  bool
 	host       string
+	grace      time.Duration // how soon it would be back if it is alive
 }
 
 func holderOf(f frameworklist.Framework) holder {
@@ -31,7 +35,16 @@ func holderOf(f frameworklist.Framework) holder {
 	if err != nil || !clusterID.MatchString(f.Label(clusterLabel)) {
 		return holder{}
 	}
-	return holder{cluster: f.Label(clusterLabel), generation: generation, connected: f.Connected, host: fsm.Clip(f.Info.Hostname, 255)}
+	h := holder{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
+	switch {
+	case f.Recovered:
+		h.grace = newMasterGrace
+	case f.Label(challengeLabel) != "":
+		h.grace = challengeGrace
+	default:
+		h.connected, h.grace = f.Connected, failoverGrace
+	}
+	return h
 }
 
 func (h holder) String() string {
@@ -48,8 +61,18 @@ func (h holder) String() string {
 // claimant is a cluster that is about to subscribe.
 type claimant struct {
 	cluster      string
-	predecessors []string // the clusters that it may replace even if they are connected
-	remembers    bool     // its command set can store an fsm.Ownership
+	set          uint32   // its command set
+	predecessors []string // the clusters that it was recovered from
+	replaces     []string // those that it has taken over from, or was told to
+}
+
+// remembers reports whether the cluster can store an fsm.Ownership.
+func (c claimant) remembers() bool { return c.set >= commandset.OwnersSince }
+
+// contests reports whether the cluster would take the framework from one that may still be at work.
+func (c claimant) contests(fw fsm.Framework, h holder) bool {
+	other := h.cluster != "" && h.cluster != c.cluster && !slices.Contains(c.replaces, h.cluster)
+	return other && (raises(fw) || !c.remembers())
 }
 
 // mustYield reports whether the cluster has to leave a framework to its holder.
@@ -58,9 +81,9 @@ func (c claimant) mustYield(fw fsm.Framework, h holder) bool {
 		return false
 	}
 	// Mesos takes a cluster whose machines have lost power for connected, until TCP gives up.
-	replaces := h.cluster == fw.Owner.Replaces || slices.Contains(c.predecessors, h.cluster)
+	replaces := slices.Contains(c.replaces, h.cluster) || slices.Contains(c.predecessors, h.cluster)
 	switch {
-	case raises(fw), !c.remembers, h.generation < fw.Owner.Generation:
+	case raises(fw), !c.remembers(), h.generation < fw.Owner.Generation:
 		return h.connected && !replaces
 	case h.generation == fw.Owner.Generation:
 		return h.connected
@@ -85,6 +108,6 @@ func (c claimant) ownership(fw fsm.Framework, h holder) fsm.Ownership {
 	return next
 }
 
-func (c claimant) labels(o fsm.Ownership) []frameworklist.Label {
-	return []frameworklist.Label{{Key: clusterLabel, Value: c.cluster}, {Key: generationLabel, Value: strconv.FormatUint(o.Generation, 10)}}
+func labels(cluster string, generation uint64) []frameworklist.Label {
+	return []frameworklist.Label{{Key: clusterLabel, Value: cluster}, {Key: generationLabel, Value: strconv.FormatUint(generation, 10)}}
 }

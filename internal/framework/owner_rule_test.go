@@ -1,10 +1,7 @@
 package framework
 
 import (
-	"context"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
@@ -45,7 +42,10 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 		"held, beside the cluster":               {held: true, found: connected("other", 0), want: yields},
 		"held, and recovered":                    {held: true, found: connected("lost", 0)},
 	} {
-		self := claimant{cluster: "self", predecessors: []string{"lost"}, remembers: !tc.held}
+		self := claimant{cluster: "self", predecessors: []string{"lost"}, replaces: []string{tc.own.Replaces}, set: 10}
+		if tc.held {
+			self.set = 9
+		}
 		fw := fsm.Framework{State: tc.state, Owner: tc.own}
 		if got := self.mustYield(fw, tc.found); got != (tc.want == yields) {
 			t.Errorf("%s: mustYield = %v", name, got)
@@ -60,41 +60,9 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 func TestMalformedLabelsCountAsMissing(t *testing.T) {
 	for _, labels := range [][2]string{{"A", ""}, {"A", "-1"}, {"A", "18446744073709551615"}, {"", "1"}, {"A\x1b[2J", "1"}} {
 		f := frameworklist.Framework{Connected: true}
-		f.Info.Labels.Labels = []frameworklist.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
+		f.Labels = []frameworklist.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
 		if got := holderOf(f); got != (holder{}) {
 			t.Errorf("the labels %q name %v", labels, got)
 		}
 	}
-}
-
-func TestAListingIsSharedOnlyWithThoseWhoWaitedForIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		shared, reads := new(listings), 0
-		master := frameworklist.Master{List: func(ctx context.Context) (map[string]frameworklist.Framework, error) {
-			reads++
-			return nil, ctx.Err()
-		}}
-		wantReads := func(why string, after uint64, want int) {
-			t.Helper()
-			if _, err := shared.read(t.Context(), master, glanceLimit, after); err != nil || reads != want {
-				t.Errorf("%s: %d reads, want %d; error %v", why, reads, want, err)
-			}
-		}
-		wantReads("the first", 0, 1)
-		wantReads("one that has waited as long", 0, 1)
-		wantReads("a later one", 1, 2)
-		master.Viewer.Principal = "other"
-		wantReads("another principal", 0, 3)
-		time.Sleep(listingKept + time.Second)
-		wantReads("much later", 0, 4)
-
-		ctx, cancel := context.WithCancel(t.Context())
-		quitter := master
-		quitter.List = func(ctx context.Context) (map[string]frameworklist.Framework, error) {
-			cancel()
-			return nil, ctx.Err()
-		}
-		_, _ = shared.read(ctx, quitter, glanceLimit, 4)
-		wantReads("after one that has given up", 4, 5)
-	})
 }

@@ -1,95 +1,108 @@
 package framework_test
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-type listed = map[string]frameworklist.Framework
-
-func ownedBy(id, cluster string) listed {
-	f := frameworklist.Framework{Connected: true}
-	f.Info.Labels.Labels = []frameworklist.Label{{Key: "ha-dispatcher.cluster", Value: cluster}, {Key: "ha-dispatcher.generation", Value: "0"}}
-	return listed{id: f}
-}
-
-// lookingMesos calls the hook as a scheduler client does, and reports each attempt that passes it.
+// lookingMesos calls the hook once a minute, as a scheduler client would, and reports the first attempt that passes it.
 type lookingMesos struct {
 	framework.Mesos
-	list   func(context.Context) (listed, error)
-	passed func() error
+	master frameworklist.Master
+	passed func()
 }
 
 func (m lookingMesos) Run(ctx context.Context) error {
 	for {
-		_, err := frameworklist.HookOf(ctx)(ctx, frameworklist.Master{List: m.list})
+		_, err := frameworklist.HookOf(ctx)(ctx, m.master)
 		if err == nil {
-			err = m.passed()
+			m.passed()
+			<-ctx.Done()
 		}
-		if errors.Is(err, scheduler.ErrGate) || errors.Is(err, scheduler.ErrFailedOver) || !retry.Sleep(ctx, time.Minute) {
+		if errors.Is(err, scheduler.ErrGate) || !retry.Sleep(ctx, time.Minute) {
 			return err
 		}
 	}
 }
 
-func TestWhenALeaderSubscribesWithoutTheLabels(t *testing.T) {
-	silent := func(ctx context.Context) (listed, error) {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	hidden := func(context.Context) (listed, error) { return nil, frameworklist.ErrHidden }
-	parentTaken := func(context.Context) (listed, error) { return ownedBy("parent", "other"), nil }
-	heldByOld := func(context.Context) (listed, error) { return ownedBy("fw", "old"), nil }
-	takenLater := func() func(context.Context) (listed, error) {
-		var next listed
-		return func(context.Context) (now listed, _ error) {
-			now, next = next, ownedBy("fw", "other")
-			return now, nil
-		}
-	}
+func TestWhenALeaderMaySubscribe(t *testing.T) {
+	const (
+		labels    = `[{"key":"ha-dispatcher.cluster","value":"other"},{"key":"ha-dispatcher.generation","value":"0"}]`
+		other     = `{"frameworks":[{"id":"fw","labels":` + labels
+		gone      = other + `}]}`
+		connected = other + `,"connected":true}]}`
+		recovered = other + `,"recovered":true}]}`
+		running   = `{"frameworks":[{"id":"fw","tasks":[{"state":"TASK_RUNNING"}]}]}`
+		inList    = `{"get_frameworks":{"frameworks":[{"connected":true,"framework_info":{"id":{"value":"fw"},"labels":{"labels":` + labels + `}}}]}}`
+		failure   = "no answer"
+	)
 	for name, tc := range map[string]struct {
 		restored bool
-		list     func(context.Context) (listed, error)
-		end      error // of each subscription
+		replies  []string // of its master, which then hides everything
+		last     string   // of the master of its latest subscription
+		parent   fsm.Framework
 		want     string
 	}{
-		"a failover waits only briefly":             {list: silent, want: "[1s 1m2s]"},
-		"a restored cluster waits for an answer":    {list: silent, restored: true, want: "[]"},
-		"so does a leader that was displaced":       {list: silent, end: scheduler.ErrFailedOver, want: "[1s]"},
-		"hidden labels hold nobody up":              {list: hidden, restored: true, want: "[0s 1m0s]"},
-		"an application follows its dispatcher":     {list: parentTaken, restored: true, want: "[]"},
-		"it replaces what its dispatcher replaces":  {list: heldByOld, restored: true, want: "[0s 1m0s]"},
-		"each attempt of one client has a new look": {list: takenLater(), want: "[0s]"},
+		"hidden labels hold nobody up":    {restored: true, want: "0s"},
+		"a failed read is repeated":       {replies: []string{failure}, want: "1m0s"},
+		"only the list shows the owner":   {replies: []string{"{}", inList}, want: "yields"},
+		"the owner is gone":               {restored: true, replies: []string{gone, gone}, want: "1.5s"},
+		"the owner is failing over":       {restored: true, replies: []string{gone, connected}, want: "yields"},
+		"the master is new":               {restored: true, replies: []string{recovered, recovered}, want: "12s"},
+		"the owner is on another Mesos":   {restored: true, last: connected, want: "yields"},
+		"its tasks are on another Mesos":  {last: running, want: "waits"},
+		"the previous Mesos is gone":      {restored: true, last: failure, want: "0s"},
+		"its dispatcher may be a copy":    {parent: fsm.Framework{Owner: fsm.Ownership{Pending: true}}, want: "waits"},
+		"its dispatcher has just yielded": {parent: fsm.Framework{Retired: true}, want: "waits"},
+		"its dispatcher has replaced the cluster": {
+			restored: true, replies: []string{connected}, parent: fsm.Framework{Owner: fsm.Ownership{Replaces: "other"}}, want: "0s",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var attempts []time.Duration
+			call := func(_ context.Context, master, _ string, _ []byte, into any) error {
+				if master == "last" {
+					return json.Unmarshal([]byte(cmp.Or(tc.last, "{}")), into)
+				}
+				if len(tc.replies) == 0 {
+					return frameworklist.ErrHidden
+				}
+				reply := tc.replies[0]
+				tc.replies = tc.replies[1:]
+				return json.Unmarshal([]byte(reply), into)
+			}
+			got := "waits"
 			run(t, func(r *rig) {
 				r.log.Cluster, r.cfg.AppID = "self", app
-				r.cfg.Parent = func() fsm.Framework { return fsm.Framework{ID: "parent", Owner: fsm.Ownership{Replaces: "old"}} }
+				r.cfg.Parent = func() fsm.Framework { return tc.parent }
 				r.log.Clocked.Store(true)
+				r.write(r.cfg.Record.Event(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "last"}))
 				r.launch(0)
 				if tc.restored {
 					r.state.Recover(time.Now())
 				}
 				r.cfg.NewMesos = func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 					m, err := r.newMesos(id, gate)
-					return lookingMesos{m, tc.list, func() error {
-						attempts = append(attempts, time.Since(r.began))
-						return tc.end
-					}}, err
+					return lookingMesos{m, frameworklist.Master{Call: call}, func() { got = time.Since(r.began).String() }}, err
 				}
-			}, func(*rig) { time.Sleep(90 * time.Second) })
-			if got := fmt.Sprint(attempts); got != tc.want {
-				t.Errorf("it subscribed at %s, want %s", got, tc.want)
+			}, func(r *rig) {
+				time.Sleep(90 * time.Second)
+				if r.cfg.Record.Framework().Owner.YieldedTo == "other" {
+					got = "yields"
+				}
+			})
+			if got != tc.want {
+				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})
 	}

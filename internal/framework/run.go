@@ -35,16 +35,20 @@ const tryAgain = 100 * time.Millisecond
 type leadership struct {
 	engine    *Engine
 	writer    *Writer
-	owner     *ownerCheck // of the current session
-	endTurn   func()      // lets the next engine subscribe; may be called repeatedly
-	takeovers int         // consecutive takeovers by another scheduler
-	stoppedAt time.Time   // when this leader noticed that the framework has stopped
+	owner     *ownerCheck
+	endTurn   func()    // lets the next engine subscribe; may be called repeatedly
+	takeovers int       // consecutive takeovers by another scheduler
+	stoppedAt time.Time // when this leader noticed that the framework has stopped
 }
 
 // Run keeps the framework subscribed until ctx is done or the framework has ended permanently. term is the Raft
 // term in which this node is the leader.
 func (e *Engine) Run(ctx context.Context, term uint64) {
 	l := &leadership{engine: e, writer: &Writer{Log: e.cfg.Log, Term: term, Clock: e.cfg.Clock}}
+	l.owner = &ownerCheck{cfg: &e.cfg}
+	if e.cfg.parent().ID != "" { // the dispatcher's framework remembers for the whole cluster, which may have been reinstated
+		e.rival.Store(nil)
+	}
 	e.setStatus(Status{Leading: true})
 	defer e.setStatus(Status{})
 	for ctx.Err() == nil {
@@ -83,7 +87,6 @@ func (e *Engine) awaitChange(ctx context.Context, number uint64) {
 // session runs one session, and then handles the error that ended it.
 func (l *leadership) session(ctx context.Context) {
 	e := l.engine
-	l.owner = l.newOwnerCheck(ctx)
 	if !l.takeTurn(ctx) {
 		return
 	}

@@ -194,11 +194,11 @@ func (s *Session) onSubscribed(ctx context.Context, e scheduler.EventSubscribed)
 	if err := s.engine.failpoint(ctx, FailSubscribed); err != nil {
 		return err
 	}
+	if err := s.lead.owner.subscribed(ctx, s.lead.writer); err != nil {
+		return err
+	}
 	if s.engine.stopped() && s.engine.cfg.Record.Framework().State == fsm.FrameworkTornDown { // its end was forced
 		return cmp.Or(s.mesos.Teardown(ctx), errTornDown)
-	}
-	if err := s.lead.owner.commit(ctx, s.lead.writer); err != nil {
-		return err
 	}
 	err := s.lead.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: e.FrameworkID, Master: e.MasterURL})
 	if err != nil {

@@ -113,10 +113,8 @@ func TestARestoredCopyStaysAwayWhileProductionRestarts(t *testing.T) {
 			spare.wantYieldedTo(owner)
 
 			restart := production.halt()
-			if conf == nil {
-				spare.halt()()
-				production.restoreInto(t, spare)
-			}
+			spare.halt()()
+			production.restoreInto(t, spare)
 			time.Sleep(20 * time.Second)
 			spare.wantYieldedTo(owner)
 			restart()
@@ -182,6 +180,11 @@ func TestAnApplicationWithAnotherClustersFrameworkDisturbsNeither(t *testing.T) 
 		other.Ready()
 		other.register(application("twin", sparkconf.FrameworkID.Name, s.status("app").ApplicationID))
 		other.await("twin", "the reason", func(st api.AppStatus) bool { return strings.Contains(fmt.Sprint(st), s.id()) })
+		var health api.Cluster
+		other.ok("GET", "/v1/cluster", nil, &health)
+		if !strings.Contains(fmt.Sprint(health.Nodes), "applications: twin") {
+			t.Errorf("health does not name the application: %+v", health.Nodes)
+		}
 		other.ok("DELETE", "/v1/apps/twin", nil, nil)
 		other.await("twin", "its end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		undisturbed()
@@ -233,6 +236,7 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 		stray.Crash()
 		s.addWork("later", 3)
 		undisturbed := s.keepsTasks()
+		stray.Isolate() // so only Mesos can tell
 		s.recoverAlone(stray)
 		time.Sleep(10 * time.Second)
 		undisturbed()
@@ -244,7 +248,7 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 
 func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		s := newSite(t, heldAt9) // or the copy would be retired
+		s := newSite(t, heldAt9) // or the state would say that the framework is not its own
 		undisturbed := s.keepsTasks()
 		spare := newHosting(t, testcluster.Options{Beside: s.Cluster, Conf: heldAt9})
 		spare.Ready()
@@ -253,6 +257,24 @@ func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 		s.restoreInto(t, spare)
 		s.backup = own.Bytes()
 		s.restoreInto(t, spare)
+		_, err := clientOf(t, spare.Cluster).Reinstate(s.Ctx())
+		s.Do(err)
+		time.Sleep(3 * time.Second)
 		undisturbed()
+	})
+}
+
+func TestRestoringTheEmptyStateOfAnHeirIsRefused(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		s.halt()
+		heir := newHosting(t, testcluster.Options{Beside: s.Cluster})
+		heir.Ready()
+		var empty bytes.Buffer
+		s.Do(clientOf(t, heir.Cluster).SaveSnapshot(s.Ctx(), &empty))
+		s.restoreInto(t, heir)
+		if err := clientOf(t, heir.Cluster).RestoreSnapshot(s.Ctx(), &empty); !strings.Contains(fmt.Sprint(err), "would kill all running") {
+			t.Errorf("got %v, want a refusal", err)
+		}
 	})
 }

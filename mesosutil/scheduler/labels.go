@@ -1,12 +1,12 @@
 package scheduler
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -23,12 +23,7 @@ func (d *Client) labels(ctx context.Context, endpoint string) ([]frameworklist.L
 	if hook == nil {
 		return nil, nil
 	}
-	return hook(ctx, frameworklist.Master{
-		Viewer: frameworklist.Viewer{URL: baseURL(endpoint), Principal: d.cfg.Credentials.Principal(), Secret: d.cfg.Credentials.Secret()},
-		List: func(ctx context.Context) (map[string]frameworklist.Framework, error) {
-			return d.frameworks(ctx, endpoint)
-		},
-	})
+	return hook(ctx, frameworklist.Master{URL: baseURL(endpoint), Call: d.read})
 }
 
 // addLabels appends labels to those that the program has set.
@@ -38,25 +33,27 @@ func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
 	}
 }
 
-// frameworks lists the frameworks of the leading master, following redirects from endpoint.
-func (d *Client) frameworks(ctx context.Context, endpoint string) (map[string]frameworklist.Framework, error) {
+// read decodes the JSON at a path of the leading master, following redirects.
+func (d *Client) read(ctx context.Context, master, path string, body []byte, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.CallTimeout)
+	defer cancel()
 	for range maxRedirects + 1 {
-		var reply frameworklist.Reply
-		next, err := d.frameworksAt(ctx, endpoint, &reply)
-		if err != nil {
-			return nil, err
-		}
+		next, err := d.readAt(ctx, master+path, body, into)
 		if next == "" {
-			return reply.ByID(), nil
+			return err
 		}
-		endpoint = next
+		master = baseURL(next)
 	}
-	return nil, fmt.Errorf("%w: redirected more than %d times, last to %s", ErrNoLeadingMaster, maxRedirects, baseURL(endpoint))
+	return fmt.Errorf("%w: redirected more than %d times, last to %s", ErrNoLeadingMaster, maxRedirects, master)
 }
 
-// frameworksAt asks one master. It fills reply, or returns the endpoint of a redirect.
-func (d *Client) frameworksAt(ctx context.Context, endpoint string, reply *frameworklist.Reply) (next string, _ error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, baseURL(endpoint)+"/api/v1", strings.NewReader(frameworklist.Call))
+// readAt asks one master. It fills reply, or returns the endpoint of a redirect.
+func (d *Client) readAt(ctx context.Context, target string, call []byte, reply any) (next string, _ error) {
+	method := http.MethodGet
+	if call != nil {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(call))
 	if err != nil {
 		return "", err
 	}

@@ -35,9 +35,9 @@ func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := d.frameworks(t.Context(), d.masters.endpoint(first.URL))
+		all, err := frameworklist.Master{URL: first.URL, Call: d.read}.AmongAll(t.Context(), "fw")
 		d.stop()
-		if all["fw"].Connected != (want == "listed") || (err == nil) != (want == "listed") ||
+		if all.Connected != (want == "listed") || (err == nil) != (want == "listed") ||
 			errors.Is(err, frameworklist.ErrHidden) != (want == "hidden") {
 			t.Errorf("status %d gives %v and %v, want %s", status, all, err, want)
 		}

@@ -2,21 +2,7 @@ package frameworklist
 
 import (
 	"context"
-	"errors"
 )
-
-// ErrHidden means that a master has responded, but not with its frameworks. Asking again would not help.
-var ErrHidden = errors.New("the Mesos master does not list its frameworks")
-
-// Viewer says who asks which master. Equal viewers get equal lists.
-type Viewer struct{ URL, Principal, Secret string }
-
-// Master is the master at which a client is about to subscribe.
-type Master struct {
-	Viewer Viewer
-	// List returns the frameworks by their ids.
-	List func(context.Context) (map[string]Framework, error)
-}
 
 // Hook runs before each attempt to subscribe. It returns the labels to add to the framework. An error fails the attempt.
 type Hook func(context.Context, Master) ([]Label, error)

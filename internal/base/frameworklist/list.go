@@ -1,43 +1,92 @@
-// Package frameworklist describes the frameworks that a Mesos master lists. It also lets the engine look at them before
-// a scheduler client subscribes.
+// Package frameworklist reads what a Mesos master knows about a framework. It also lets the engine do so before a
+// scheduler client subscribes.
 package frameworklist
 
-// Call is the request for the master's /api/v1. Unlike /frameworks, it leaves out the tasks.
-const Call = `{"type":"GET_FRAMEWORKS"}`
+import (
+	"context"
+	"errors"
+	"net/url"
+)
 
-// Reply is the master's response to Call. Mesos silently leaves out the frameworks that the caller may not view.
-type Reply struct {
-	List struct{ Frameworks []Framework } `json:"get_frameworks"`
-}
+// ErrHidden means that a master has responded, but not with its frameworks. Asking again would not help.
+var ErrHidden = errors.New("the Mesos master does not list its frameworks")
 
-// Framework is what a master knows about a framework.
+// Framework is what a master knows about a framework. It is zero if the master does not know it, or hides it from the caller.
 type Framework struct {
-	Info struct {
-		ID             struct{ Value string }
-		User, Hostname string
-		Labels         struct{ Labels []Label }
-	} `json:"framework_info"`
-	Connected bool
+	ID, User, Hostname string
+	Labels             []Label
+	Connected          bool
+	Recovered          bool                     // a new master knows it only from agents
+	Tasks              []struct{ State string } // only from Master.Alone
 }
 
 // Label is a label of a framework.
 type Label struct{ Key, Value string }
 
-// ByID returns the frameworks by their ids.
-func (r *Reply) ByID() map[string]Framework {
-	all := make(map[string]Framework, len(r.List.Frameworks))
-	for _, f := range r.List.Frameworks {
-		all[f.Info.ID.Value] = f
-	}
-	return all
-}
-
 // Label returns the last value of a label, or "".
 func (f Framework) Label(key string) (value string) {
-	for _, l := range f.Info.Labels.Labels {
+	for _, l := range f.Labels {
 		if l.Key == key {
 			value = l.Value
 		}
 	}
 	return value
+}
+
+// Master is a way to ask a Mesos master.
+type Master struct {
+	URL string
+	// Call decodes the JSON at a path. It uses POST if there is a body.
+	Call func(ctx context.Context, master, path string, body []byte, into any) error
+}
+
+// AmongAll reads the list of all frameworks, which leaves out their tasks.
+func (m Master) AmongAll(ctx context.Context, id string) (Framework, error) {
+	var reply struct {
+		List struct {
+			Frameworks []struct {
+				Info struct {
+					ID             struct{ Value string }
+					User, Hostname string
+					Labels         struct{ Labels []Label }
+				} `json:"framework_info"`
+				Connected, Recovered bool
+			}
+		} `json:"get_frameworks"`
+	}
+	err := m.Call(ctx, m.URL, "/api/v1", []byte(`{"type":"GET_FRAMEWORKS"}`), &reply)
+	for _, f := range reply.List.Frameworks {
+		if f.Info.ID.Value == id {
+			return Framework{
+				ID: id, User: f.Info.User, Hostname: f.Info.Hostname, Labels: f.Info.Labels.Labels, Connected: f.Connected, Recovered: f.Recovered,
+			}, err
+		}
+	}
+	return Framework{}, err
+}
+
+// Alone reads only this framework, but with its tasks.
+func (m Master) Alone(ctx context.Context, id string) (Framework, error) {
+	var reply struct{ Frameworks []Framework }
+	err := m.Call(ctx, m.URL, "/frameworks?framework_id="+url.QueryEscape(id), nil, &reply)
+	for _, f := range reply.Frameworks {
+		if f.ID == id {
+			return f, err
+		}
+	}
+	return Framework{}, err
+}
+
+// Source is Master.AmongAll or Master.Alone. Mesos authenticates the two separately, so either may hide what the other shows.
+type Source = func(ctx context.Context, id string) (Framework, error)
+
+// Find asks the sources in turn, until one has the framework or fails to respond.
+func Find(ctx context.Context, id string, sources ...Source) (Framework, error) {
+	for _, source := range sources {
+		f, err := source(ctx, id)
+		if f.ID != "" || (err != nil && !errors.Is(err, ErrHidden)) {
+			return f, err
+		}
+	}
+	return Framework{}, nil
 }

@@ -49,7 +49,7 @@ func (s backupSource) Ready(ctx context.Context) error {
 	if err := s.Replica.Ready(ctx); err != nil {
 		return err
 	}
-	if fw := s.n.state.Framework(); fw.Retired && fw.WhyRetired() != fsm.RetiredReason {
+	if v := s.n.state.View(); v.Framework().Retired && v.WhyRetired() != fsm.RetiredReason {
 		return backup.ErrCopy
 	}
 	return nil

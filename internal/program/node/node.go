@@ -43,6 +43,8 @@ type Node struct {
 	uploads  *upload.Store
 	backups  *backup.Saver
 	encrypts bool // it has an encryption key
+	// frameworkHidden means that Mesos does not show the framework, although it is subscribed.
+	frameworkHidden atomic.Bool
 	// deadlocks is the latest result of watchDeadlocks.
 	deadlocks deadlocks
 	// assembled is closed once service, leader and host are set. The node may win an election before then.

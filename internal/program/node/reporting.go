@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -26,6 +27,9 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c.Deadlocks = s.deadlocks.all()
 	s.node.reportUploads(ctx, c.Nodes)
 	s.node.reportStorage(&c)
+	if i := slices.IndexFunc(c.Nodes, func(n api.ClusterNode) bool { return n.ID == s.node.cfg.ID }); i >= 0 {
+		c.Nodes[i].Warning = nodeadmin.JoinWarnings(c.Nodes[i].Warning, s.node.ownerWarning())
+	}
 	c.ConfiguredMaster = s.node.cfg.printableMaster()
 	if s.AwaitsImport() != nil {
 		c.ImportSettings = s.node.cfg.importSettings()

@@ -1,8 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -54,7 +57,7 @@ func (n *Node) userWarnings(set uint32) []string {
 func (n *Node) watchFrameworkUser(ctx context.Context) {
 	var answered fsm.Framework
 	backoff := retry.Backoff{Least: time.Second, Most: time.Minute}
-	for !sparkconf.TaskUser.IsSet(n.cfg.Spark) && retry.Sleep(ctx, announceInterval/2) {
+	for retry.Sleep(ctx, announceInterval/2) {
 		fw := n.state.Framework()
 		if fw.State != fsm.FrameworkSubscribed || (fw.SinceMs == answered.SinceMs && fw.Master == answered.Master) {
 			continue
@@ -74,14 +77,18 @@ func (n *Node) readFrameworkUser(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	var reply frameworklist.Reply
-	if err := n.master().Call(ctx, master+"/api/v1", []byte(frameworklist.Call), &reply); err != nil {
+	m := frameworklist.Master{URL: master, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
+		err := n.master().Call(ctx, master+path, body, into)
+		if err != nil && !errors.As(err, new(net.Error)) { // the master has responded
+			return frameworklist.ErrHidden
+		}
 		return err
+	}}
+	f, err := frameworklist.Find(ctx, id, m.AmongAll, m.Alone)
+	n.frameworkHidden.Store(err == nil && f.ID == "")
+	if f.ID == "" {
+		return cmp.Or(err, frameworklist.ErrHidden)
 	}
-	f, listed := reply.ByID()[id]
-	if !listed {
-		return frameworklist.ErrHidden
-	}
-	n.frameworkUser.Store(&f.Info.User)
+	n.frameworkUser.Store(&f.User)
 	return nil
 }

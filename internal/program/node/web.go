@@ -67,7 +67,7 @@ func (n *Node) checkMesos() Check {
 	fw := n.state.Framework()
 	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
 	if fw.Retired {
-		c.Message = fw.WhyRetired()
+		c.Message = n.state.View().WhyRetired()
 		return c
 	}
 	switch fw.State {

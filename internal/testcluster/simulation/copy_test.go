@@ -92,9 +92,12 @@ func (m *watchedMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if bytes.Contains(body, []byte(m.framework)) && bytes.Contains(body, []byte("ha-dispatcher.cluster")) {
 		m.Failf("a copy of the cluster subscribes as its framework")
 	}
-	var reply frameworklist.Reply
-	lists := string(body) == frameworklist.Call && m.mesos.Call(r.Context(), "http://"+m.program.mesos.Addr()+"/api/v1", body, &reply) == nil
-	if !lists || (!reply.ByID()[m.framework].Connected && !m.seen.Load()) {
+	var reply json.RawMessage
+	relay := frameworklist.Master{Call: func(ctx context.Context, _, path string, call []byte, into any) error {
+		return errors.Join(m.mesos.Call(ctx, "http://"+m.program.mesos.Addr()+path, call, &reply), json.Unmarshal(reply, into))
+	}}
+	f, err := relay.AmongAll(r.Context(), m.framework)
+	if r.URL.Path != "/api/v1" || err != nil || (!f.Connected && !m.seen.Load()) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}

@@ -16,8 +16,8 @@ func prepareDrill(ctx context.Context, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if c.Problem != "" || c.Leader == "" || c.Framework.Master != "" || !c.Framework.RefusesDrivers {
-		return errors.New(`--drill needs a spare node that has never connected to Mesos; nothing has changed. ` +
+	if c.Problem != "" || c.Leader == "" || len(c.Nodes) > 1 || c.Framework.Master != "" || !c.Framework.RefusesDrivers {
+		return errors.New(`--drill needs a single spare node that has never connected to Mesos; nothing has changed. ` +
 			`Check --server, and follow "Test a backup" in docs/runbooks.md`)
 	}
 	_, err = cl.Retire(ctx, false)

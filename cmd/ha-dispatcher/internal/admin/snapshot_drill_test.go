@@ -15,6 +15,7 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 		`"leader":"n1","framework":{"refusesDrivers":true}`:                   "[retire restore]",
 		`"leader":"n1","framework":{"refusesDrivers":true,"master":"m:5050"}`: "[]",
 		`"leader":"n1","framework":{}`:                                        "[]", // it has imported drivers
+		`"leader":"n1","framework":{"refusesDrivers":true},"nodes":[{},{}]`:   "[]",
 		`"framework":{"refusesDrivers":true}`:                                 "[]",
 	} {
 		var changes []string
@@ -22,7 +23,7 @@ func TestADrillRetiresASpareAndRefusesAnyOtherCluster(t *testing.T) {
 			if r.Method != http.MethodGet {
 				changes = append(changes, path.Base(r.URL.Path))
 			}
-			fmt.Fprintf(w, `{%s,"nodes":[{"id":"n1","rest":"http://%s"}]}`, cluster, r.Host)
+			fmt.Fprintf(w, `{"nodes":[{"id":"n1","rest":"http://%s"}],%s}`, r.Host, cluster)
 		}))
 		code, out := command(t, "cluster", "snapshot", "restore", "b", "--drill", "--server", s.URL)
 		s.Close()

@@ -1,6 +1,7 @@
 package localmesos_test
 
 import (
+	"context"
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -13,10 +14,15 @@ func TestTheMasterListsTheLabelsOfTheLatestSubscriptionOnEachMesos(t *testing.T)
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
 		wantListed := func(label string, connected bool) {
 			t.Helper()
-			var reply frameworklist.Reply
-			must(t, new(operator.Client).Call(t.Context(), "http://"+m.addr+"/api/v1", []byte(frameworklist.Call), &reply))
-			if got := reply.ByID()[f.id]; got.Label("owner") != label || got.Connected != connected || got.Info.User != f.info.User {
-				t.Errorf("the master lists %+v, want the label %q and connected=%v", got, label, connected)
+			master := frameworklist.Master{URL: "http://" + m.addr, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
+				return new(operator.Client).Call(ctx, master+path, body, into)
+			}}
+			for _, source := range []frameworklist.Source{master.AmongAll, master.Alone} {
+				got, err := source(t.Context(), f.id)
+				must(t, err)
+				if got.Label("owner") != label || got.Connected != connected || got.User != f.info.User || got.Recovered {
+					t.Errorf("the master lists %+v, want the label %q and connected=%v", got, label, connected)
+				}
 			}
 		}
 		f.info.Labels = &mesos.Labels{Labels: []mesos.Label{{Key: "owner", Value: new("A")}}}

@@ -17,7 +17,7 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	mux.HandleFunc("/api/v1/scheduler", m.leaderOnly(i, "/api/v1/scheduler", m.schedulerAPI))
 	mux.HandleFunc("/master/api/v1/scheduler", m.leaderOnly(i, "/master/api/v1/scheduler", m.schedulerAPI))
 	for path, state := range map[string]func() any{
-		"state": m.stateJSON, "slaves": m.slavesJSON, "frameworks": m.frameworksJSON, "tasks": m.tasksJSON,
+		"state": m.stateJSON, "slaves": m.slavesJSON, "tasks": m.tasksJSON,
 		"maintenance/status": m.maintenanceStatus,
 	} {
 		for _, prefix := range []string{"/", "/master/"} {
@@ -30,7 +30,12 @@ func (m *Mesos) newServer(i int, addr string) *server {
 	redirect := func(w http.ResponseWriter, r *http.Request) { m.redirect(w, "") }
 	health := func(w http.ResponseWriter, r *http.Request) {}
 	metrics := func(w http.ResponseWriter, r *http.Request) { writeJSON(w, m.metricsJSON(i)) }
+	frameworks := func(w http.ResponseWriter, r *http.Request) {
+		writeJSON(w, m.frameworksJSON(r.FormValue("framework_id")))
+	}
 	for _, prefix := range []string{"", "/master"} {
+		mux.HandleFunc("GET "+prefix+"/frameworks", m.leaderOnly(i, prefix+"/frameworks", frameworks))
+		mux.HandleFunc("GET "+prefix+"/frameworks.json", m.leaderOnly(i, prefix+"/frameworks", frameworks))
 		mux.HandleFunc("GET "+prefix+"/redirect", redirect)
 		mux.HandleFunc("GET "+prefix+"/health", health)
 		mux.HandleFunc("POST "+prefix+"/api/v1", m.leaderOnly(i, prefix+"/api/v1", m.operatorAPI))

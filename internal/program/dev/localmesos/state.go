@@ -50,7 +50,7 @@ func (m *Mesos) masterInfo() *mesos.MasterInfo {
 func (m *Mesos) stateJSON() any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	doc := m.frameworksDoc()
+	doc := m.frameworksDoc("")
 	s := m.master.server
 	if s == nil { // the leader was stopped meanwhile
 		return object{"version": version}
@@ -111,22 +111,29 @@ func attributesJSON(attributes []mesos.Attribute) object {
 	return doc
 }
 
-func (m *Mesos) frameworksJSON() any {
+// frameworksJSON lists the framework with this id, or all if it is empty.
+func (m *Mesos) frameworksJSON(id string) any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.frameworksDoc()
+	return m.frameworksDoc(id)
 }
 
-func (m *Mesos) frameworksDoc() object {
+func (m *Mesos) frameworksDoc(id string) object {
 	return object{
-		"frameworks":              frameworkList(m.master.frameworks),
-		"completed_frameworks":    frameworkList(m.master.completed),
+		"frameworks":              frameworkList(m.master.frameworks, id),
+		"completed_frameworks":    frameworkList(m.master.completed, id),
 		"unregistered_frameworks": []any{},
 	}
 }
 
-func frameworkList(all map[string]*framework) []object {
+func frameworkList(all map[string]*framework, id string) []object {
 	list := []object{}
+	if f := all[id]; f != nil {
+		list = append(list, f.json())
+	}
+	if id != "" {
+		return list
+	}
 	for _, f := range sortedFrameworks(all) {
 		list = append(list, f.json())
 	}
@@ -163,7 +170,7 @@ func (f *framework) json() object {
 	}
 	return object{
 		"id": f.id, "name": f.info.Name, "user": f.info.User, "principal": f.info.GetPrincipal(),
-		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(),
+		"hostname": f.info.GetHostname(), "webui_url": f.info.GetWebUiURL(), "labels": f.info.Labels.GetLabels(),
 		"active": f.stream != nil, "connected": f.stream != nil, "recovered": f.recovered,
 		"failover_timeout": f.info.GetFailoverTimeout(), "checkpoint": f.info.GetCheckpoint(),
 		"registered_time": unixSeconds(f.registered), "reregistered_time": unixSeconds(f.reregistered), "unregistered_time": unixSeconds(f.unregistered),

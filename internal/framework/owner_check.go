@@ -1,0 +1,150 @@
+package framework
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+)
+
+// How long another cluster must stay disconnected before this one takes its framework.
+const (
+	failoverGrace  = 1500 * time.Millisecond // it may be electing a leader
+	challengeGrace = 5 * time.Second         // it has just been displaced, to see whether it is alive
+	newMasterGrace = 12 * time.Second        // it may be in its longest back-off
+)
+
+// ownerCheck reads the framework's labels before each subscription of one leadership.
+type ownerCheck struct {
+	cfg        *Config
+	sent       atomic.Pointer[attempt] // the latest
+	challenged atomic.Bool             // a challenge has reached Mesos
+}
+
+// attempt is what a SUBSCRIBE has claimed.
+type attempt struct {
+	ownership fsm.Ownership
+	// challenge means that it only displaces a predecessor that looks connected, in that one's name. A live one subscribes again.
+	challenge bool
+}
+
+// beforeSubscribing is a frameworklist.Hook.
+func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
+	if err := o.awaitParent(ctx); err != nil {
+		return nil, err
+	}
+	self, fw := claimantOf(o.cfg.Log), o.cfg.Record.Framework()
+	if self.cluster == "" {
+		return nil, nil
+	}
+	self.replaces = []string{fw.Owner.Replaces, o.cfg.parent().Owner.Replaces}
+	h, err := o.look(ctx, m, self, fw)
+	if err == nil && !h.connected && self.contests(fw, h) {
+		retry.Sleep(ctx, h.grace)
+		h, err = o.look(ctx, m, self, fw)
+	}
+	challenge := h.connected && self.contests(fw, h)
+	switch {
+	case err != nil:
+		return nil, err
+	case self.mustYield(fw, h), challenge && o.challenged.Load():
+		return nil, &rivalError{fw.ID, h}
+	case challenge:
+		o.sent.Store(&attempt{challenge: true})
+		return append(labels(h.cluster, h.generation), frameworklist.Label{Key: challengeLabel, Value: self.cluster}), nil
+	}
+	next := self.ownership(fw, h)
+	o.sent.Store(&attempt{ownership: next})
+	return labels(self.cluster, next.Generation), nil
+}
+
+func (c *Config) parent() fsm.Framework {
+	if c.Parent == nil {
+		return fsm.Framework{}
+	}
+	return c.Parent()
+}
+
+// awaitParent has an application wait until it is known whether its cluster is a copy, and which cluster it replaces.
+func (o *ownerCheck) awaitParent(ctx context.Context) error {
+	for {
+		parent := o.cfg.parent()
+		if !parent.Owner.Pending || parent.State == fsm.FrameworkRemoved || !retry.Sleep(ctx, tryAgain) {
+			break
+		}
+	}
+	if o.cfg.parent().Retired { // the leader's tasks are about to end
+		return ErrOtherOwner
+	}
+	return ctx.Err()
+}
+
+// look asks Mesos who has the framework.
+func (o *ownerCheck) look(ctx context.Context, m frameworklist.Master, self claimant, fw fsm.Framework) (holder, error) {
+	// The dispatcher's framework has thousands of tasks, and an application can be one of a thousand.
+	sources := []frameworklist.Source{m.Alone, m.AmongAll}
+	switch {
+	case o.cfg.AppID == "":
+		slices.Reverse(sources)
+	case !fw.Owner.Pending && (fw.State == fsm.FrameworkNew || o.cfg.parent().ID != ""):
+		sources = sources[:1]
+	}
+	found, err := frameworklist.Find(ctx, fw.ID, sources...)
+	if err != nil {
+		return holder{}, fmt.Errorf("find out which cluster owns the framework: %w", err)
+	}
+	if found.ID != "" || fw.Master == "" || fw.Master == m.URL {
+		return holderOf(found), nil
+	}
+	return holder{}, o.checkLastMaster(ctx, m, self, fw)
+}
+
+// checkLastMaster is for a master that does not know the framework. It may belong to another Mesos, which would run the work again.
+func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master, self claimant, fw fsm.Framework) error {
+	live := false
+	o.cfg.Record.Live(func(Task) bool {
+		live = true
+		return false
+	})
+	if !live && !fw.Owner.Pending {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastMasterTimeout)
+	defer cancel()
+	m.URL = fw.Master
+	there, _ := frameworklist.Find(ctx, fw.ID, m.Alone, m.AmongAll) // that master may be gone for good
+	switch h := holderOf(there); {
+	case slices.Contains(self.replaces, h.cluster) && h.cluster != "": // an operator has said so
+	case h.connected && h.cluster != self.cluster:
+		return &rivalError{fw.ID, h}
+	case slices.ContainsFunc(there.Tasks, func(t struct{ State string }) bool { return t.State == "TASK_RUNNING" }):
+		return fmt.Errorf("this Mesos does not know the framework, but its tasks are running on the one at %s, and would run twice; "+
+			"correct the master, or tear the framework down there", fw.Master)
+	}
+	return nil
+}
+
+// subscribed records the generation with which the session has subscribed. It ends a session that was only a challenge.
+func (o *ownerCheck) subscribed(ctx context.Context, w *Writer) error {
+	fw, sent := o.cfg.Record.Framework(), o.sent.Load()
+	if sent == nil { // the program's own client does not call the hook
+		sent = &attempt{ownership: claimant{}.ownership(fw, holder{})}
+	}
+	o.challenged.Store(sent.challenge)
+	if sent.challenge {
+		o.cfg.Logger.Info("the cluster from before the recovery looks connected to mesos; waiting to see whether it is alive")
+		return errFence
+	}
+	if sent.ownership == fw.Owner || fw.State == fsm.FrameworkTornDown || !claimantOf(o.cfg.Log).remembers() {
+		return nil
+	}
+	return w.Do(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
+		AppId: o.cfg.AppID, FrameworkId: fw.ID, Generation: sent.ownership.Generation, Replaces: sent.ownership.Replaces,
+	})
+}
