@@ -46,19 +46,20 @@ func (c *application) takeDuty() (resign func()) {
 	}
 	name := "backend " + c.cfg.AppID
 	d := &duty{app: c, fitness: c.newFitness(name)}
-	check := d.reach
+	declared := raftstore.Duty{
+		Name: name, Able: d.reach, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(), Yielded: c.yielded, Reinstate: c.reinstate,
+	}
+	check := d.reach // it has to guess, which must not fail a health check
 	if d.fitness != nil {
 		check = d.fitness.Check
+		declared.Able, declared.Fit = nil, check
 	}
 	d.handover = framework.Handover{
 		Check: check, Transfer: log.HandOverDuties, Since: func() time.Time { return c.engine.Status().Since },
 		StayMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: c.cfg.Logger,
 	}
 	c.duty.Store(d)
-	release := log.AddDuty(raftstore.Duty{
-		Name: name, Able: check, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(), Yielded: c.yielded, Reinstate: c.reinstate,
-		HandoverOnly: d.fitness == nil, // reach has to guess, which must not fail a health check
-	})
+	release := log.AddDuty(declared)
 	return func() {
 		release()
 		if d.fitness != nil {

@@ -46,9 +46,11 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 			n.Differs, n.Problem = true, m.Problem+"; "+wording.RepairDifference
 		}
 		n.CannotLead = m.CannotLead
-		if m.Warning != "" {
-			n.Warning = strings.TrimPrefix(n.Warning+"; also, "+m.Warning, "; also, ")
+		warnings := []string{n.Warning, m.Warning}
+		if m.ID == st.LeaderID { // its settings apply to launches
+			warnings = append(warnings, query.MissingUser(s.state.View(), s.cfg.Clock()))
 		}
+		n.Warning = strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 		if meta, found := s.state.Node(m.ID); found {
 			n.REST, n.WebUI, n.Version = meta.RestUrl, meta.WebuiUrl, meta.Version
 			n.Warning = query.Warning(meta, n.Warning)

@@ -110,9 +110,12 @@ type Config struct {
 	MaxKeys      int
 
 	// Able returns nil if this node could do what the leader does besides the log,
-	// such as reaching another system; see Store.HandOver and Member.CannotLead. It is called every
-	// few seconds, possibly concurrently, and must change nothing. nil means always able.
+	// such as reaching another system; see Store.HandOver. nil means always able.
 	Able func(context.Context) error
+	// Fit is like Able, but also counts for health: its error shows in Member.CannotLead. It is called every few seconds,
+	// possibly concurrently and before Open returns. It must change nothing, and return when its context ends.
+	// See also ErrOutage. Optional.
+	Fit func(context.Context) error
 	// Settings are those of your program that should be equal on all nodes, by name. Member.Warning names the ones
 	// that differ. Only a short hash of each value leaves the node. Optional.
 	Settings map[string]string

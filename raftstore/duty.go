@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,7 +19,7 @@ import (
 const (
 	// resignedEvery is how often a leader that has resigned from a duty looks for a successor.
 	resignedEvery = time.Second
-	// dutiesAtOnce limits the concurrent calls of Duty.Able for one question.
+	// dutiesAtOnce limits the concurrent calls of Duty.Able or Duty.Fit for one question.
 	dutiesAtOnce = 16
 )
 
@@ -39,8 +38,8 @@ type Duty struct {
 	// block. The error shows in Member.CannotLead, and stops automatic backups. Both are optional.
 	Yielded   func() error
 	Reinstate func(context.Context) error
-	// HandoverOnly leaves Able out of Member.CannotLead, so that it is only called when a leader looks for a successor.
-	HandoverOnly bool
+	// Fit is like Able, but also counts for health; see Config.Fit. Optional.
+	Fit func(context.Context) error
 	// Settings are like Config.Settings, but are only compared among the nodes that have this duty. Optional.
 	Settings map[string]string
 }
@@ -94,28 +93,59 @@ func (s *Store) watchResigned() {
 
 // duties holds what was passed to AddDuty.
 type duties struct {
-	watch   sync.Once // starts watchResigned
-	changes atomic.Uint64
+	watch sync.Once // starts watchResigned
 
-	mu       sync.Mutex
-	held     map[*Duty]bool            // false once this node has resigned
-	settings map[string][]wire.Setting // of each duty that it holds, by name
+	mu      sync.Mutex
+	held    map[*Duty]bool // false once this node has resigned
+	summary *heldDuties    // nil after a change
+}
+
+// heldDuties describes the duties from which this node has not resigned, in the order of their names. It never changes.
+type heldDuties struct {
+	names    []string
+	settings []wire.Setting
+	watched  []*Duty // those with Fit or Yielded; the functions of any other are only called for a handover
+	checked  bool    // one has Fit
 }
 
 func (ds *duties) set(d *Duty, held bool) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	if ds.held == nil {
-		ds.held, ds.settings = make(map[*Duty]bool), make(map[string][]wire.Setting)
+		ds.held = make(map[*Duty]bool)
 	}
-	ds.held[d] = held
-	ds.changes.Add(1)
-	delete(ds.settings, d.Name)
-	for other, holds := range ds.held {
-		if holds && other.Name == d.Name {
-			ds.settings[d.Name] = hashSettings(d.Name, other.Settings)
+	ds.held[d], ds.summary = held, nil
+}
+
+// current returns the same value until the duties change.
+func (ds *duties) current() *heldDuties {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	if ds.summary != nil {
+		return ds.summary
+	}
+	byName := make(map[string]*Duty)
+	for d, holds := range ds.held {
+		if holds {
+			byName[d.Name] = d
 		}
 	}
+	h := &heldDuties{names: slices.Sorted(maps.Keys(byName))}
+	for _, name := range h.names {
+		d := byName[name]
+		h.settings = append(h.settings, hashSettings(name, d.Settings)...)
+		h.checked = h.checked || d.Fit != nil
+		if d.Fit != nil || d.Yielded != nil {
+			h.watched = append(h.watched, d)
+		}
+	}
+	ds.summary = h
+	return h
+}
+
+// unfinished returns the watched duties that are not done.
+func (h *heldDuties) unfinished() []*Duty {
+	return slices.DeleteFunc(slices.Clone(h.watched), (*Duty).done)
 }
 
 // list returns the duties that are not done, by name. It forgets the resigned ones that are done or replaced.
@@ -151,13 +181,6 @@ func (ds *duties) names() []string {
 	return slices.Sorted(maps.Keys(held))
 }
 
-// checked returns the duties that count for Member.CannotLead.
-func (ds *duties) checked() []string {
-	held, _ := ds.list()
-	maps.DeleteFunc(held, func(_ string, d *Duty) bool { return d.HandoverOnly })
-	return slices.Sorted(maps.Keys(held))
-}
-
 // able returns nil if this node could do all the named duties.
 func (ds *duties) able(ctx context.Context, names []string) error {
 	held, _ := ds.list()
@@ -169,14 +192,25 @@ func (ds *duties) able(ctx context.Context, names []string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(dutiesAtOnce)
 	for _, name := range names {
-		if able := held[name].Able; able != nil {
-			g.Go(func() error {
-				if err := ctx.Err(); err != nil {
-					return err
-				}
-				return able(ctx)
-			})
-		}
+		g.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return firstError(ctx, held[name].Able, held[name].Fit)
+		})
 	}
 	return g.Wait()
+}
+
+// firstError calls the functions that are not nil, until one fails.
+func firstError(ctx context.Context, checks ...func(context.Context) error) error {
+	for _, check := range checks {
+		if check == nil {
+			continue
+		}
+		if err := check(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }

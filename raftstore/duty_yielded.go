@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 )
 
 // Yielded returns an error if the cluster leaves one of this node's duties to a copy of itself; see Duty.Yielded.
@@ -33,15 +31,13 @@ func (s *Store) Reinstate(ctx context.Context) error {
 }
 
 func (ds *duties) yielded() (yielded []*Duty, why []error) {
-	held, _ := ds.list()
-	for _, name := range slices.Sorted(maps.Keys(held)) {
-		d := held[name]
+	for _, d := range ds.current().watched {
 		if d.Yielded == nil {
 			continue
 		}
-		if err := d.Yielded(); err != nil {
+		if err := d.Yielded(); err != nil && !d.done() {
 			yielded = append(yielded, d)
-			why = append(why, fmt.Errorf("%s: %w", name, err))
+			why = append(why, fmt.Errorf("%s: %w", d.Name, err))
 		}
 	}
 	return yielded, why

@@ -4,43 +4,54 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// One check says whether a node could lead: it keeps up with the log, and Config.Able and its duties agree. A leader that
+// One check says whether a node could lead: it keeps up with the log, and Config.Fit and its duties agree. A leader that
 // looks for a successor has the others run it. Each node also runs it regularly, and reports the result to those that poll it.
 
 const (
 	// The pauses after a check that has passed, and after one that has failed.
 	checkEvery, checkAgain = 10 * time.Second, 2 * time.Second
-	// checkValid is for how long CheckMembers accepts a check that has passed. It limits the load that clients can cause.
+	// checkValid is for how long CheckMembers accepts the previous check. It limits the load that clients can cause.
 	checkValid = time.Second
 	// checkWait is how long CheckMembers waits for the checks. A node may use half of it to catch up.
 	checkWait = 500 * time.Millisecond
 )
 
+// ErrOutage marks an error of Config.Fit or Duty.Fit that only means that another system does not respond. While no
+// voter passes its checks, such an error is in Member.Warning instead of Member.CannotLead, because no node is to blame.
+var ErrOutage = errors.New("there is an outage")
+
 // fitness is what this node knows about its own ability to lead.
 type fitness struct {
-	latest atomic.Pointer[checkResult] // nil before the first check
+	latest   atomic.Pointer[checkResult] // nil before the first check
+	checking longlock.Mutex
 
 	mu     sync.Mutex
 	pace   liveness.Pace
 	leader <-chan struct{} // the connection to the leader for which pace holds
 }
 
-// checkResult is what Config.Able and the duties have said.
+// checkResult is what Config.Fit and the duties have said.
 type checkResult struct {
 	at     time.Time
-	duties uint64 // the value of duties.changes before the check
+	duties *heldDuties
 	why    string
+	outage bool // why is an ErrOutage
+	passed bool // there was something to check, and why is empty
 }
 
 // Able returns an error if this node could not lead.
@@ -48,7 +59,7 @@ func (v *service) Able(q *wire.Request, r *wire.Reply) error {
 	r.Duties = len(q.Duties)
 	return v.run(q, r, func(ctx context.Context) error {
 		if q.Fitness {
-			v.s.checkSelf(ctx, checkValid, 0)
+			v.s.checkSelf(ctx, checkValid, checkValid)
 			return nil
 		}
 		return v.s.able(ctx, q.Duties)
@@ -60,16 +71,70 @@ func (s *Store) able(ctx context.Context, duties []string) error {
 	if why := s.awaitLog(ctx); why != "" {
 		return errors.New(why)
 	}
-	return s.ableToWork(ctx, duties)
-}
-
-func (s *Store) ableToWork(ctx context.Context, duties []string) error {
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	if err := s.duties.able(ctx, duties); err != nil || s.cfg.Able == nil {
+	if err := s.duties.able(ctx, duties); err != nil {
 		return err
 	}
-	return s.cfg.Able(ctx)
+	return firstError(ctx, s.cfg.Able, s.cfg.Fit)
+}
+
+// runChecks calls Config.Fit and each Duty.Fit. An outage does not hide another error.
+func (s *Store) runChecks(ctx context.Context) *checkResult {
+	ctx, cancel := context.WithTimeout(ctx, ableLimit)
+	defer cancel()
+	result := &checkResult{at: time.Now(), duties: s.duties.current()}
+	all := append(result.duties.unfinished(), &Duty{Fit: s.cfg.Fit})
+	all = slices.DeleteFunc(all, func(d *Duty) bool { return d.Fit == nil })
+	outages := make([]error, len(all))
+	var g errgroup.Group
+	g.SetLimit(dutiesAtOnce)
+	for i, d := range all {
+		g.Go(func() error {
+			err := d.Fit(ctx)
+			if errors.Is(err, ErrOutage) {
+				outages[i], err = err, nil
+			}
+			return err
+		})
+	}
+	fault := g.Wait()
+	if err := cmp.Or(fault, cmp.Or(outages...)); err != nil {
+		result.why, result.outage = strings.ReplaceAll(err.Error(), "\n", "; "), fault == nil
+	}
+	result.passed = result.why == "" && len(all) > 0
+	return result
+}
+
+// excuseOutage turns an ErrOutage into a warning, unless a voter is known not to share it.
+func (s *Store) excuseOutage(members []Member) {
+	outages := make([]string, len(members))
+	for i, m := range members {
+		var c wire.Check
+		if m.ID == s.cfg.NodeID {
+			c = s.describeCheck()
+		} else if st, _ := s.liveness.Member(m.ID); st.Up && st.Fitness != nil {
+			c = st.Fitness.Check
+		}
+		if m.Voter && c.Passed {
+			return
+		}
+		outages[i] = c.Outage
+	}
+	for i, outage := range outages {
+		if m := &members[i]; outage != "" && m.CannotLead == outage {
+			m.CannotLead = ""
+			m.warn(outage)
+		}
+	}
+}
+
+func (s *Store) describeCheck() wire.Check {
+	latest := s.latestCheck()
+	if latest != nil && latest.outage {
+		return wire.Check{Outage: latest.why}
+	}
+	return wire.Check{Passed: latest != nil && latest.passed}
 }
 
 // behind returns "" if this process has applied what was committed, and keeps up.
@@ -118,7 +183,7 @@ func (s *Store) cannotLead() string {
 	if latest := s.latestCheck(); latest != nil {
 		return latest.why
 	}
-	if s.cfg.Able == nil && s.duties.changes.Load() == 0 {
+	if s.cfg.Fit == nil && !s.duties.current().checked {
 		return ""
 	}
 	return "it has yet to check whether it can do the leader's work"
@@ -126,7 +191,7 @@ func (s *Store) cannotLead() string {
 
 // latestCheck returns nil if the current duties have not been checked.
 func (s *Store) latestCheck() *checkResult {
-	if latest := s.fitness.latest.Load(); latest != nil && latest.duties == s.duties.changes.Load() {
+	if latest := s.fitness.latest.Load(); latest != nil && latest.duties == s.duties.current() {
 		return latest
 	}
 	return nil
@@ -137,21 +202,19 @@ func (s *Store) checkSelf(ctx context.Context, passed, failed time.Duration) {
 	if s.awaitLog(ctx) != "" { // the program would judge by an old state
 		return
 	}
+	if s.fitness.checking.Acquire(ctx) != nil {
+		return
+	}
+	defer s.fitness.checking.Unlock()
 	if latest := s.latestCheck(); latest != nil {
 		if age := time.Since(latest.at); age < failed || (latest.why == "" && age < passed) {
 			return
 		}
 	}
-	result := &checkResult{at: time.Now(), duties: s.duties.changes.Load()}
-	if err := s.ableToWork(ctx, s.duties.checked()); err != nil {
-		if deadline, set := ctx.Deadline(); ctx.Err() != nil || (set && !time.Now().Before(deadline)) {
-			return // an impatient caller proves nothing
-		}
-		result.why = strings.ReplaceAll(err.Error(), "\n", "; ")
-	}
-	s.fitness.mu.Lock()
-	defer s.fitness.mu.Unlock()
-	if latest := s.fitness.latest.Load(); latest == nil || !latest.at.After(result.at) {
+	result := s.runChecks(ctx)
+	deadline, set := ctx.Deadline()
+	impatient := ctx.Err() != nil || (set && !time.Now().Before(deadline))
+	if result.why == "" || !impatient {
 		s.fitness.latest.Store(result)
 	}
 }
@@ -162,7 +225,7 @@ func (s *Store) checkRegularly() {
 	}
 }
 
-// CheckMembers has all members check now whether they could lead. Without it, Member.CannotLead can be ten seconds old.
+// CheckMembers has all members check whether they could lead, so that Member.CannotLead is one second old instead of ten.
 // It returns within a second, and Status keeps the previous result of a member that needs longer.
 func (s *Store) CheckMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkWait*3/2)
@@ -180,7 +243,7 @@ func (s *Store) CheckMembers(ctx context.Context) {
 		}
 	}
 	if s.node.Gate.Open.Err() == nil {
-		all.Go(func() { s.checkSelf(check, checkValid, 0) })
+		all.Go(func() { s.checkSelf(check, checkValid, checkValid) })
 	}
 	waitFor(ctx, stuckLimit, &all) // the program's functions may ignore their context
 }

@@ -3,10 +3,12 @@ package raftstore_test
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -75,13 +77,11 @@ func TestEveryHandoverAvoidsANodeThatCannotLead(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 					if cfg.NodeID == "n2" {
-						cfg.Able = func(context.Context) error { return errors.New("no route") }
+						cfg.Fit = func(context.Context) error { return errors.New("no route") }
 					}
 				}})
 				c.Nodes[0].Lead()
 				old := c.Nodes[0].Store()
-				wantError(t, "a transfer to n2", old.CheckTransfer(c.Ctx(), "n2"), raftstore.ErrNoneAble)
-				wantError(t, "a transfer to any node", old.CheckTransfer(c.Ctx(), ""), nil)
 				wantError(t, name, handOver(old, c.Ctx()), nil)
 				c.Until("n3 to lead", c.Nodes[2].Store().IsLeader)
 			})
@@ -99,8 +99,8 @@ func TestAllNodesLearnWhyOneCannotLead(t *testing.T) {
 			}
 			return errors.New("no route")
 		}
-		c.Nodes[1].Store().AddDuty(raftstore.Duty{Name: "a", Able: able})
-		c.Nodes[2].Store().AddDuty(raftstore.Duty{Name: "a", Able: able, HandoverOnly: true})
+		c.Nodes[1].Store().AddDuty(raftstore.Duty{Name: "a", Fit: able})
+		c.Nodes[2].Store().AddDuty(raftstore.Duty{Name: "a", Able: able})
 		c.Leader()
 		time.Sleep(4 * time.Second)
 		for _, m := range viewsOf(c, 1) {
@@ -112,6 +112,7 @@ func TestAllNodesLearnWhyOneCannotLead(t *testing.T) {
 			t.Errorf("a duty that is only for handovers counts: %+v", viewsOf(c, 2))
 		}
 		routed.Store(true)
+		time.Sleep(time.Second)
 		c.Nodes[0].Store().CheckMembers(c.Ctx())
 		if why := viewsOf(c, 1)[0].CannotLead; why != "" {
 			t.Errorf("CannotLead = %q after CheckMembers, want none", why)
@@ -166,6 +167,76 @@ func TestDifferingSettingsAreOnlyAWarningAboutTheMinority(t *testing.T) {
 					t.Errorf("got %+v, want a fit member that differs in %q", m, want)
 				}
 			}
+		}
+	})
+}
+
+func TestTheFunctionsOfAnEarlierProgramAreOnlyCalledForAHandover(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var calls atomic.Int32
+		able := func(context.Context) error {
+			calls.Add(1)
+			return errors.New("standby site")
+		}
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Able = able }})
+		old := c.Leader()
+		old.Store().AddDuty(raftstore.Duty{Name: "a", Able: able, Done: func() bool { return calls.Add(1) == 0 }})
+		time.Sleep(3 * time.Second)
+		old.Store().CheckMembers(c.Ctx())
+		fit := vouchers(c, 0)
+		wantError(t, "Transfer", old.Store().Transfer(c.Ctx(), ""), nil)
+		wantError(t, "Close", c.NextLeader(old).Store().Close(c.Ctx()), nil)
+		if calls.Load() != 0 || fit != 3 {
+			t.Errorf("got %d calls, and %d nodes vouch for n1; want 0 and 3", calls.Load(), fit)
+		}
+	})
+}
+
+func TestOnlyAnOutageThatAllVotersShareIsAWarning(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var calls atomic.Int32
+		var spared atomic.Bool
+		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+			cfg.Fit = func(context.Context) error {
+				calls.Add(1)
+				if spared.Load() && cfg.NodeID == "n3" {
+					return nil
+				}
+				return raftstore.ErrOutage
+			}
+		}})
+		c.Nodes[1].Store().AddDuty(raftstore.Duty{Name: "a", Fit: func(context.Context) error { return errors.New("old secret") }})
+		c.Nodes[2].Store().AddDuty(raftstore.Duty{Name: "a", Yielded: func() error { return errors.New("another owner") }})
+		for range 40 {
+			c.Leader().Store().CheckMembers(c.Ctx())
+			time.Sleep(100 * time.Millisecond)
+		}
+		if calls.Load() > 18 {
+			t.Errorf("three nodes were checked %d times in four seconds", calls.Load())
+		}
+		if vouchers(c, 0) != 3 || viewsOf(c, 0)[1].Warning == "" || vouchers(c, 1)+vouchers(c, 2) != 0 {
+			t.Errorf("got %+v, want a warning for n1, and failures for the others", c.Leader().Store().Status().Members)
+		}
+		spared.Store(true)
+		time.Sleep(4 * time.Second)
+		if vouchers(c, 0) != 0 {
+			t.Errorf("n3 is not affected, but n1 is excused: %+v", viewsOf(c, 0))
+		}
+	})
+}
+
+func TestStatusDoesNotAllocateForEachDuty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		for _, n := range c.Nodes {
+			for i := range 200 {
+				n.Store().AddDuty(raftstore.Duty{Name: strconv.Itoa(i), Settings: map[string]string{"node": n.ID}})
+			}
+		}
+		s := c.Leader().Store()
+		time.Sleep(2 * time.Second)
+		if got := testing.AllocsPerRun(20, func() { s.Status() }); got > 100 {
+			t.Errorf("Status makes %v allocations", got)
 		}
 	})
 }

@@ -19,7 +19,7 @@ var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
 // ableLimit is how long to wait for each node's answer.
 const ableLimit = 5 * time.Second
 
-// HandOver transfers leadership to a voter that keeps up with the log, and whose Config.Able returns nil. The
+// HandOver transfers leadership to a voter that keeps up with the log, and whose Config.Able and Config.Fit return nil. The
 // leader calls it when it can't do its own work. Errors: ErrNoneAble (nothing has
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
@@ -112,7 +112,7 @@ func (s *Store) yield(p raftnode.Peer) {
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has stepped down or been replaced. If toID is
-// empty, it prefers a voter that could lead, but does not insist on one; see CheckTransfer. It can be called on any node.
+// empty, it prefers a voter that could lead, but does not insist on one. It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
 	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })

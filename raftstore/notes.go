@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// SetNote tells the other members something about this process, without the log. A node's Config.Able can then compare
+// SetNote tells the other members something about this process, without the log. A node's Config.Fit can then compare
 // its setup with theirs. Notes are sent every second, so keep them short. An empty note deletes the topic.
 func (s *Store) SetNote(topic, note string) {
 	s.notes.mu.Lock()
@@ -19,16 +19,21 @@ func (s *Store) SetNote(topic, note string) {
 	}
 }
 
-// Notes returns the latest note on a topic from each other voter, by id, even if that voter is down. It is "" if this
-// process has received none. CheckMembers fetches the current ones.
-func (s *Store) Notes(topic string) map[string]string {
-	out := make(map[string]string)
+// Note is what another member has passed to SetNote.
+type Note struct {
+	Text string // empty if this process has received none
+	Down bool   // the member does not respond, so Text may be outdated
+}
+
+// Notes returns the latest note on a topic from each other voter, by id. CheckMembers fetches the current ones.
+func (s *Store) Notes(topic string) map[string]Note {
+	out := make(map[string]Note)
 	for _, srv := range s.node.Voters() {
 		id := string(srv.ID)
 		if st, _ := s.liveness.Member(id); st.Fitness != nil {
-			out[id] = st.Fitness.Notes[topic]
+			out[id] = Note{Text: st.Fitness.Notes[topic], Down: !st.Up}
 		} else if id != s.cfg.NodeID {
-			out[id] = ""
+			out[id] = Note{Down: !st.Up}
 		}
 	}
 	return out

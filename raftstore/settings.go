@@ -32,31 +32,40 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 
 // describeFitness returns what this node tells the members that poll it.
 func (s *Store) describeFitness() *wire.Fitness {
-	f := &wire.Fitness{Committed: s.node.Raft.CommitIndex(), Settings: slices.Clip(s.settings), Notes: s.notes.all()}
-	s.duties.mu.Lock()
-	defer s.duties.mu.Unlock()
-	f.Duties = slices.Sorted(maps.Keys(s.duties.settings))
-	for _, name := range f.Duties {
-		f.Settings = append(f.Settings, s.duties.settings[name]...)
+	duties := s.duties.current()
+	return &wire.Fitness{
+		Committed: s.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(s.settings, duties.settings),
+		Notes: s.notes.all(), Check: s.describeCheck(),
 	}
-	return f
+}
+
+// comparedSettings holds until this node's duties change, or a member reports again.
+type comparedSettings struct {
+	duties  *heldDuties
+	reports map[string]*wire.Fitness // of the other members
+	odd     map[string]string        // the names of the settings, by member
 }
 
 // warnOfSettings adds a warning to each member with a setting that most of those who report theirs don't share.
 func (s *Store) warnOfSettings(members []Member) {
-	reports := make(map[string]*wire.Fitness)
+	duties, reports := s.duties.current(), make(map[string]*wire.Fitness)
 	for _, m := range members {
-		if m.ID == s.cfg.NodeID {
-			reports[m.ID] = s.describeFitness()
-		} else if st, _ := s.liveness.Member(m.ID); st.Up {
+		if st, _ := s.liveness.Member(m.ID); st.Up && st.Fitness != nil {
 			reports[m.ID] = st.Fitness
 		}
 	}
-	maps.DeleteFunc(reports, func(_ string, f *wire.Fitness) bool { return f == nil })
+	c := s.compared.Load()
+	if c == nil || c.duties != duties || !maps.Equal(c.reports, reports) {
+		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), odd: make(map[string]string)}
+		reports[s.cfg.NodeID] = s.describeFitness()
+		for id, report := range reports {
+			c.odd[id] = strings.Join(oddSettings(report, reports), ", ")
+		}
+		s.compared.Store(c)
+	}
 	for i, m := range members {
-		if names := oddSettings(reports[m.ID], reports); len(names) > 0 {
-			warning := "it differs from other nodes in settings that should be equal: " + strings.Join(names, ", ")
-			members[i].Warning = strings.TrimPrefix(m.Warning+"; also, "+warning, "; also, ")
+		if names := c.odd[m.ID]; names != "" {
+			members[i].warn("it differs from other nodes in settings that should be equal: " + names)
 		}
 	}
 }
@@ -64,9 +73,6 @@ func (s *Store) warnOfSettings(members []Member) {
 // oddSettings returns the settings in which own differs from at least half of all. Those of a duty are only compared
 // among the nodes that have it.
 func oddSettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
-	if own == nil {
-		return nil
-	}
 	has := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
 	dissent := make(map[wire.Setting]int)
 	for _, other := range all {

@@ -34,11 +34,15 @@ type Member struct {
 	// it still stores the log and votes.
 	Differs bool
 	// CannotLead is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
-	// is committed, or Config.Able or a duty objects. For a non-voter, only the log counts. A health check should call
+	// is committed, or Config.Fit or a duty objects. For a non-voter, only the log counts. A health check should call
 	// Store.CheckMembers, and then fail on this.
 	CannotLead string
 	// Warning describes what needs attention, but should fail no health check.
 	Warning string
+}
+
+func (m *Member) warn(text string) {
+	m.Warning = strings.TrimPrefix(m.Warning+"; also, "+text, "; also, ")
 }
 
 // Role is a node's role in the current term.
@@ -113,6 +117,7 @@ func (s *Store) Status() Status {
 		}
 		st.Members = append(st.Members, m)
 	}
+	s.excuseOutage(st.Members)
 	s.warnOfSettings(st.Members)
 	return st
 }

@@ -50,6 +50,7 @@ type Store struct {
 	fitness  fitness     // whether it could lead
 	notes    notes
 	settings []wire.Setting
+	compared atomic.Pointer[comparedSettings]
 	exit     exit
 
 	leaderLost      atomic.Pointer[time.Time] // nil while a leader is known

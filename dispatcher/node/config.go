@@ -35,7 +35,7 @@ type Config struct {
 	//   - Logger gets everything that the node logs, with secrets redacted.
 	//   - Registerer gets all the node's metrics. It must be a *prometheus.Registry that no node
 	//     has used before, because /metrics serves it. Default: a new one.
-	//   - Version, MachineName, MaxCommandBytes, Able, Answer and Clock are set by the node. To hold the
+	//   - Version, MachineName, MaxCommandBytes, Able, Fit, Answer and Clock are set by the node. To hold the
 	//     cluster at an older command set, put spark.mesos.dispatcher.holdCommandSet in Properties.
 	Raft raftstore.Config
 	// Join makes a node without data wait until it is added to a running cluster, with
@@ -178,6 +178,7 @@ func (c *Config) check() error {
 	refuse(c.Master == "", `Config.Master is required: the Mesos master, such as "mesos://host:5050"`)
 	refuse(r.Version != 0 && r.Version != fsm.CommandVersion || r.MachineName != "" || r.MaxCommandBytes != 0 || r.Able != nil || r.Answer != nil || r.Clock != nil,
 		"leave Version, MachineName, MaxCommandBytes, Able, Answer and Clock of Config.Raft empty: the node sets them")
+	refuse(r.Fit != nil, "leave Config.Raft.Fit empty: the node sets it")
 	_, gathers := r.Registerer.(*prometheus.Registry)
 	refuse(r.Registerer != nil && !gathers, "Config.Raft.Registerer must be a *prometheus.Registry, because /metrics serves it")
 	_, _, err := splitAddr("WebAddr", c.WebAddr)

@@ -1,22 +1,30 @@
 package framework
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// lastMasterTimeout is how long to wait for the master of the latest subscription, which may be gone.
-const lastMasterTimeout = time.Second
+const (
+	// lastMasterTimeout is how long to wait for the master of the latest subscription, which may be gone.
+	lastMasterTimeout = time.Second
+	// noticeWithin is how long the other nodes may need to report a newly elected master, once they are asked.
+	noticeWithin = 3 * time.Second
+)
 
 // errRefusesAll marks a refusal against which another leader would not help.
 var errRefusesAll = errors.New("all nodes subscribe in the same way")
@@ -24,7 +32,7 @@ var errRefusesAll = errors.New("all nodes subscribe in the same way")
 // Peers is the part of the replicated log through which nodes compare their setups.
 type Peers interface {
 	SetNote(topic, note string)
-	Notes(topic string) map[string]string
+	Notes(topic string) map[string]raftstore.Note
 	CheckMembers(context.Context)
 	LeaderID() string
 }
@@ -43,12 +51,9 @@ type Fitness struct {
 	Framework func() fsm.Framework
 	Status    func() Status
 
-	asking   longlock.Mutex // so that all of a node's applications share one round of questions
-	deniedAt time.Time
-	denied   error
-
-	mu  sync.Mutex
-	own setup
+	mu   sync.Mutex
+	own  setup
+	seen sightings
 	// refusal is Mesos' answer to a subscription that no probe could foresee, as for a role. It outlasts the leadership, so
 	// that the next leader does not hand back.
 	refusal error
@@ -57,17 +62,21 @@ type Fitness struct {
 // Announce tells the other nodes how this one is set up. Call it before anything else.
 func (f *Fitness) Announce() {
 	cfg, _ := f.Client() // Check reports the error
-	f.publish(cfg, "")
+	f.publish(cfg, nil)
 }
 
 // Withdraw tells them that it no longer runs the framework.
 func (f *Fitness) Withdraw() { f.Peers.SetNote(f.Topic, "") }
 
-func (f *Fitness) publish(cfg scheduler.Config, leader string) {
+func (f *Fitness) publish(cfg scheduler.Config, found map[string]string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	master, _ := mesosutil.ParseMaster(f.Master) // no node starts with an invalid one
-	f.own = f.own.found(leader)
+	f.seen.note(found)
+	f.own = setup{Leader: f.seen.leader, Current: f.seen.current}
+	if f.seen.mixed != nil {
+		f.own = setup{Mixed: true}
+	}
 	f.own.Master, f.own.Principal = master.String(), cfg.Credentials.Principal()
 	f.own.User, f.own.Roles = cfg.Framework.GetUser(), cfg.Framework.GetRoles()
 	note, _ := json.Marshal(f.own) // it has only strings
@@ -81,7 +90,8 @@ func (f *Fitness) setups() setups {
 	f.mu.Unlock()
 	for id, note := range notes {
 		var s setup
-		if json.Unmarshal([]byte(note), &s) == nil {
+		if json.Unmarshal([]byte(note.Text), &s) == nil {
+			s.down, s.Current = note.Down, s.Current && !note.Down
 			v.others[id] = s
 		}
 	}
@@ -90,52 +100,94 @@ func (f *Fitness) setups() setups {
 
 // Check returns nil if this node could subscribe, and would be allowed to. It changes nothing in Mesos.
 func (f *Fitness) Check(ctx context.Context) error {
-	failure := f.probe(ctx)
-	if err := errors.Join(failure, f.compare(ctx)); err != nil {
+	cfg, err := f.Client()
+	if err != nil {
+		return err
+	}
+	found, failure := f.probe(ctx, cfg)
+	if len(found) == 0 && f.Framework().State != fsm.FrameworkSubscribed { // so not even a leader of an earlier release gets through
+		return fmt.Errorf("%w: %w", raftstore.ErrOutage, failure)
+	}
+	if err := errors.Join(failure, f.compare(ctx, found)); err != nil {
 		return err
 	}
 	return f.refused()
 }
 
 // probe asks this node's Mesos, and tells the other nodes which master it has found.
-func (f *Fitness) probe(ctx context.Context) error {
-	cfg, err := f.Client()
-	if err != nil {
-		return err
-	}
+func (f *Fitness) probe(ctx context.Context, cfg scheduler.Config) (map[string]string, error) {
 	if cfg.Detector != nil && f.Status().Subscribed { // the subscription uses the detector, and outlasts its failures
 		cfg.Master, cfg.Detector = f.Framework().Master, nil
 	}
-	leader, err := scheduler.Probe(ctx, cfg)
-	f.publish(cfg, leader)
+	found, err := f.askMesos(ctx, cfg)
+	f.publish(cfg, found)
 	if errors.Is(err, mesosutil.ErrUnauthorized) {
-		return fmt.Errorf("%w; correct this node's Mesos principal or secret, and restart it", err)
+		return found, fmt.Errorf("%w; correct this node's Mesos principal or secret, and restart it", err)
 	}
 	if err != nil && ctx.Err() == nil { // the master may come back with other rules
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.refusal = nil
 	}
-	return err
+	return found, err
 }
 
-// compare returns ErrOtherMesos or nil. It asks the master of the latest subscription if the nodes leave a doubt.
-func (f *Fitness) compare(ctx context.Context) error {
-	v, last := f.setups(), setup{Master: f.Framework().Master}
-	if v.backed() || v.outvoted() || last.Master == "" || v.own.sameMesos(last) {
-		return v.verdict(last)
-	}
-	cfg, err := f.Client()
-	if err != nil {
-		return v.verdict(last)
-	}
-	limited, cancel := context.WithTimeout(ctx, lastMasterTimeout)
-	defer cancel()
-	leader, _ := scheduler.Probe(limited, scheduler.Config{Master: last.Master, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only its name matters
-	if err := v.verdict(last.found(leader)); err != nil {
+// compare returns an ErrOtherMesos if this node would not be allowed to subscribe at what its probe has found.
+func (f *Fitness) compare(ctx context.Context, found map[string]string) error {
+	f.mu.Lock()
+	seen := f.seen
+	f.mu.Unlock()
+	if err := seen.mixture(); err != nil {
 		return err
 	}
-	return ctx.Err()
+	v := f.setups()
+	if len(found) == 0 {
+		return f.judge(ctx, v, v.own.candidate())
+	}
+	for id, s := range v.others {
+		if s.Current && s.Leader == seen.former && time.Since(seen.replacedAt) < noticeWithin { // no alarm for an election
+			s.Leader = seen.leader
+			v.others[id] = s
+		}
+	}
+	return f.judge(ctx, v, f.candidate(cmp.Or(leadersIn(found)...), slices.Collect(maps.Keys(found))...))
+}
+
+// candidate describes the leading master that this node has found through these masters.
+func (f *Fitness) candidate(name string, masters ...string) candidate {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c := candidate{name: name, followed: f.seen.followed[name]}
+	if m, _ := mesosutil.ParseMaster(f.Master); m.ZooKeeper {
+		c.via = addresses(f.Master)
+	}
+	for _, master := range masters {
+		c.via = append(c.via, addresses(master)...)
+	}
+	return c
+}
+
+// judge returns nil if this node may subscribe at c. It asks the master of the latest subscription if the nodes leave a doubt.
+func (f *Fitness) judge(ctx context.Context, v setups, c candidate) error {
+	url := f.Framework().Master
+	last := candidate{via: addresses(url)}
+	if url != "" && !v.backed(c) && !v.outvoted(c) && !v.stays(c, last) {
+		cfg, err := f.Client()
+		if err != nil {
+			return err
+		}
+		limited, cancel := context.WithTimeout(ctx, lastMasterTimeout)
+		defer cancel()
+		found, _ := f.askMesos(limited, scheduler.Config{Master: url, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only its name matters
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		last.name = cmp.Or(leadersIn(found)...)
+	}
+	if v.allows(c, last) {
+		return nil
+	}
+	return v.objection(c, last)
 }
 
 // refused returns why Mesos would refuse this node's subscription, although it accepts its credentials.
@@ -143,7 +195,7 @@ func (f *Fitness) refused() error {
 	v, status := f.setups(), f.Status()
 	id := f.Peers.LeaderID()
 	leader, accepted := v.others[id]
-	accepted = accepted && f.Framework().State == fsm.FrameworkSubscribed && v.own.sameMesos(leader)
+	accepted = accepted && f.Framework().State == fsm.FrameworkSubscribed && leader.backs(v.own.candidate())
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -171,32 +223,36 @@ func (f *Fitness) Gate(next func(context.Context) error) func(context.Context) e
 	}
 }
 
+// admit judges the master at which the client is about to subscribe.
 func (f *Fitness) admit(ctx context.Context) error {
-	f.asking.Lock()
-	defer f.asking.Unlock()
-	if f.undisputed() { // an ordinary failover waits for nobody
+	target, found := frameworklist.TargetOf(ctx)
+	if !found {
 		return nil
 	}
-	if f.denied != nil && time.Since(f.deniedAt) < subscribeLimit/2 {
-		return f.denied
+	name, err := target.Leader()
+	if err != nil {
+		return err
+	}
+	v, c := f.setups(), f.candidate(name, target.URL)
+	if v.confirmed(c) || (!v.outvoted(c) && v.stays(c, candidate{via: addresses(f.Framework().Master)})) {
+		return nil // a new leader normally waits for nobody
+	}
+	cfg, err := f.Client()
+	if err != nil {
+		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	failure := f.probe(limited)
-	if !f.undisputed() {
-		f.Peers.CheckMembers(ctx)
+	_, _ = f.probe(limited, cfg) // the subscription reports its own errors
+	for began := time.Now(); !f.setups().confirmed(c); {
+		if err := f.askPeers(ctx); err != nil {
+			return err
+		}
+		if err := f.judge(ctx, f.setups(), c); err == nil || time.Since(began) > noticeWithin || !retry.Sleep(ctx, 2*answerKept) {
+			return err
+		}
 	}
-	err := f.compare(ctx)
-	if errors.Is(err, ErrOtherMesos) {
-		f.denied, f.deniedAt = errors.Join(failure, err), time.Now()
-		return f.denied
-	}
-	return err
-}
-
-func (f *Fitness) undisputed() bool {
-	v := f.setups()
-	return v.backed() || (!v.outvoted() && v.own.sameMesos(setup{Master: f.Framework().Master}))
+	return nil
 }
 
 // Watch calls handOver every second while Mesos refuses this node, or the cluster uses another Mesos. That can begin
@@ -212,7 +268,7 @@ func (f *Fitness) Watch(ctx context.Context, handOver func(ctx context.Context, 
 		}
 		if err := f.Status().Err; Refused(err) || errors.Is(err, ErrOtherMesos) {
 			handOver(ctx, err)
-		} else if f.setups().outvoted() {
+		} else if v := f.setups(); v.own.Current && v.outvoted(v.own.candidate()) {
 			handOver(ctx, ErrOtherMesos)
 		}
 	}

@@ -1,10 +1,13 @@
 package testcluster_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -73,12 +77,14 @@ func TestALeaderThatMesosRefusesHandsOver(t *testing.T) {
 					t.Fatalf("%s leads without a subscription", c.Leader().ID)
 				}
 				wantReported()
-				if _, err := clientOf(t, c).Transfer(c.Ctx(), odd.ID); err == nil || !strings.Contains(err.Error(), "cannot lead") {
-					t.Errorf("a transfer to it returned %v, want a refusal", err)
+				if got := reportOn(c, leader, odd); strings.Count(got.Problem, got.CannotLead) != 1 {
+					t.Errorf("earlier clients get the problem %q", got.Problem)
 				}
 				for _, path := range []string{"/", "/cluster"} {
 					if _, page, err := leader.Get(c.Ctx(), path, true); err != nil || !strings.Contains(page, "cannot lead") {
 						t.Errorf("the page %s does not mention it (%v)", path, err)
+					} else if strings.Contains(page, "could not take over") {
+						t.Errorf("the page %s mentions it twice", path)
 					}
 				}
 			})
@@ -176,6 +182,75 @@ func TestHealthOnlyWarnsOfADifferingProperty(t *testing.T) {
 		restartWith(odd, settingProperty(name, secret))
 		if got := reportOn(c, leader, odd); got.CannotLead != "" || !strings.HasSuffix(got.Warning, ": "+name) {
 			t.Errorf("got %+v, want only a warning with the property's name", got)
+		}
+	})
+}
+
+// repointed connects to another address once that is set, like a DNS name that changes on one host.
+type repointed struct {
+	mesosutil.Dialer
+	to *atomic.Pointer[string]
+}
+
+func (r repointed) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if to := r.to.Load(); to != nil {
+		addr = *to
+	}
+	return r.Dialer.Dial(ctx, addr)
+}
+
+func TestALeaderDoesNotDriftToAnotherMesosDuringAnOutage(t *testing.T) {
+	for name, lists := range map[string]int{"a repointed name": 0, "one mixed list": 1, "three mixed lists": 3} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := testcluster.New(t, testcluster.Options{})
+				other := localmesos.ForTest(t, localmesos.Options{Network: c.Loopback, Program: c.Journal.Execute})
+				c.Ready()
+				odd := c.Node(0)
+				var to atomic.Pointer[string]
+				restartWith(odd, func(c *node.Config) {
+					c.TuneMesos = func(sc *scheduler.Config) { sc.Dialer = repointed{sc.Dialer, &to} }
+				})
+				for _, n := range c.Nodes()[:lists] {
+					restartWith(n, func(cfg *node.Config) { cfg.Master = c.Mesos.Addr() + "," + other.Addr() })
+					if why := reportOn(c, n, n).CannotLead; !strings.Contains(why, other.Addr()) || !strings.Contains(why, c.Mesos.Addr()) {
+						t.Errorf("CannotLead = %q, want both addresses", why)
+					}
+				}
+				odd.Lead()
+				c.Until("it to subscribe", odd.Leads)
+				to.Store(new(other.Addr()))
+				c.Mesos.StopMaster()
+				time.Sleep(15 * time.Second)
+				c.Do(c.Mesos.FailoverMaster(c.Ctx()))
+				c.Ready()
+				if all := other.Frameworks(); len(all) > 0 {
+					t.Errorf("the other Mesos has the frameworks %v", all)
+				}
+			})
+		})
+	}
+}
+
+func TestAFailoverOfMesosRaisesNoAlarm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Standbys: []string{"127.0.0.1:0", "127.0.0.1:0"}}})
+		masters := c.Mesos.Addrs()
+		for _, n := range c.Nodes() {
+			restartWith(n, func(c *node.Config) { c.Master = strings.Join(masters, ",") })
+		}
+		leader := c.Ready()
+		for _, next := range masters[1:] {
+			c.Do(c.Mesos.FailoverTo(c.Ctx(), next))
+			for i := range 9 {
+				time.Sleep(250 * time.Millisecond)
+				if got := reportOn(c, leader, c.Node(i%3)); got.CannotLead != "" {
+					t.Errorf("a false alarm: %+v", got)
+				}
+			}
+			if at := leader.State().Framework().Master; !leader.Leads() || !strings.HasSuffix(at, next) {
+				t.Fatalf("%s leads at %s, want %s at %s", c.Leader().ID, at, leader.ID, next)
+			}
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
@@ -151,6 +152,10 @@ func TestAUserThatAllAgentsLackIsReported(t *testing.T) {
 		if !strings.Contains(d.Reason, lacksJobsUser) {
 			t.Errorf("the driver's reason is %q", d.Reason)
 		}
+		first := h.settledWarnings()
+		if !strings.Contains(first, lacksJobsUser) {
+			t.Errorf("health warns of %q, want the user", first)
+		}
 		h.Node(0).Lead()
 		h.register(application("coarse"))
 		h.scale("coarse", 1)
@@ -161,6 +166,12 @@ func TestAUserThatAllAgentsLackIsReported(t *testing.T) {
 			if e, _ := h.Node(0).State().Executor(id, "0"); e.State != fsm.ExecutorFailed || !strings.Contains(e.Reason, lacksJobsUser) {
 				t.Errorf("%s: got %+v, want a failure that names the user", id, e)
 			}
+		}
+		if got := h.settledWarnings(); got == first || !strings.Contains(got, lacksJobsUser) {
+			t.Errorf("health warns of %q, want the later failure of an executor", got)
+		}
+		if got := query.MissingUser(h.Node(0).State().View(), time.Now().Add(time.Hour)); got != "" {
+			t.Errorf("an hour later, health warns of %q", got)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -207,7 +208,7 @@ func (d *Client) round(ctx context.Context) (subscribed bool, err error) {
 			return d.follow(ctx, s, masters)
 		}
 		failures = append(failures, err)
-		if terminal(err) || ctx.Err() != nil {
+		if (terminal(err) && !errors.Is(err, frameworklist.ErrOtherMesos)) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -241,6 +242,28 @@ func (d *Client) gate(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrGate, err)
 	}
 	return nil
+}
+
+// gateAt is gate for a SUBSCRIBE at endpoint, to which the chosen master may have redirected.
+func (d *Client) gateAt(ctx context.Context, chosen, endpoint string) error {
+	var silent error
+	leader := func() (name string, _ error) {
+		limited, cancel := context.WithTimeoutCause(ctx, d.cfg.CallTimeout, errNoAnswer)
+		defer cancel()
+		if name = d.masters.leader(limited, endpoint); name != "" {
+			return name, nil
+		}
+		name, err := d.masters.probe(limited, endpoint, d.cfg.Credentials) // to tell an outage from a proxy
+		if !answered(err) {
+			silent = fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
+		}
+		return name, silent
+	}
+	err := d.gate(frameworklist.WithTarget(ctx, frameworklist.Target{URL: baseURL(chosen), Leader: leader}))
+	if silent != nil {
+		return silent
+	}
+	return err
 }
 
 // deliver sends an event to the reader of Events. It returns false if ctx is done first.

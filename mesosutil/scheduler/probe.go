@@ -6,63 +6,73 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
 )
 
-// probeStagger is the head start of each master over the next one in the list.
-const probeStagger = 100 * time.Millisecond
+// probeStragglers is how long to wait for the other masters once one has answered.
+const probeStragglers = 200 * time.Millisecond
 
 // Probe returns nil if a leading master responds and accepts the credentials. It changes nothing in Mesos, and so cannot
 // tell whether the framework's roles are allowed. It uses only Master, Detector, TLS, Dialer and Credentials.
 //
-// leader is the host:port that the leading master calls its own, whichever address led to it. It also comes with
-// mesosutil.ErrUnauthorized, but is empty if a proxy hides it.
-func Probe(ctx context.Context, c Config) (leader string, _ error) {
+// For each of the masters that leads to a leading one, leaders has the host:port that the latter calls its own, or "" if a
+// proxy hides it. Different values mean different Mesoses, or an election. leaders also comes with mesosutil.ErrUnauthorized.
+func Probe(ctx context.Context, c Config) (leaders map[string]string, _ error) {
 	c = c.withDefaults()
 	detector, scheme, err := c.detector()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	all, err := detector.Detect(ctx, nil)
 	if err != nil {
-		return "", fmt.Errorf("find the mesos masters: %w", err)
+		return nil, fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client, err := wire.New(wire.Options{Timeout: c.CallTimeout, TLS: c.TLS, Dialer: c.Dialer, Codec: c.Codec})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer client.Close()
 	m := &masters{client, scheme, c.Credentials.Secret() != ""}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	leaders, failures := make([]string, len(all)), make([]error, len(all))
-	answered := func(i int) bool { return failures[i] == nil || errors.Is(failures[i], mesosutil.ErrUnauthorized) }
+	names, failures := make([]string, len(all)), make([]error, len(all))
 	var probes sync.WaitGroup
 	for i, master := range all {
 		probes.Go(func() {
-			retry.Sleep(ctx, time.Duration(i)*probeStagger)
-			failures[i] = m.knock(ctx, m.endpoint(master), c.Credentials)
-			if answered(i) {
-				leaders[i] = m.leader(ctx, m.endpoint(master))
-				cancel()
+			names[i], failures[i] = m.probe(ctx, m.endpoint(master), c.Credentials)
+			if answered(failures[i]) {
+				time.AfterFunc(probeStragglers, cancel)
 			}
 		})
 	}
 	probes.Wait()
+	leaders = make(map[string]string)
 	err = fmt.Errorf("no leading mesos master responds: %w", errors.Join(failures...))
-	for i := range all {
-		if answered(i) && leader == "" {
-			leader, err = leaders[i], failures[i]
+	for i, master := range slices.Backward(all) {
+		if answered(failures[i]) {
+			leaders[master], err = names[i], failures[i]
 		}
+	}
+	return leaders, err
+}
+
+// probe is Probe for one master.
+func (m *masters) probe(ctx context.Context, endpoint string, credentials *mesosutil.Credentials) (leader string, err error) {
+	if err = m.knock(ctx, endpoint, credentials); answered(err) {
+		leader = m.leader(ctx, endpoint)
 	}
 	return leader, err
 }
+
+// answered reports whether the result of knock comes from a leading master.
+func answered(err error) bool { return err == nil || errors.Is(err, mesosutil.ErrUnauthorized) }
 
 // knock sends a request without a call. Mesos authenticates it, and then rejects it as malformed.
 func (m *masters) knock(ctx context.Context, endpoint string, credentials *mesosutil.Credentials) error {
@@ -87,6 +97,8 @@ func (m *masters) knock(ctx context.Context, endpoint string, credentials *mesos
 			}
 		case errors.Is(subscribeRefusal(status, text), mesosutil.ErrUnauthorized):
 			return fmt.Errorf("%w (HTTP %d from %s)", mesosutil.ErrUnauthorized, status, baseURL(endpoint))
+		case status == http.StatusServiceUnavailable:
+			return fmt.Errorf("%w at %s: %s", ErrNoLeadingMaster, baseURL(endpoint), text)
 		case status == http.StatusNotFound || status >= http.StatusInternalServerError:
 			return fmt.Errorf("HTTP %d from %s: %s", status, baseURL(endpoint), text)
 		default:
@@ -111,5 +123,5 @@ func (m *masters) leader(ctx context.Context, endpoint string) string {
 	if err != nil || resp.StatusCode != http.StatusTemporaryRedirect {
 		return ""
 	}
-	return target.Host
+	return strings.ToLower(target.Host)
 }

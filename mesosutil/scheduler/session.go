@@ -76,13 +76,17 @@ func (s *subscription) cause(err error) error {
 func (d *Client) subscribe(ctx context.Context, endpoint string) (*subscription, error) {
 	labels, err := d.labels(ctx, endpoint)
 	if err != nil {
-		// What the hook has found means nothing if the gate keeps this client away from that Mesos.
-		return nil, cmp.Or(d.gate(ctx), fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err))
+		err = fmt.Errorf("subscribing at %s: %w", baseURL(endpoint), err)
+		if terminal(err) { // what the hook has found means nothing if the gate keeps this client away from that Mesos
+			return nil, cmp.Or(d.gateAt(ctx, endpoint, endpoint), err)
+		}
+		return nil, cmp.Or(d.gate(ctx), err)
 	}
 	call := d.subscribeCall()
 	addLabels(call.Subscribe.FrameworkInfo, labels)
+	chosen := endpoint
 	for range maxRedirects + 1 {
-		if err := d.gate(ctx); err != nil {
+		if err := d.gateAt(ctx, chosen, endpoint); err != nil {
 			return nil, err
 		}
 		s, next, err := d.subscribeAt(ctx, endpoint, call)

@@ -19,11 +19,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-func TestStatusAndTransferAskWhetherANodeCouldLeadNow(t *testing.T) {
+func TestStatusAsksWhetherANodeCouldLeadButTransferObeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cut atomic.Bool
 		c := storetest.Replicate(t, add, storetest.Options{Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) {
-			cfg.Able = func(context.Context) error {
+			cfg.Fit = func(context.Context) error {
 				if cut.Load() && cfg.NodeID == "n2" {
 					return errors.New("no route")
 				}
@@ -37,8 +37,8 @@ func TestStatusAndTransferAskWhetherANodeCouldLeadNow(t *testing.T) {
 		if w := serve(h, "GET /cluster/status", "Bearer "+token, ""); !strings.Contains(w.Body.String(), "no route") {
 			t.Errorf("the status is out of date: %s", w.Body)
 		}
-		if w := serve(h, "POST /cluster/leader", "Bearer "+token, `{"id": "n2"}`); w.Code != http.StatusConflict {
-			t.Errorf("a transfer: got %d %s, want 409", w.Code, w.Body)
+		if w := serve(h, "POST /cluster/leader", "Bearer "+token, `{"id": "n2"}`); w.Code != http.StatusOK {
+			t.Errorf("a transfer: got %d %s, want 200", w.Code, w.Body)
 		}
 	})
 }

@@ -181,7 +181,7 @@ const joinHelp = "to add the node to the cluster, stop it, delete everything in 
 	"and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
 
 // WithRaft returns the configuration with the identity, addresses and settings of r. The node
-// keeps its own Version, MachineName, MaxCommandBytes, Able, Answer, Clock and Registerer.
+// keeps its own Version, MachineName, MaxCommandBytes, Fit, Answer, Clock and Registerer.
 func (c Config) WithRaft(r raftstore.Config) Config {
 	c.raft, c.Peers = r, nil
 	for _, p := range r.Peers {

@@ -76,6 +76,9 @@ func (r restDispatcher) Cluster(ctx context.Context) (api.Cluster, error) {
 	r.store.CheckMembers(ctx)
 	c, err := r.reportingService.Cluster(ctx)
 	c.Checked = true
+	for i, m := range ViewOf(&c).Members { // the command lines of earlier releases don't know CannotLead
+		c.Nodes[i].Problem = m.Trouble()
+	}
 	return c, err
 }
 

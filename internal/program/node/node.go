@@ -124,7 +124,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	dc.ReadFile, dc.LiveTasks = n.files.Read, n.master().LiveTasks
 	rc := cfg.raftConfig()
-	rc.Answer, rc.Able = n.answer, n.able
+	rc.Answer, rc.Fit = n.answer, n.able
 	if cfg.Tune != nil {
 		cfg.Tune(&dc, &rc)
 	}

@@ -84,9 +84,6 @@ func Join(ctx context.Context, node *raftstore.Store, j Joiner) error {
 
 // Transfer hands leadership to a member, or to any other if to is empty. It waits for the next leader.
 func Transfer(ctx context.Context, node *raftstore.Store, to string) error {
-	if err := node.CheckTransfer(ctx, to); err != nil {
-		return err
-	}
 	before := node.LeaderID()
 	if err := node.Transfer(ctx, to); err != nil || to == before {
 		return err

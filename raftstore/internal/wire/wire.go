@@ -55,6 +55,13 @@ type Fitness struct {
 	Duties    []string
 	Settings  []Setting
 	Notes     map[string]string // by topic
+	Check     Check
+}
+
+// Check is the result of the program's own checks. It is zero if there are none, or if the node itself is at fault.
+type Check struct {
+	Passed bool
+	Outage string
 }
 
 // Setting is a value that should be equal on all nodes, or on all that have a duty.

@@ -9,12 +9,13 @@ import (
 
 func TestAProbeFindsOneNameAndDisturbsNoFrameworkOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
-		byAddress, err := scheduler.Probe(t.Context(), scheduler.Config{Master: m.addr})
+		alias := strings.Replace(m.addr, "127.0.0.1", "localhost", 1)
+		leaders, err := scheduler.Probe(t.Context(), scheduler.Config{Master: m.addr})
 		must(t, err)
-		byName, err := scheduler.Probe(t.Context(), scheduler.Config{Master: strings.Replace(m.addr, "127.0.0.1", "localhost", 1)})
+		byAlias, err := scheduler.Probe(t.Context(), scheduler.Config{Master: alias})
 		must(t, err)
-		if byAddress == "" || byName != byAddress {
-			t.Errorf("the master calls itself %q and %q, want one name", byAddress, byName)
+		if leaders[m.addr] == "" || byAlias[alias] != leaders[m.addr] {
+			t.Errorf("the master calls itself %q and %q, want one name", leaders, byAlias)
 		}
 		f.run(shell("t", forever))
 	})
