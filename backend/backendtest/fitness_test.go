@@ -1,8 +1,10 @@
 package backendtest_test
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,4 +57,46 @@ func TestABackendThatIsSetUpWronglySaysSoAndHandsOver(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWorkersThatBeganOnTheWrongMesosDoNotRunTwice(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		right := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		var mu sync.Mutex
+		configs := make(map[backend.Log]backend.Config)
+		c := backendtest.Start(t, right, func(cfg backend.Config) (*backend.Coarse, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			configs[cfg.Log] = cfg
+			return coarse(cfg)
+		}, storetest.Options{})
+		wrong := localmesos.ForTest(t, localmesos.Options{Network: right.Network(), Program: func(*localmesos.Process) int {
+			<-t.Context().Done()
+			return 0
+		}})
+		start := func(n *member, master string) *backend.Coarse {
+			cfg := configs[n.Store()]
+			cfg.AppID, cfg.Master = "new", master
+			b, err := coarse(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(b.Close)
+			if err := b.Start(c.Ctx()); err != nil {
+				t.Fatal(err)
+			}
+			return b
+		}
+		odd := c.Leader()
+		first := start(odd, wrong.Addr())
+		c.Try("the request", func(ctx context.Context) error { return first.RequestTotalExecutors(ctx, backend.Totals{Executors: 1}) })
+		c.Until("the worker to run", func() bool { return first.Status().Running == 1 })
+		for _, n := range c.Others(odd) {
+			start(n, right.Addr())
+		}
+		time.Sleep(20 * time.Second)
+		if c.Leader() == odd || len(right.Tasks()) > 0 {
+			t.Errorf("%s leads, and the right Mesos has the tasks %v", c.Leader().ID, right.Tasks())
+		}
+	})
 }
