@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
@@ -30,7 +31,7 @@ type applier struct {
 	tally       tally
 	onConfig    func() // a membership change was committed
 	restored    atomic.Uint64
-	worked      atomic.Bool // see hasWork
+	work        atomic.Pointer[membership.Work] // of the latest term that had any
 	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
 	disturbed atomic.Uint64
 	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
@@ -151,7 +152,7 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 		a.hooks.BeforeApply(e)
 	}
 	a.tally.commands.Add(1)
-	a.noteWork(data)
+	a.noteWork(e)
 	return a.machine.Apply(e)
 }
 

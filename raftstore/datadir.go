@@ -2,7 +2,7 @@ package raftstore
 
 import "time"
 
-// tendDataDir notices the loss of an idle node's files, and keeps the node's standing on its disk.
+// tendDataDir notices the loss of an idle node's files.
 func (s *Store) tendDataDir() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -10,9 +10,7 @@ func (s *Store) tendDataDir() {
 		select {
 		case <-tick.C:
 			s.storage.CheckFiles()
-			s.membership.SaveStanding()
 		case <-s.node.Stopped:
-			s.membership.SaveStanding()
 			return
 		}
 	}

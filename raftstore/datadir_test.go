@@ -38,7 +38,6 @@ func TestANodeAcknowledgesNothingOnceItsFilesAreGone(t *testing.T) {
 		"list of files": {slip: removeMatches("wal/*.db"), after: 50 * time.Millisecond},
 		"votes":         {slip: removeMatches("votes.db"), after: 50 * time.Millisecond},
 		"node.json":     {slip: removeMatches("node.json"), after: 50 * time.Millisecond},
-		"snapshots":     {slip: removeMatches("snapshots"), after: 50 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -68,7 +67,7 @@ func TestAnIdleNodeStopsWithoutItsFilesAndRejoins(t *testing.T) {
 
 func TestANodeStopsIfACopyIsWrittenOverItsFiles(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
-		path := filepath.Join(s.n1.Dir, "served.mark")
+		path := filepath.Join(s.n1.Dir, "restore-served.tmp")
 		old, err := os.ReadFile(path)
 		time.Sleep(2500 * time.Millisecond)
 		succeed(s.t, errors.Join(err, os.WriteFile(path, old, 0o600)))
@@ -79,8 +78,10 @@ func TestANodeStopsIfACopyIsWrittenOverItsFiles(t *testing.T) {
 
 func TestADeletedSnapshotIsTakenAgain(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
+		succeed(s.t, removeMatches("snapshots")(s.n1.Dir)) // while it is empty
+		s.wantServing(s.n1)
 		succeed(s.t, s.n1.Store().SaveSnapshot(s.Ctx(), io.Discard))
-		succeed(s.t, removeMatches("snapshots/*")(s.n1.Dir))
+		succeed(s.t, removeMatches("snapshots")(s.n1.Dir))
 		time.Sleep(2 * time.Second)
 		s.n1.Crash()
 		if info, err := raftstore.Inspect(s.n1.Dir, ""); info.SnapshotIndex == 0 {

@@ -71,12 +71,13 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if err = s.openNetwork(); err != nil {
 		return nil, err
 	}
+	listening := time.Now()
 	undo = append(undo, func() { s.mux.Close(); s.mux.Wait() })
 	if s.storage, err = storage.Open(s.storageConfig(keys)); err != nil {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
-	s.connectParts()
+	s.connectParts(listening)
 	undo = append(undo, func() { s.transport.Close() })
 	if err = s.openRaft(); err != nil {
 		return nil, err
@@ -159,8 +160,8 @@ func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
 	return c
 }
 
-// connectParts creates the parts that need the port or the files.
-func (s *Store) connectParts() {
+// connectParts creates the parts that need the port or the files. listening is when the port was opened.
+func (s *Store) connectParts(listening time.Time) {
 	profile := liveness.Timers(s.cfg.Profile)
 	s.peers = peerrpc.NewClient(s.node, s.mux, profile.Heartbeat)
 
@@ -191,6 +192,7 @@ func (s *Store) connectParts() {
 			_, err := s.reads.join(ctx, s, false)
 			return err
 		},
+		LatestWork: s.applier.work.Load, Listening: listening,
 		HasWork: s.applier.hasWork, Stop: s.fail, NewAddress: strings.HasSuffix(s.cfg.BindAddr, ":0"),
 	}
 	for _, p := range s.cfg.Peers {

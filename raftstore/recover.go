@@ -15,8 +15,12 @@ import (
 )
 
 // recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
-// nodes that were left out can't rejoin, and is the same on every node given the same peers.
+// nodes that were left out can't rejoin, and is the same on every node given the same peers. A single node need not agree
+// with any other, so two copies of its data become two clusters.
 func recoveredID(old string, peers []Peer) string {
+	if len(peers) == 1 {
+		return format.NewClusterID()
+	}
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
 	return fmt.Sprintf("%X", h.Sum(nil)[:13])
@@ -47,7 +51,8 @@ const recoveryTerms = 1_000_000
 // had. To keep the most, start the most up-to-date ones (see Inspect) first, until they are a majority.
 // Repeating such a recovery keeps the id, unless the members have changed since.
 //
-// Nodes that were left out stop with ErrReplaced when they hear from the new cluster, unless theirs has kept serving.
+// Nodes that were left out stop with ErrReplaced when they hear from the new cluster, unless theirs has kept serving
+// or was back at work first.
 //
 // All of the peers get a vote. If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
@@ -76,7 +81,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	repeated := recoveredWith(info, peers)
 	if !repeated {
-		if err := o.recordRecovery(info); err != nil {
+		if err := o.recordRecovery(info, peers); err != nil {
 			return err
 		}
 	}

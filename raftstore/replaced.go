@@ -11,16 +11,20 @@ import (
 
 // Revive lets a node that has stopped with ErrReplaced start again, as a member of its old cluster. That cluster then
 // ignores all recoveries so far. Stop the recovered cluster first, or both will serve. The node must not be running.
-func Revive(dataDir string) (err error) {
+// replaced is false if the node had not heard of a recovery that would stop it.
+func Revive(dataDir string) (replaced bool, err error) {
 	defer exportError(&err)
 	return storage.VoidRecoveries(dataDir)
 }
 
 // recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members.
-func (o *offline) recordRecovery(old Info) error {
+func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
 		ID: rand.Text(), Node: old.NodeID, Of: old.Cluster, At: time.Now(), Members: make(map[string]string),
 		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
+	}
+	for _, p := range peers {
+		r.Kept = append(r.Kept, p.ID)
 	}
 	return o.Dir.Update(func(info *storage.NodeInfo) {
 		list := info.Recoveries()

@@ -3,13 +3,14 @@ package raftstore_test
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -173,7 +174,10 @@ func TestOldNodesThatHearOfARecoveryLateEndTheirTasksAtOnce(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		crash(s.Nodes...)
 		s.recover(s.n2)
-		s.wantServing(s.n1, s.n3)
+		s.n1.Start()
+		s.n3.Start()
+		s.Leader()
+		time.Sleep(2 * time.Second)
 		s.n2.Start()
 		time.Sleep(time.Millisecond)
 		s.load(s.n1.Store())
@@ -190,7 +194,8 @@ func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
 		s.comeBack(s.n1, s.n3)()
 		s.n2.Crash()
 		s.comeBack(s.n1, s.n3)()
-		succeed(s.t, raftstore.Revive(s.n1.Dir))
+		_, err := raftstore.Revive(s.n1.Dir)
+		succeed(s.t, err)
 		s.wantServing(s.n2, s.n1, s.n3) // n3 learns it from n1
 		wantCommands(s.t, s.cluster, s.n3, "before more more")
 	})
@@ -218,15 +223,15 @@ func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
 		"that starts while the others are down": func(s *site) {
 			s.n2.Crash()
 			s.recover(s.n2)
-			time.Sleep(3 * time.Second)
+			time.Sleep(700 * time.Millisecond)
 			crash(s.n1, s.n3)
 			s.n2.Start()
 		},
-		"before the others kept a record": func(s *site) {
+		"while the others ran an earlier release": func(s *site) {
 			crash(s.Nodes...)
 			s.recover(s.n2)
 			s.n2.Start()
-			succeed(s.t, os.Remove(filepath.Join(s.n1.Dir, "served.mark")))
+			succeed(s.t, removeMatches("restore-*.tmp")(s.n1.Dir)) // as that does when it starts
 		},
 		"of a removed node": func(s *site) {
 			s.n2.Crash()
@@ -270,7 +275,6 @@ func TestANodeThatHasMissedAMistakenRecoveryAsksTheOthers(t *testing.T) {
 	})
 }
 
-// Both recoveries give the new cluster the same id.
 func TestARecoveryCountsAfterAMistakenOne(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		s.n2.Crash()
@@ -302,6 +306,119 @@ func TestOnlyAnOutageWithAMissingMemberDelaysALeader(t *testing.T) {
 			}
 			time.Sleep(50 * time.Millisecond)
 			leader.Crash()
+		}
+	})
+}
+
+func TestAnAbandonedRecoveryDoesNotStopAClusterThatWasBackFirst(t *testing.T) {
+	for name, resume := range map[string]func(*site){
+		"with work": func(s *site) { s.Leader().Propose([]byte("new")) },
+		"idle":      func(*site) { time.Sleep(8 * time.Second) },
+		"and is down again": func(s *site) {
+			s.Leader().Propose([]byte("new"))
+			crash(s.n1, s.n3)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, storetest.Options{}, func(s *site) {
+				crash(s.Nodes...)
+				s.recover(s.n2)
+				s.n1.Start()
+				s.n3.Start()
+				resume(s)
+				s.wantServing(s.n2, s.n1, s.n3)
+				if got := s.n2.Store().Status().Predecessors; len(got) > 0 {
+					s.t.Errorf("the recovered node claims to replace %v", got)
+				}
+			})
+		})
+	}
+}
+
+func TestWorkAfterTheStartOfTheRecoveredClusterDoesNotSaveTheOldOne(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		s.recover(s.n2)
+		s.wantServing(s.n2)
+		s.n2.Crash()
+		s.wantServing(s.n1, s.n3)
+		s.n2.Start()
+		s.wantStopped(s.n1.Store(), s.n3.Store())
+	})
+}
+
+func TestTheRecordOfServiceIsSyncedOnlyWhileAMemberIsMissing(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		var syncs atomic.Int32
+		disk, err := simdisk.New(s.t.TempDir(), simdisk.Options{OnSync: func(path string) {
+			if strings.Contains(path, "served") {
+				syncs.Add(1)
+			}
+		}})
+		succeed(s.t, err)
+		defer disk.Close()
+		s.n3.Crash()
+		cfg := s.n3.Config()
+		cfg.DataDir = disk.Dir()
+		defer openList(s.t, cfg).Crash()
+		time.Sleep(3 * time.Second)
+		syncs.Store(0)
+		time.Sleep(3 * time.Second)
+		s.n2.Crash()
+		time.Sleep(3 * time.Second)
+		if n := syncs.Load(); n < 2 || n > 4 {
+			s.t.Errorf("got %d syncs, want one a second since the crash", n)
+		}
+	})
+}
+
+func TestTwoRecoveredCopiesAreTwoClusters(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		recovered := func() string {
+			info, err := raftstore.Inspect(s.recoverAt(s.n2, copyOfDir(s.t, s.n2.Dir), s.n2.Addr).DataDir, "")
+			succeed(s.t, err)
+			return info.Cluster
+		}
+		if first := recovered(); recovered() == first {
+			s.t.Errorf("both have the id %s", first)
+		}
+	})
+}
+
+// dialsExcept counts the dials to all addresses but one.
+type dialsExcept struct {
+	raftstore.Transport
+	ignored string
+	count   atomic.Int32
+}
+
+func (d *dialsExcept) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if addr != d.ignored {
+		d.count.Add(1)
+	}
+	return d.Transport.Dial(ctx, addr)
+}
+
+func TestARecoveredClusterLeavesReusedAndVacatedAddressesAlone(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		cfg := s.recoverAt(s.n2, s.n2.Dir, "elsewhere")
+		dials := &dialsExcept{Transport: cfg.Transport, ignored: s.n3.Addr}
+		cfg.Transport = dials
+		openList(s.t, cfg)
+		cfg = s.n1.Config()
+		cfg.DataDir, cfg.Peers = s.t.TempDir(), cfg.Peers[:1]
+		stranger := openList(s.t, cfg)
+		time.Sleep(3 * time.Second)
+		if st := stranger.Status(); !st.Ready || st.Members[0].Warning != "" {
+			s.t.Errorf("the new cluster is disturbed: %+v", st)
+		}
+		time.Sleep(15 * time.Second)
+		dials.count.Store(0)
+		time.Sleep(20 * time.Second)
+		if n := dials.count.Load(); n > 1 {
+			s.t.Errorf("got %d dials", n)
 		}
 	})
 }

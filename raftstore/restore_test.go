@@ -250,7 +250,7 @@ func TestARestoreChecksTheMachineAndLeavesNoCopyOfTheState(t *testing.T) {
 			}
 			return nil
 		}), nil)
-		if left, _ := filepath.Glob(filepath.Join(n.Dir, "restore-*")); left != nil {
+		if left, _ := filepath.Glob(filepath.Join(n.Dir, "restore-[0-9]*")); left != nil {
 			t.Errorf("left behind: %q", left)
 		}
 		n.Stop()

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"bytes"
 	"os"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ func withoutFoundersDisk(t *testing.T, test func(*site)) {
 		c := virtualCluster(t, storetest.Options{Nodes: 1})
 		opened := time.Now()
 		s := &site{cluster: c, t: t, n1: c.Leader(), n2: c.Add(), n3: c.Add()}
-		if took := time.Since(began); took > 400*time.Millisecond || time.Since(opened) > 50*time.Millisecond {
+		if took := time.Since(began); took > 200*time.Millisecond || time.Since(opened) > 50*time.Millisecond {
 			t.Errorf("the first start took %v, of which %v came after Open", took, time.Since(opened))
 		}
 		joinVoter(c, s.n1, s.n2)
@@ -51,7 +52,7 @@ func TestASoleFounderServesNoEmptyClusterWhileItIsCalled(t *testing.T) {
 		s.wantServing(s.n2, s.n3)
 		s.load(s.n1.Store())
 		time.Sleep(10 * time.Second)
-		if st := s.n1.Store().Status(); s.served.Load() || st.Members[0].Healthy || !strings.Contains(st.Waiting, "empty its data directory") {
+		if st := s.n1.Store().Status(); s.served.Load() || st.Members[0].Healthy || !strings.Contains(st.Waiting, "data directory away") {
 			s.t.Errorf("it serves, or does not say why not: %+v", st)
 		}
 		crash(s.n2, s.n3)
@@ -93,8 +94,48 @@ func TestOnlyAnAuthenticatedNodeKeepsAnotherFromServing(t *testing.T) {
 		stranger.Crash()
 		with(ours, recovered)
 		s.wantStopped(old)
-		if founder.Status().Ready {
-			t.Error("the founder has not heard the recovered node")
+	})
+}
+
+func TestARepairedFounderSaysHowToRejoin(t *testing.T) {
+	withoutFoundersDisk(t, func(s *site) {
+		crash(s.n2, s.n3)
+		s.n1.Start()
+		s.n1.Crash()
+		succeed(s.t, raftstore.Repair(s.n1.Dir, s.n1.ID))
+		s.n1.Start()
+		s.wantServing(s.n2, s.n3)
+		if why := s.n1.Store().Status().Waiting; !strings.Contains(why, "data directory away") {
+			s.t.Errorf("got %q", why)
 		}
+		s.n1.Crash()
+		succeed(s.t, os.Rename(s.n1.Dir, s.n1.Dir+".old"))
+		s.n1.Start()
+		wantCommands(s.t, s.cluster, s.n1, "before more more")
+	})
+}
+
+func TestAFounderIsNotCalledEmptyWhileItReplaysItsWork(t *testing.T) {
+	withoutFoundersDisk(t, func(s *site) {
+		crash(s.n2, s.n3)
+		s.wantServing(s.n1)
+		s.n1.Crash()
+		s.n2.Start()
+		cfg := s.n1.Config()
+		cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(3 * time.Second) }
+		store := openList(s.t, cfg)
+		time.Sleep(2 * time.Second)
+		if st := store.Status(); st.Waiting != "" || !strings.Contains(st.Members[0].Warning, "keeps calling") {
+			s.t.Errorf("got %+v, want only a warning", st)
+		}
+	})
+}
+
+func TestASingleNodeRestoresRightAfterItsFirstOpen(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		fresh := func() *raftstore.Store { return virtualCluster(t, storetest.Options{Nodes: 1}).Nodes[0].Store() }
+		var archive bytes.Buffer
+		succeed(t, fresh().SaveSnapshot(t.Context(), &archive))
+		succeed(t, fresh().RestoreSnapshot(t.Context(), &archive))
 	})
 }

@@ -1,21 +1,31 @@
 package raftstore
 
 import (
+	"time"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // hasWork reports whether the state may hold something that a user has put there.
 func (a *applier) hasWork() bool {
-	if m, ok := a.machine.(commandset.Housekeeper); ok {
+	if m, ok := a.machine.(commandset.WorkHolder); ok {
 		return m.HasWork()
 	}
-	return a.worked.Load() || a.restored.Load() > 0
+	return a.work.Load() != nil || a.restored.Load() > 0
 }
 
 // noteWork is called before a command is applied.
-func (a *applier) noteWork(command []byte) {
-	if !a.worked.Load() && (a.typed == nil || !typed.IsKindsEntry(command)) {
-		a.worked.Store(true)
+func (a *applier) noteWork(e Entry) {
+	if w := a.work.Load(); (w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data) {
+		a.work.Store(&membership.Work{Term: e.Term, At: time.Now()})
 	}
+}
+
+func (a *applier) isHousekeeping(command []byte) bool {
+	if m, ok := a.machine.(commandset.Housekeeper); ok {
+		return m.IsHousekeeping(command)
+	}
+	return a.typed != nil && typed.IsKindsEntry(command)
 }

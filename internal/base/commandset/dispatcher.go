@@ -11,6 +11,12 @@ type Dispatcher interface {
 
 // Housekeeper is a state machine whose nodes write commands of their own. For other machines, raftstore takes any command for work.
 type Housekeeper interface {
+	// IsHousekeeping reports whether a command neither comes from a user nor launches anything.
+	IsHousekeeping(command []byte) bool
+}
+
+// WorkHolder is a state machine that knows whether it is empty. For other machines, raftstore takes any snapshot for work.
+type WorkHolder interface {
 	// HasWork reports whether the state holds anything that users have put there. It is called concurrently with Apply.
 	HasWork() bool
 }

@@ -30,9 +30,9 @@ func (Machine) CommandSetOf(command []byte) uint32 {
 	return c.CommandSet
 }
 
-var _ commandset.Housekeeper = Machine{}
+var _ commandset.WorkHolder = Machine{}
 
-// HasWork implements commandset.Housekeeper.
+// HasWork implements commandset.WorkHolder.
 func (m Machine) HasWork() bool {
 	v := m.State.View()
 	used := hasUserRecords(v) || !v.RetainsAllDrivers()

@@ -44,13 +44,13 @@ func (m *Manager) Start(ctx context.Context) error {
 		m.monitor.RenewHello()
 	}
 	m.node.Background.Go(m.watchStanding)
+	m.node.Background.Go(m.keepStanding)
 	switch m.dir.Info().Status() {
 	case storage.Member:
 		m.participate()
 	case storage.Empty, storage.Bootstrapping:
 		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
-			m.node.Background.Go(m.bootstrapWhenReady)
-			retry.Sleep(ctx, m.foundingDelay()) // callers count on a single node to lead right after its start
+			m.startFounding(ctx)
 		}
 	}
 	return nil
@@ -70,6 +70,9 @@ func (m *Manager) CheckAdmitted() error {
 	case now == storage.Member:
 		return cmp.Or(m.removal(), m.checkNotMistaken())
 	case now == storage.DataLost:
+		if c := m.foreignCaller(); c != nil {
+			return fmt.Errorf("%w: it has lost the data of cluster %s, and %v; %s", errs.ErrNotAdmitted, info.Cluster, c, howToRejoin)
+		}
 		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
 	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
 		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
@@ -90,7 +93,7 @@ func (m *Manager) Admit(a Admission) error {
 	info := m.dir.Info()
 	switch {
 	case info.Cluster != "" && info.Cluster != a.Cluster:
-		return fmt.Errorf("%w: %s belongs to cluster %s and not to %s; give it an empty data directory",
+		return fmt.Errorf("%w: %s belongs to cluster %s and not to %s; stop it, move its data directory away and start it again",
 			errs.ErrWrongCluster, m.node.ID, info.Cluster, a.Cluster)
 	case a.Version > m.cfg.Version:
 		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, a.Version, m.cfg.Version)

@@ -28,9 +28,20 @@ import (
 
 const bootstrapEvery = 100 * time.Millisecond
 
+// startFounding waits for a sole founder's first attempt, because callers count on a single node to lead right after its start.
+func (m *Manager) startFounding(ctx context.Context) {
+	ctx, tried := context.WithTimeout(ctx, m.foundingDelay()+m.probeTimeout()) // the disk may hang
+	defer tried()
+	m.node.Background.Go(func() { m.bootstrapWhenReady(tried) })
+	if len(m.cfg.Peers) == 1 {
+		<-ctx.Done()
+	}
+}
+
 // bootstrapWhenReady founds the cluster as soon as possible. It also returns once this node is
-// admitted to an existing one.
-func (m *Manager) bootstrapWhenReady() {
+// admitted to an existing one. It calls tried after each attempt.
+func (m *Manager) bootstrapWhenReady(tried func()) {
+	defer tried()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -53,7 +64,20 @@ func (m *Manager) bootstrapWhenReady() {
 		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
 			m.node.Log.Warn("raftstore: cannot create a new cluster yet", "why", err)
 		}
+		if err == nil {
+			m.awaitLeading(ctx)
+		}
+		tried()
 		retry.Sleep(ctx, bootstrapEvery)
+	}
+}
+
+// awaitLeading waits until this node is ready to serve as the leader, or ctx ends.
+func (m *Manager) awaitLeading(ctx context.Context) {
+	for {
+		if ep, _, changed := m.node.Leadership.Watch(); ep != nil || m.node.WaitChange(ctx, changed) != nil {
+			return
+		}
 	}
 }
 

@@ -27,9 +27,13 @@ func (c *foreignCall) String() string {
 
 // NoteForeignCall is called when an authenticated node of another cluster has dialed this node by its id.
 func (m *Manager) NoteForeignCall(c network.Caller) {
-	if m.dir.HasCluster() && c.Kind != network.KindRaft && c.Kind != network.KindRecoveries {
+	if m.dir.HasCluster() && c.Kind != network.KindRaft {
 		return // it may only be an attempt to join this node
 	}
+	m.noteCall(c)
+}
+
+func (m *Manager) noteCall(c network.Caller) {
 	first := m.foreignCaller() == nil
 	m.called.Store(&foreignCall{c, time.Now()})
 	if !first {
@@ -37,9 +41,9 @@ func (m *Manager) NoteForeignCall(c network.Caller) {
 	}
 	if err := m.checkNotMistaken(); err != nil {
 		m.node.Log.Error("raftstore: this node has stopped serving", "error", err)
-		_, _ = m.review() // before the next command
-		m.standing.wake()
 	}
+	_, _ = m.review() // before the next command
+	m.standing.wake()
 }
 
 // foreignCaller returns the latest call from another cluster if it is recent, or else nil.
@@ -63,7 +67,7 @@ func (m *Manager) foundingDelay() time.Duration {
 	if len(m.cfg.Peers) > 1 || m.cfg.NewAddress {
 		return 0
 	}
-	return max(liveness.MaxRedialRefused, announceEvery) + m.callTime()/2
+	return max(liveness.MaxRedialRefused-time.Since(m.cfg.Listening), 0) + m.callTime()/2
 }
 
 // checkNotCalled returns an error if a sole founder should wait to be admitted instead.
@@ -74,8 +78,22 @@ func (m *Manager) checkNotCalled() error {
 	return nil
 }
 
+const howToRejoin = "to rejoin that cluster, stop this node, move its whole data directory away (a repair is not enough) and start it again"
+
 // checkNotMistaken returns an error if a sole founder has heard of its old cluster too late, but has no work yet.
 func (m *Manager) checkNotMistaken() error {
+	if !m.hasReplayed() {
+		return nil
+	}
+	if c := m.mayBeMistaken(); c != nil {
+		return fmt.Errorf("%w: %v, which has founded an empty cluster of its own; %s; to keep the new cluster, stop the old one's nodes",
+			errs.ErrNotAdmitted, c, howToRejoin)
+	}
+	return nil
+}
+
+// mayBeMistaken returns the call that a sole founder must heed, unless the rest of its log has work. Otherwise, it returns nil.
+func (m *Manager) mayBeMistaken() *foreignCall {
 	c := m.foreignCaller()
 	if c == nil || len(m.cfg.Peers) != 1 || len(m.node.Servers()) != 1 || m.cfg.HasWork() {
 		return nil
@@ -83,6 +101,7 @@ func (m *Manager) checkNotMistaken() error {
 	if meta := m.cfg.Metadata(); meta != nil && meta.RecoveredAt > 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %v, which has founded an empty cluster of its own; to rejoin, stop this node, empty its data directory "+
-		"and start it again; to keep the new cluster, stop the old one's nodes", errs.ErrNotAdmitted, c)
+	return c
 }
+
+func (m *Manager) hasReplayed() bool { return m.cfg.Applied() >= m.logEnd }

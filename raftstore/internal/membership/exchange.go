@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -17,19 +16,14 @@ import (
 
 // Nodes tell each other of recoveries. That is the only thing that nodes of different clusters say to each other.
 
-const (
-	// announceEvery and announceFor say how a recovered cluster calls the old addresses, whose nodes may not know the new ones.
-	announceEvery = 250 * time.Millisecond
-	announceFor   = 30 * 24 * time.Hour
-
-	maxReport = 1 << 20 // bytes
-)
+const maxReport = 1 << 20 // bytes
 
 // report is what each side of a network.KindRecoveries connection sends, the caller first.
 type report struct {
 	Cluster    string             `json:"cluster"`
 	Now        time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
 	Recoveries []storage.Recovery `json:"recoveries"`
+	ToMember   bool               `json:"toMember,omitempty"` // the caller lists the other node as a member, at this address
 }
 
 // Recoveries returns those that have led to this node's cluster, and those that were made of it.
@@ -40,51 +34,63 @@ func (m *Manager) Recoveries() []storage.Recovery {
 }
 
 // ServeRecoveries answers another node's report.
-func (m *Manager) ServeRecoveries(conn net.Conn, _ string) {
+func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	conn.SetDeadline(time.Now().Add(m.probeTimeout()))
-	if m.receiveReport(conn) {
-		m.sendReport(conn)
+	r, err := m.receiveReport(conn)
+	if err != nil {
+		return
 	}
+	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || anyOf(r.Recoveries, own)) {
+		m.noteCall(network.Caller{ID: from, Cluster: r.Cluster})
+	}
+	_ = m.sendReport(conn, false) // the caller tries again
 }
 
-func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (ok bool) {
+// anyOf reports whether one of the recoveries was made of a cluster.
+func anyOf(recoveries []storage.Recovery, cluster string) bool {
+	return slices.ContainsFunc(recoveries, func(r storage.Recovery) bool { return r.Of == cluster })
+}
+
+func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.probeTimeout())
 	defer cancel()
 	conn, err := m.mux.Dial(ctx, network.KindRecoveries, p.Addr, p.ID)
 	if err != nil {
-		return false
+		return report{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	return m.sendReport(conn) && m.receiveReport(conn)
+	if err := m.sendReport(conn, m.node.MemberAt(p.Addr) == p.ID); err != nil {
+		return report{}, err
+	}
+	return m.receiveReport(conn)
 }
 
 func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
 	var calls sync.WaitGroup
 	for _, p := range peers {
-		calls.Go(func() { m.exchange(ctx, p) })
+		calls.Go(func() { _, _ = m.exchange(ctx, p) }) // some may be down
 	}
 	calls.Wait()
 }
 
-func (m *Manager) sendReport(conn net.Conn) (ok bool) {
-	b, err := json.Marshal(report{m.dir.Info().Cluster, time.Now(), m.Recoveries()})
+func (m *Manager) sendReport(conn net.Conn, toMember bool) error {
+	b, err := json.Marshal(report{m.dir.Info().Cluster, time.Now(), m.Recoveries(), toMember})
 	if err == nil {
 		_, err = conn.Write(b)
 	}
-	return err == nil
+	return err
 }
 
-func (m *Manager) receiveReport(conn net.Conn) (ok bool) {
-	var r report
-	if json.NewDecoder(io.LimitReader(conn, maxReport)).Decode(&r) != nil {
-		return false
+func (m *Manager) receiveReport(conn net.Conn) (r report, _ error) {
+	if err := json.NewDecoder(io.LimitReader(conn, maxReport)).Decode(&r); err != nil {
+		return report{}, err
 	}
 	if m.merge(r) {
 		_, _ = m.review() // before the next command, and before the answer
 		m.standing.wake()
 	}
-	return true
+	return r, nil
 }
 
 // merge takes over what concerns this node's cluster.
@@ -102,6 +108,11 @@ func (m *Manager) merge(from report) (changed bool) {
 			m.void(i, "another node knows that the cluster goes on")
 		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
+			if !r.Started.IsZero() {
+				r.Started = time.Now().Add(-max(from.Now.Sub(r.Started), 0))
+			} else if m.isOpen(r) { // the new cluster is starting right now
+				r.Started = time.Now()
+			}
 			s.recoveries = append(s.recoveries, r)
 		default:
 			continue
@@ -137,32 +148,13 @@ func (m *Manager) takeWanted() []raftnode.Peer {
 func (m *Manager) callWanted() {
 	for _, p := range m.takeWanted() {
 		m.once(p, func() {
-			ok := m.exchange(m.node.Gate.Open, p)
-			if st, _ := m.monitor.Member(p.ID); !ok && st.Up && st.Hello.Recoveries { // no new hello would prompt another attempt
+			_, err := m.exchange(m.node.Gate.Open, p)
+			if st, _ := m.monitor.Member(p.ID); err != nil && st.Up && st.Hello.Recoveries { // no new hello would prompt another attempt
 				m.wanted.Store(p.ID, true)
 			}
 		})
 	}
 	for _, p := range m.leftBehind() {
-		m.once("announce "+p.ID+" "+p.Addr, func() {
-			for more := true; more; more = retry.Sleep(m.node.Gate.Open, announceEvery) && slices.Contains(m.leftBehind(), p) {
-				m.exchange(m.node.Gate.Open, p)
-			}
-		})
+		m.once("announce "+p.ID+" "+p.Addr, func() { m.announce(p) })
 	}
-}
-
-// leftBehind returns the nodes of this cluster's predecessors, except where a member has taken their address.
-func (m *Manager) leftBehind() (peers []raftnode.Peer) {
-	for _, r := range m.Recoveries() {
-		if r.Of == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
-			continue
-		}
-		for id, addr := range r.Members {
-			if m.node.MemberAt(addr) == "" {
-				peers = append(peers, raftnode.Peer{ID: id, Addr: addr})
-			}
-		}
-	}
-	return peers
 }

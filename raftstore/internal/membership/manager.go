@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -22,6 +23,7 @@ type Config struct {
 	JoinHelp string
 	// NewAddress means that the system has chosen the port, so no other node knows it.
 	NewAddress bool
+	Listening  time.Time // since when the port has been open
 
 	Metadata func() *format.Metadata // the latest that this node has applied, or nil
 	Applied  func() uint64
@@ -31,8 +33,9 @@ type Config struct {
 	RaiseTerm func(term uint64) error
 	// ConfirmLeader returns nil if a majority has confirmed the leader during the call.
 	ConfirmLeader func(context.Context) error
-	HasWork       func() bool // the state may hold something that a user has put there
-	Stop          func(error) // stops the node
+	HasWork       func() bool  // the state may hold something that a user has put there
+	LatestWork    func() *Work // nil if this process has applied none
+	Stop          func(error)  // stops the node
 }
 
 // Manager tracks whether this node belongs to a cluster and, on the leader, who else does.
@@ -45,6 +48,7 @@ type Manager struct {
 	peers   *peerrpc.Client
 	monitor *liveness.Monitor
 	cfg     Config
+	logEnd  uint64 // the last index at the start
 
 	changing      longlock.Mutex        // held while the metadata or the members change
 	entering      longlock.Mutex        // held while this node is admitted to a cluster, or begins to found one
@@ -63,6 +67,7 @@ type Manager struct {
 // NewManager returns a manager that keeps the node out of the cluster until Start.
 func NewManager(node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
 	m := &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, served: disk.Served, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
+	m.logEnd, _ = disk.Log.LastIndex() // raft reads it next, and reports an error
 	m.standing.init(cfg.Profile, disk)
 	return m
 }

@@ -37,7 +37,7 @@ func (m *Manager) judge() (err error) {
 			m.void(i, "it was made from a copy of this node's data")
 		case !member && !m.node.Position().Before(r.Log): // otherwise, this node may have missed its join
 			m.void(i, "that node is not a member")
-		case s.service.outlasted(r.At):
+		case s.service.outlasted(r):
 			m.void(i, keptServing)
 		case !s.service.mayOutlast(r.At):
 			err = fmt.Errorf("%w: %s was recovered at about %s, while cluster %s was not serving; the data in %s is kept; "+
@@ -65,7 +65,7 @@ func (m *Manager) checkNotReplaced(ctx context.Context) error {
 		m.exchangeWithAll(ctx, m.otherMembers())
 	}
 	if _, err := m.review(); errors.Is(err, errs.ErrReplaced) {
-		m.SaveStanding()
+		m.saveStanding()
 		return err
 	}
 	return nil
@@ -78,7 +78,7 @@ func (m *Manager) decide() {
 		m.proveService(ctx)
 		m.exchangeWithAll(ctx, m.otherMembers())
 		_, err := m.review()
-		m.SaveStanding()
+		m.saveStanding()
 		if errors.Is(err, errs.ErrReplaced) && time.Since(began) >= appealTime && ctx.Err() == nil {
 			m.cfg.Stop(err)
 			return

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,44 +11,101 @@ import (
 // establishedAfter is how long a cluster must have served since a recovery to be safe from it, even if it was down at the time.
 const establishedAfter = 10 * time.Minute
 
+// resumedAfter is how long a cluster without new work counts as merely starting.
+const resumedAfter = 5 * time.Second
+
+// Work describes the first command of a term that was not housekeeping.
+type Work struct {
+	Term uint64
+	At   time.Time // when this node applied it
+}
+
+// instant is a time by both of a machine's clocks. The monotonic one may stop while a virtual machine is paused.
+type instant struct{ monotonic, wall time.Time }
+
+func instantOf(t time.Time) instant {
+	now := time.Now()
+	return instant{t, now.Add(t.Sub(now)).Round(0)}
+}
+
+// within reports whether less than d has passed by both clocks.
+func (i instant) within(d time.Duration) bool {
+	now := time.Now()
+	return max(now.Sub(i.monotonic), now.Sub(i.wall)) < d
+}
+
 // service is what a node has seen of its cluster's leaders.
 type service struct {
 	outage time.Duration // a shorter time without a leader is only a failover
 	slack  time.Duration // for this long, a leader may not know that it has lost its majority
 
 	periods []storage.Period
-	seen    time.Time // when this process last saw a leader, which was in the last of the periods
+	term    uint64  // in which this process saw the last of the periods begin, or 0
+	seen    instant // when this process last saw a leader, which was in the last of the periods
 }
 
 // note records that there was a leader at a recent time, and reports whether that begins a period.
-func (s *service) note(at time.Time) (begins bool) {
+func (s *service) note(at time.Time, term uint64) (begins bool) {
 	begins = !s.ongoing()
 	if begins {
+		s.term = term
 		s.periods = append(s.periods, storage.Period{From: time.Now()})
 	}
 	if len(s.periods) > storage.MaxPeriods { // in doubt, it has served
 		s.periods[1].From = s.periods[0].From
+		s.periods[1].Resumed = cmp.Or(s.periods[0].Resumed, s.periods[1].Resumed)
 		s.periods = slices.Delete(s.periods, 0, 1)
 	}
-	s.seen = at
-	s.periods[len(s.periods)-1].Until = at.Add(-s.slack)
+	s.seen = instantOf(at)
+	p := &s.periods[len(s.periods)-1]
+	p.Until = at.Add(-s.slack)
+	if p.Resumed.IsZero() && p.Until.Sub(p.From) >= resumedAfter {
+		p.Resumed = p.From.Add(resumedAfter)
+	}
 	return begins
 }
 
-func (s *service) ongoing() bool { return !s.seen.IsZero() && time.Since(s.seen) < s.outage }
+// noteWork ignores the commands of earlier terms, which a node only replays. w may be nil.
+func (s *service) noteWork(w *Work) {
+	if w == nil || s.term == 0 || w.Term < s.term {
+		return
+	}
+	if p := &s.periods[len(s.periods)-1]; p.Resumed.IsZero() {
+		p.Resumed = p.From.Add(max(w.At.Sub(p.From), 0))
+	}
+}
+
+// noteOutage ends the last period if there is an outage. It dates the period by the wall clock, which has not missed a pause.
+func (s *service) noteOutage() {
+	if s.term == 0 || s.ongoing() {
+		return
+	}
+	p := &s.periods[len(s.periods)-1]
+	for _, t := range []*time.Time{&p.From, &p.Until, &p.Resumed} {
+		if !t.IsZero() {
+			*t = s.seen.wall.Add(t.Sub(s.seen.monotonic))
+		}
+	}
+	s.term = 0
+}
+
+func (s *service) ongoing() bool { return s.term != 0 && s.seen.within(s.outage) }
 
 // mayOutlast reports whether the cluster has served since before t, and has had no outage yet.
 func (s *service) mayOutlast(t time.Time) bool {
 	return s.ongoing() && s.periods[len(s.periods)-1].From.Before(t)
 }
 
-// outlasted reports whether the cluster was serving at t, or has served for long since.
-func (s *service) outlasted(t time.Time) bool {
+// outlasted reports whether the cluster was serving at the time of a recovery, was back at work before the new cluster
+// started, or has served for long since.
+func (s *service) outlasted(r storage.Recovery) bool {
 	var since time.Duration
 	for _, p := range s.periods {
 		switch {
-		case p.Until.Before(t):
-		case p.From.Before(t):
+		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started):
+			return true
+		case p.Until.Before(r.At):
+		case p.From.Before(r.At):
 			return true
 		default:
 			since += p.Until.Sub(p.From)

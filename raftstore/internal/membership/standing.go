@@ -21,8 +21,8 @@ import (
 
 // standing is what decides whether this node's cluster may serve.
 type standing struct {
-	clearUntil atomic.Pointer[time.Time] // spares commands the lock; nil if the node may not serve
-	changed    chan struct{}             // holds a value if watchStanding has work
+	cleared atomic.Pointer[instant] // service.seen, or nil if the node may not serve; spares commands the lock
+	changed chan struct{}           // holds a value if watchStanding has work
 
 	mu          sync.Mutex
 	service     service
@@ -45,13 +45,14 @@ func (s *standing) wake() {
 }
 
 const (
-	observeEvery = time.Second
-	listenEvery  = 5 * time.Millisecond
+	observeEvery   = time.Second
+	recordsPerSync = 4 // while a member is missing
+	listenEvery    = 5 * time.Millisecond
 )
 
 // MayServe returns nil if this node may act as the leader. After an outage, it first waits briefly for the members that are missing.
 func (m *Manager) MayServe(ctx context.Context) error {
-	if until := m.standing.clearUntil.Load(); until != nil && time.Until(*until) > 0 {
+	if seen := m.standing.cleared.Load(); seen != nil && seen.within(m.standing.service.outage) {
 		return nil
 	}
 	for {
@@ -83,18 +84,26 @@ func (m *Manager) review() (listens bool, objection error) {
 	s := &m.standing
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if at, ok := m.leaderSeen(); ok && s.service.note(at) {
+	s.service.noteOutage()
+	if at, ok := m.leaderSeen(); ok && s.service.note(at, m.node.Raft.CurrentTerm()) {
 		s.listenUntil = time.Now().Add(liveness.MaxRedial + m.callTime())
+	}
+	s.service.noteWork(m.cfg.LatestWork())
+	for i, r := range s.recoveries {
+		if r.Started.IsZero() && s.service.ongoing() {
+			s.recoveries[i].Started, s.unsaved = time.Now(), true
+		}
 	}
 	listens = time.Now().Before(s.listenUntil) && slices.ContainsFunc(m.node.Servers(), m.isMissing)
 	if !listens {
 		s.listenUntil = time.Time{}
 	}
+	listens = listens || (m.mayBeMistaken() != nil && !m.hasReplayed())
 	objection = cmp.Or(m.judge(), m.checkNotMistaken())
 	if listens || objection != nil {
-		s.clearUntil.Store(nil)
+		s.cleared.Store(nil)
 	} else {
-		s.clearUntil.Store(new(s.service.seen.Add(s.service.outage)))
+		s.cleared.Store(new(s.service.seen))
 	}
 	return listens, objection
 }
@@ -149,10 +158,27 @@ func (m *Manager) once(key any, task func()) {
 	}
 }
 
-// SaveStanding writes what the next start must know. If that fails, the next call tries again.
-func (m *Manager) SaveStanding() {
+// keepStanding saves the standing until the node stops. While a member is missing, it may be recovered at any moment. So
+// the record of service must then be recent, and survive a power failure.
+func (m *Manager) keepStanding() {
+	for round := 1; retry.Sleep(m.node.Gate.Open, observeEvery/recordsPerSync); round++ {
+		_, serves := m.leaderSeen()
+		atRisk, due := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing), round%recordsPerSync == 0
+		if atRisk || due {
+			m.saveStanding()
+		}
+		if atRisk && due {
+			m.served.Sync()
+		}
+	}
+	m.saveStanding()
+}
+
+// saveStanding writes what the next start must know. If that fails, the next call tries again.
+func (m *Manager) saveStanding() {
 	m.saving.Lock()
 	defer m.saving.Unlock()
+	_, _ = m.review() // only for the record
 	s := &m.standing
 	s.mu.Lock()
 	periods, recoveries := slices.Clone(s.service.periods), slices.Clone(s.recoveries)

@@ -80,13 +80,13 @@ func (m *Mux) check(conn net.Conn, c Caller, target string) error {
 	if tc, ok := conn.(*tls.Conn); ok && !names(tc.ConnectionState().PeerCertificates[0], c.ID) {
 		return fmt.Errorf("%w: certificate does not name node %q", errs.ErrUntrusted, c.ID)
 	}
+	if c.Kind == KindRecoveries {
+		return nil
+	}
 	own, _ := m.handlers.Self()
 	foreign := c.Cluster != "" && c.Cluster != own
 	if foreign && target != "" && m.handlers.ForeignCall != nil {
 		m.handlers.ForeignCall(c)
-	}
-	if c.Kind == KindRecoveries {
-		return nil
 	}
 	if foreign && own != "" {
 		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, own, c.ID, c.Cluster)

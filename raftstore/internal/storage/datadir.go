@@ -123,7 +123,9 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	// An interrupted restore leaves a copy of the whole state behind, secrets included.
 	left, _ := filepath.Glob(filepath.Join(path, RestoreFiles))
 	for _, file := range left {
-		_ = os.Remove(file) // harmless if it stays
+		if filepath.Base(file) != servedFile {
+			_ = os.Remove(file) // harmless if it stays
+		}
 	}
 	if err = d.checkMeta(id); err == nil {
 		err = d.resumeRepair(id)

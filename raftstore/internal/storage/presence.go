@@ -94,7 +94,6 @@ func newPresence(d *Dir, ofLog *neededFiles, onGone func(error)) *presence {
 	}
 	ofLog.add(filepath.Join(d.Path, votes))
 	ofLog.addName(filepath.Join(d.Path, metaFile))
-	ofLog.addName(filepath.Join(d.Path, snapshotsDir))
 	return &presence{files: ofLog, onGone: onGone}
 }
 
@@ -119,8 +118,8 @@ func (p *presence) check(f *neededFile) error {
 }
 
 func (p *presence) fail(path string) error {
-	err := fmt.Errorf("%w: %s was deleted, moved or replaced; put the data back, or start the node with an empty directory "+
-		"so that it copies the data from the other nodes", errs.ErrDataDirGone, path)
+	err := fmt.Errorf("%w: %s was deleted, moved or replaced; put it back if you can, and start the node again; "+
+		"it then checks its data, and copies what it has lost from the other nodes or says what to do", errs.ErrDataDirGone, path)
 	if p.failure.CompareAndSwap(nil, &err) && p.onGone != nil {
 		p.onGone(err)
 	}

@@ -17,6 +17,10 @@ type Recovery struct {
 	Log     format.Position   `json:"log"`     // how far the node had got there
 	Members map[string]string `json:"members"` // the addresses of the old cluster's nodes, by id
 	At      time.Time         `json:"at"`      // by the clock of the node that keeps this record
+	// Started is when the new cluster first had a leader, by the same clock. It is zero until then.
+	Started time.Time `json:"started,omitzero"`
+	// Kept lists the nodes that the new cluster began with.
+	Kept []string `json:"kept,omitempty"`
 	// Void means that the old cluster goes on all the same. It is never reset.
 	Void bool `json:"void,omitempty"`
 }
@@ -38,22 +42,26 @@ func (m *NodeInfo) SetRecoveries(list []Recovery) {
 }
 
 // VoidRecoveries makes a stopped node ignore all recoveries of its cluster so far, including those that it has yet to hear of.
-func VoidRecoveries(path string) error {
+// It reports whether the node had been replaced by one.
+func VoidRecoveries(path string) (replaced bool, _ error) {
 	d, err := OpenDir(path, "", &crypt.Keyring{})
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer d.Close()
 	served := markFile[servedMark]{path: filepath.Join(path, servedFile)}
 	defer served.close()
 	if err := served.writeDurably(markOf(allThePast())); err != nil {
-		return cannotUse(served.path, err)
+		return false, cannotUse(served.path, err)
 	}
-	return d.Update(func(m *NodeInfo) {
+	err = d.Update(func(m *NodeInfo) {
 		list := m.Recoveries()
 		for i, r := range list {
-			list[i].Void = r.Void || r.Of == m.Cluster
+			if !r.Void && r.Of == m.Cluster {
+				list[i].Void, replaced = true, true
+			}
 		}
 		m.SetRecoveries(list)
 	})
+	return replaced, err
 }

@@ -1,35 +1,45 @@
 package storage
 
 import (
+	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
 )
 
-const servedFile = "served.mark"
+// servedFile matches RestoreFiles, so that earlier releases delete it when they start. They would not keep it up to date, and
+// the time of a rollback would pass for an outage.
+const servedFile = "restore-served.tmp"
 
 // Period is a time in which a node's cluster had a leader, by that node's own clock.
-type Period struct{ From, Until time.Time }
+type Period struct {
+	From, Until time.Time
+	Resumed     time.Time // when the cluster was back at work, and not merely starting; zero if it never was
+}
 
 // MaxPeriods is how many periods fit in a sector.
-const MaxPeriods = 30
+const MaxPeriods = 20
 
 // servedMark has Unix times in nanoseconds. Unused periods are zero.
-type servedMark [MaxPeriods]struct{ From, Until int64 }
+type servedMark [MaxPeriods]struct{ From, Until, Resumed int64 }
 
 func markOf(periods []Period) (mark servedMark) {
 	now := time.Now() // the wall clock may have been set since a period began
 	for i, p := range periods {
 		mark[i].From, mark[i].Until = now.Add(p.From.Sub(now)).UnixNano(), now.Add(p.Until.Sub(now)).UnixNano()
+		if !p.Resumed.IsZero() {
+			mark[i].Resumed = now.Add(p.Resumed.Sub(now)).UnixNano()
+		}
 	}
 	return mark
 }
 
 // allThePast is the record of a cluster that must be assumed to have served until now.
-func allThePast() []Period { return []Period{{time.Unix(0, 0), time.Now()}} }
+func allThePast() []Period { return []Period{{From: time.Unix(0, 0), Until: time.Now()}} }
 
-// Served is a node's record of when its cluster has served. Its updates are not synced, so a power failure may undo the latest.
+// Served is a node's record of when its cluster has served. A power failure may undo the updates since the last Sync.
 type Served struct {
 	Earlier []Period // from before this start, oldest first
 
@@ -46,9 +56,14 @@ func (d *Dir) openServed() (*Served, error) {
 	switch status := d.Info().Status(); {
 	case found && status != Empty:
 		for _, p := range mark {
-			if p.Until != 0 {
-				s.Earlier = append(s.Earlier, Period{time.Unix(0, p.From), time.Unix(0, p.Until)})
+			if p.Until == 0 {
+				break
 			}
+			period := Period{From: time.Unix(0, p.From), Until: time.Unix(0, p.Until)}
+			if p.Resumed != 0 {
+				period.Resumed = time.Unix(0, p.Resumed)
+			}
+			s.Earlier = append(s.Earlier, period)
 		}
 		return s, nil
 	case status == Member: // releases up to 0.6.0 keep no record
@@ -78,6 +93,14 @@ func (s *Served) Save(periods []Period) {
 	if s.file.write(*s.written) != nil || !ok { // the next call opens or creates it again
 		s.file.close()
 		s.file.file, s.written = nil, nil
+	}
+}
+
+// Sync makes the record durable, if the disk allows. It has its own descriptor, so that a slow disk does not delay Save or close.
+func (s *Served) Sync() {
+	if f, err := os.OpenFile(s.file.path, os.O_WRONLY, 0); err == nil {
+		_ = durable.SyncData(f) // the next Save writes all of it again
+		f.Close()
 	}
 }
 

@@ -52,6 +52,9 @@ func (s *SnapshotStore) reserveID(term, index uint64) (string, error) {
 	s.naming.Lock()
 	defer s.naming.Unlock()
 	entries, err := os.ReadDir(s.dir)
+	if errors.Is(err, os.ErrNotExist) {
+		err = errors.Join(os.Mkdir(s.dir, 0o700), durable.SyncParent(s.dir))
+	}
 	if err != nil {
 		return "", err
 	}

@@ -100,6 +100,9 @@ func (s *SnapshotStore) check() error {
 // ids lists the snapshots by their names, from the latest to the oldest.
 func (s *SnapshotStore) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
+	if errors.Is(err, os.ErrNotExist) { // the next snapshot creates it again
+		return nil, nil
+	}
 	for _, e := range entries {
 		if e.IsDir() && parseSnapshotID(e.Name()).String() == e.Name() { // neither temporary, nor an operator's spare copy
 			ids = append(ids, e.Name())
