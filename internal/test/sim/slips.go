@@ -36,7 +36,7 @@ func emptied(s Strike) {
 	h.expectStop(raftstore.ErrDataDirGone)
 	defer h.expectStop(nil)
 	h.loseData()
-	name := Pick(s.Dice, "", "", "votes.db", "snapshots")
+	name := Pick(s.Dice, "", "", "votes.db", "node.json")
 	s.atOnce(func() { s.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
 	if s.Sleep(2*time.Second) && !p.Stopping() {
 		s.Failf("%s goes on without its files", h)
