@@ -8,14 +8,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// Repair empties the data directory of a stopped node whose files are damaged, so
+// Repair sets aside the data of a stopped node whose files are damaged, so
 // that it can start again. The node keeps its place in the cluster and fetches
 // everything else from the other nodes. They must hold every entry that this one
 // acknowledged, so first check that a majority of the cluster is up and has a leader. id is the
 // node's id, in case the directory is too damaged to tell. A repair that was interrupted can be repeated.
 //
-// The old data is not deleted, but moved to a new subdirectory; see SetAsideCopies. If the disk has no room for two small
-// files, Repair fails and leaves the data in place.
+// The old data is not deleted, but moved to a new subdirectory; see SetAsideCopies. Repair refuses such a copy as its path,
+// and likewise the parent of a data directory.
 func Repair(path, id string) error {
 	return storage.EmptyDir(path, id)
 }

@@ -55,6 +55,9 @@ func copyNumber(path string) int {
 
 // EmptyDir sets a stopped node's data aside, and records that the node has lost it.
 func EmptyDir(path, id string) error {
+	if err := checkRepairPath(path); err != nil {
+		return err
+	}
 	lock, err := lockDir(path)
 	if err != nil {
 		return err
@@ -72,7 +75,10 @@ func EmptyDir(path, id string) error {
 	case !hasData(path):
 		return d.forgetData(id)
 	default:
+		d.releaseUnusedSpace()
 		if err := d.prepareCopy(); err != nil {
+			_ = os.Remove(filepath.Join(path, partialCopy, metaFile)) // both are harmless if they stay
+			_ = os.Remove(filepath.Join(path, partialCopy))
 			return fmt.Errorf("raftstore: cannot set the data aside, so nothing has changed: %w; "+
 				"if the disk is full, make room or move the contents of %s to another disk, and then repeat the repair", err, path)
 		}
@@ -93,20 +99,21 @@ func (d *Dir) resumeRepair(id string) error {
 	return d.finishRepair(id)
 }
 
-// prepareCopy does everything that needs room on the disk, before any data moves.
+// prepareCopy creates the directory of the copy, with its node.json.
 func (d *Dir) prepareCopy() error {
 	if err := os.MkdirAll(filepath.Join(d.Path, partialCopy), 0o700); err != nil {
 		return err
 	}
-	meta, _ := os.ReadFile(filepath.Join(d.Path, metaFile)) // it may be the damaged file
-	copied, reserved := filepath.Join(partialCopy, metaFile), metaFile+tmpSuffix
-	return cmp.Or(
-		d.giveToOwner(partialCopy),
-		writeSynced(filepath.Join(d.Path, copied), meta),
-		writeSynced(filepath.Join(d.Path, reserved), []byte("\n")), // Update reuses this file
-		d.giveToOwner(copied, reserved),
-		d.syncWithCopy(),
-	)
+	from, to := filepath.Join(d.Path, metaFile), filepath.Join(d.Path, partialCopy, metaFile)
+	if err := os.RemoveAll(to); err != nil { // an interrupted repair may have left a link to the original
+		return err
+	}
+	meta, _ := os.ReadFile(from) // it may be the damaged file
+	err := writeSynced(to, meta)
+	if isFull(err) && os.Remove(to) == nil {
+		err = os.Link(from, to) // it needs no room, but not every file system has links
+	}
+	return cmp.Or(err, d.giveToOwner(partialCopy, filepath.Join(partialCopy, metaFile)), d.syncWithCopy())
 }
 
 // finishRepair moves what is left of the data. The copy gets its name last, and nothing writes to it after that.
@@ -172,6 +179,12 @@ func (d *Dir) forgetData(id string) error {
 			m.Format = format3
 		}
 	})
+	if isFull(err) { // the node will miss its votes, and record the loss when it starts
+		err = nil
+		if d.Info().NodeID == "" { // but a damaged file would keep it from starting
+			err = d.remove(metaFile)
+		}
+	}
 	return cmp.Or(err, d.giveToOwner(metaFile, metaFile+tmpSuffix))
 }
 

@@ -1,7 +1,10 @@
+//go:build !portable
+
 package storage
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -11,27 +14,35 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
-func TestARepairOfAFullMountPointMovesAllOrNothing(t *testing.T) {
-	dir := diskfault.SmallDisk(t)
-	if dir == "" {
+func TestARepairSucceedsOnAFullDisk(t *testing.T) {
+	disk := diskfault.SmallDisk(t)
+	if disk == "" {
 		return
 	}
-	t.Cleanup(durable.Mount(dir, plainDisk{1024}))
-	n := &node{t: t, path: func() string { return dir }, kind: WAL, keys: keyring(t, "")}
-	n.found()
-	want, ballast := n.contents(), filepath.Join(dir, "ballast")
-	n.stop()
-	if err := os.WriteFile(ballast, make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("the disk is not full: %v", err)
-	}
-	for freed := range 2 {
-		if err := EmptyDir(dir, "n1"); !errors.Is(err, syscall.ENOSPC) || hasData(filepath.Join(dir, partialCopy)) {
-			t.Fatalf("with %d free blocks: got %v, want ENOSPC before anything moves", freed, err)
+	t.Cleanup(durable.Mount(disk, plainDisk{1 << 20}))
+	for name, kind := range map[string]LogKind{"preallocated": WAL, "no room at all": Bolt, "damaged": Bolt} {
+		dir, ballast := filepath.Join(disk, name), filepath.Join(disk, "ballast")
+		n := &node{t: t, path: func() string { return dir }, kind: kind, keys: keyring(t, "")}
+		n.found()
+		want := n.contents()
+		n.stop()
+		if name == "damaged" {
+			must(t, os.Truncate(filepath.Join(dir, metaFile), 9))
 		}
-		info, err := os.Stat(ballast)
-		must(t, err)
-		must(t, os.Truncate(ballast, info.Size()-int64(os.Getpagesize())))
+		if err := os.WriteFile(ballast, make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("the disk is not full: %v", err)
+		}
+		must(t, EmptyDir(dir, "n1"))
+		if kind == Bolt {
+			must(t, os.Remove(ballast))
+		}
+		if name == "damaged" {
+			n.wantAfterRestart(name, fmt.Sprintf(`cluster "", status %d, vote 0 0 `, Empty))
+		} else {
+			n.wantAfterRestart(name, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
+			must(t, os.RemoveAll(ballast))
+			n.wantCopies(dir, want)
+		}
+		n.stop()
 	}
-	must(t, errors.Join(EmptyDir(dir, "n1"), os.Remove(ballast)))
-	n.wantCopies(dir, want)
 }

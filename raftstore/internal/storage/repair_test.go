@@ -89,3 +89,40 @@ func TestARepairAsRootLeavesEverythingToTheNodesUser(t *testing.T) {
 		}))
 	}
 }
+
+func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
+	n := newMember(t, WAL, "", 1024)
+	want := n.contents()
+	n.stop()
+	dir := n.path()
+	must(t, errors.Join(EmptyDir(dir, "n1"), os.Mkdir(dir+"/files", 0o700)))
+	for _, slip := range []string{filepath.Dir(dir), dir + "/files", dir + "/set-aside-1/."} {
+		if err := EmptyDir(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
+			t.Errorf("%s: got %v, want a refusal that leaves no file", slip, err)
+		}
+	}
+	n.wantCopies(dir, want)
+	must(t, errors.Join(os.Remove(filepath.Join(dir, metaFile)), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
+}
+
+func TestARepeatedRepairOverwritesNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	repair := func(want map[string]string) {
+		t.Helper()
+		must(t, errors.Join(os.WriteFile(votesFile, []byte("votes"), 0o600), EmptyDir(".", "n1")))
+		for path, want := range want {
+			if got, err := os.ReadFile(path); string(got) != want {
+				t.Errorf("%s has %q, %v, want %q", path, got, err, want)
+			}
+		}
+	}
+	must(t, os.CopyFS(".", fstest.MapFS{partialCopy + "/votes.db": {Data: []byte("first")}, "log.db.mark": {Data: []byte("mark")}}))
+	repair(map[string]string{"set-aside-1/votes.db": "first", "set-aside-1/votes.db.later": "votes", "set-aside-1/log.db.mark": "mark"})
+
+	must(t, errors.Join(os.Mkdir(partialCopy, 0o700), os.Link(metaFile, partialCopy+"/node.json")))
+	meta, err := os.ReadFile(metaFile)
+	must(t, err)
+	repair(nil)
+	must(t, os.Truncate(metaFile, 0))
+	repair(map[string]string{"set-aside-2/node.json": string(meta)})
+}
