@@ -37,6 +37,21 @@ type ArchiveMeta struct {
 	// RestoredAt is the entry at which that cluster last restored an archive, or 0 if none is known. An archive from
 	// before that entry may have data that this one lacks.
 	RestoredAt uint64 `json:"restoredAt,omitempty"`
+	// Contents is zero if the archive is from a stopped node, or from release 0.6.0 or an earlier one.
+	Contents ArchiveContents `json:"contents,omitzero"`
+}
+
+// ArchiveContents helps to decide whether an archive is worth keeping. It can be read without the archive's key.
+type ArchiveContents struct {
+	// Empty means that the state is known to hold no data.
+	Empty bool `json:"empty,omitempty"`
+	// Counted means that the program has set the fields below.
+	Counted bool `json:"counted,omitempty"`
+	// Files counts the files in the trailer, and Omitted the others that the state lists.
+	Files   int `json:"files,omitempty"`
+	Omitted int `json:"omitted,omitempty"`
+	// OmittedBits has a bit set for each omitted file. A file always gets the same bit, which others may share.
+	OmittedBits uint64 `json:"omittedBits,omitempty"`
 }
 
 // setCluster copies what an archive says about its cluster. c may be nil.
@@ -78,13 +93,14 @@ func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) er
 	return err
 }
 
-// writeSnapshot writes one of raft's snapshots as an archive.
-func writeSnapshot(w io.Writer, machine string, meta *raft.SnapshotMeta, state io.Reader) error {
+// writeSnapshot writes one of raft's snapshots as an archive. out has what the snapshot does not say.
+func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state io.Reader) error {
 	h, state, err := format.OpenSnapshot(state)
 	if err != nil {
 		return err
 	}
-	out := ArchiveMeta{Machine: machine, Index: meta.Index, Term: meta.Term, Size: meta.Size - h.Overhead()}
+	out.Index, out.Term = meta.Index, meta.Term
+	out.Size = meta.Size - h.Overhead()
 	out.setCluster(h.Metadata)
 	return writeArchive(w, out, func(w io.Writer) error {
 		n, err := io.Copy(w, state)

@@ -22,7 +22,7 @@ func FuzzArchive(f *testing.F) {
 	if err := format.WriteSnapshot(&stream, &format.Metadata{Cluster: "c", Version: 2}, writeState); err != nil {
 		f.Fatal(err)
 	}
-	if err := writeSnapshot(&good, "m", &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
+	if err := writeSnapshot(&good, ArchiveMeta{Machine: "m"}, &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(good.Bytes())
@@ -141,7 +141,7 @@ func TestAStateThatIsDamagedOrOfAnotherSizeIsNotArchived(t *testing.T) {
 		t.Fatal(err)
 	}
 	for stream, size := range map[string]int{b.String(): b.Len() + 1, strings.Replace(b.String(), "state", "stale", 1): b.Len()} {
-		if writeSnapshot(io.Discard, "", &raft.SnapshotMeta{Size: int64(size)}, strings.NewReader(stream)) == nil {
+		if writeSnapshot(io.Discard, ArchiveMeta{}, &raft.SnapshotMeta{Size: int64(size)}, strings.NewReader(stream)) == nil {
 			t.Errorf("the snapshot %q was archived with the size %d", stream, size)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 // before the call. With Config.EncryptionKeyFile, it is encrypted with the first key
 // of this node. It also works while this node's disk is full.
 func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	return s.saveSnapshot(ctx, w, nil)
+	return s.Sidecar().SaveSnapshot(ctx, w, nil)
 }
 
-func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) (err error) {
+func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, describe ArchiveDescriber) (err error) {
 	defer exportError(&err)
 	if !s.node.Gate.Enter() {
 		return ErrClosed
@@ -28,8 +28,12 @@ func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWr
 		return err
 	}
 	defer archive.close()
+	contents, trailer, err := describe(archive.fetched)
+	if err != nil {
+		return err
+	}
 	out := &labeledWriter{keys: s.storage.Dir.Keys, to: cancelableWriter{ctx, w}}
-	if err := archive.write(out); err != nil {
+	if err := archive.write(out, contents); err != nil {
 		return err
 	}
 	if trailer != nil {
@@ -42,7 +46,7 @@ func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWr
 
 // archiveSource is a state that is ready to be written as an archive.
 type archiveSource struct {
-	write   func(io.Writer) error
+	write   func(io.Writer, ArchiveContents) error
 	close   func()
 	fetched []byte // the state, if it is from another node
 }
@@ -70,7 +74,9 @@ func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
 		return archiveSource{}, fmt.Errorf("raftstore: open snapshot: %w", err)
 	}
 	return archiveSource{
-		write: func(w io.Writer) error { return writeSnapshot(w, s.cfg.MachineName, meta, rc) },
+		write: func(w io.Writer, c ArchiveContents) error {
+			return writeSnapshot(w, ArchiveMeta{Machine: s.cfg.MachineName, Contents: c}, meta, rc)
+		},
 		close: func() { rc.Close() },
 	}, nil
 }

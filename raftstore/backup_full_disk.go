@@ -82,7 +82,10 @@ func (s *Store) archiveFromMemory(ctx context.Context) (archiveSource, error) {
 
 func archiveOf(meta ArchiveMeta, state []byte) archiveSource {
 	return archiveSource{
-		write: func(w io.Writer) error { return WriteArchive(w, meta, bytes.NewReader(state)) },
+		write: func(w io.Writer, c ArchiveContents) error {
+			meta.Contents = c
+			return WriteArchive(w, meta, bytes.NewReader(state))
+		},
 		close: func() {},
 	}
 }
@@ -122,7 +125,7 @@ func (s *Store) serveArchive(conn net.Conn, from string) {
 	archive, err := s.openArchive(ctx)
 	if err == nil {
 		defer archive.close()
-		err = archive.write(conn)
+		err = archive.write(conn, ArchiveContents{})
 	}
 	if err != nil {
 		s.log.Warn("raftstore: could not send the state for a member's backup", "member", from, "error", err)

@@ -97,7 +97,17 @@ func (c Sidecar) Warn(warning func() string) { c.s.sidecarWarning.Store(&warning
 
 // SaveSnapshot is Store.SaveSnapshot with a trailer, which may be nil.
 func (c Sidecar) SaveSnapshot(ctx context.Context, w io.Writer, trailer TrailerWriter) error {
-	return c.s.saveSnapshot(ctx, w, trailer)
+	return c.SaveDescribed(ctx, w, func(fetched []byte) (ArchiveContents, TrailerWriter, error) {
+		return ArchiveContents{Empty: fetched == nil && trailer == nil && c.StateIsEmpty()}, trailer, nil
+	})
+}
+
+// ArchiveDescriber returns an archive's ArchiveMeta.Contents, and its trailer or nil. fetched is the same as for a TrailerWriter.
+type ArchiveDescriber func(fetched []byte) (ArchiveContents, TrailerWriter, error)
+
+// SaveDescribed is SaveSnapshot for a program that says what its archives contain.
+func (c Sidecar) SaveDescribed(ctx context.Context, w io.Writer, describe ArchiveDescriber) error {
+	return c.s.saveSnapshot(ctx, w, describe)
 }
 
 // RestoreSnapshot is Store.RestoreSnapshot with a trailer, which may be nil. If that fails, nothing is restored.

@@ -209,6 +209,9 @@ func (s *session) restore(set *flag.FlagSet) action {
 	files := s.files()
 	set.StringVar(&files.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
 	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+		if err := nodeadmin.CheckRereadable(args[0]); err != nil {
+			return nodeadmin.Usagef("%w", err)
+		}
 		b, err := files.Open(args[0], files.Verify)
 		if err != nil {
 			return err

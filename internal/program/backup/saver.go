@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,9 @@ const (
 var errAwaitsRestore = errors.New("this cluster is empty, and the directory has backups of another; " +
 	"backups begin after a restore or the first use")
 
+// AwaitsRestore reports whether a Status.Problem only says that the cluster was empty.
+func AwaitsRestore(problem string) bool { return strings.HasSuffix(problem, errAwaitsRestore.Error()) }
+
 // notReadyError means that the node's cluster, rather than the directory, prevents a backup.
 type notReadyError struct{ error }
 
@@ -44,6 +48,7 @@ type Config struct {
 	DataDir string
 	MinFree int64
 	Logger  *slog.Logger
+	Program nodeadmin.Program // only its Contents is used
 }
 
 // Source is the node whose state is saved.
@@ -178,23 +183,32 @@ func (s *Saver) round(ctx context.Context) error {
 	return nil
 }
 
-// prune deletes all but the latest backups. It sets the last one aside from before the cluster went back in time.
-func (s *Saver) prune(own series, saved []entry) error {
-	var old []string
-	for i, e := range saved[:max(0, len(saved)-s.cfg.Keep)] {
-		path := filepath.Join(s.cfg.Dir, own.name(e))
-		why := nodeadmin.WhyKeep(path, filepath.Join(s.cfg.Dir, own.name(saved[i+1])))
-		if why == "" {
-			old = append(old, own.name(e))
-			continue
-		}
-		kept, err := nodeadmin.SetAside(path)
-		if err != nil {
-			return err
-		}
+// prune deletes all but the latest backups. It returns the first error.
+func (s *Saver) prune(own series, saved []entry) (first error) {
+	var paths []string
+	for _, e := range saved {
+		paths = append(paths, filepath.Join(s.cfg.Dir, own.name(e)))
+	}
+	for i := range len(paths) - s.cfg.Keep {
+		first = cmp.Or(first, s.retire(paths[i], paths[i+1:]))
+	}
+	return first
+}
+
+// retire deletes a backup, or sets it aside if the later ones lack some of its data.
+func (s *Saver) retire(path string, later []string) error {
+	why, err := s.cfg.Program.WhyKeep(path, later)
+	if err != nil {
+		return err
+	}
+	if why == "" {
+		return remove(s.cfg.Dir, []string{filepath.Base(path)})
+	}
+	kept, err := nodeadmin.SetAside(path)
+	if err == nil {
 		s.cfg.Logger.Warn("set an old backup aside; delete it once you no longer need it", "file", kept, "why", why)
 	}
-	return remove(s.cfg.Dir, old)
+	return err
 }
 
 func (s *Saver) setBusy(since time.Time) {

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"cmp"
+	"io"
+
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
@@ -13,7 +16,33 @@ func Program() nodeadmin.Program {
 	return nodeadmin.Program{
 		MachineName: MachineName, Version: fsm.CommandVersion,
 		Machine: func() raftstore.Machine { return EmptyMachine() }, Trailer: upload.Inspecting(func(string) {}),
+		Contents: func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error) {
+			meta, _, err := ReadBackup(archive, keyFile)
+			return meta.Contents, err
+		},
 	}
+}
+
+// ReadBackup checks a whole archive of any release, and returns its state. The Contents are what it has found.
+func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.View, error) {
+	r, w := io.Pipe()
+	state, read := fsm.New(), make(chan error, 1)
+	go func() {
+		err := state.Restore(r)
+		r.CloseWithError(err)
+		read <- err
+	}()
+	files := map[string]bool{}
+	trailer := upload.Inspecting(func(hash string) { files[hash] = true })
+	meta, err := raftstore.ReadArchiveWithTrailer(archive, w, MachineName, keyFile, trailer)
+	w.CloseWithError(err)
+	if err := cmp.Or(err, <-read); err != nil {
+		return meta, nil, err
+	}
+	v := state.View()
+	meta.Contents = upload.Count(v, func(f fsm.File) bool { return files[f.SHA256] })
+	meta.Contents.Files, meta.Contents.Empty = len(files), !hasWork(v)
+	return meta, v, nil
 }
 
 // ViewOf translates a node's answer for package nodeadmin. The members keep their order.

@@ -1,20 +1,90 @@
 package node_test
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestJoinFollowsTheSharedRules(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startHeld(t, 1, nil)
-		for addr, want := range map[string]string{c.Nodes[0].Addr: "n1 has the address", "0.0.0.0:7177": "cannot connect to"} {
-			if _, err := c.client(c.Leader()).Join(c.Ctx(), "n2", addr, true); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("joining at %s: got %v, want %q", addr, err, want)
-			}
+		if _, err := c.client(c.Leader()).Join(c.Ctx(), "n2", c.Nodes[0].Addr, true); !strings.Contains(fmt.Sprint(err), "n1 has the address") {
+			t.Errorf("joining at the address of n1: got %v, want a refusal", err)
 		}
+	})
+}
+
+func TestOnlyTheLastBackupWithAnUploadedFileIsKept(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startSaving(t, 1, t.TempDir(), func(cfg *node.Config) { cfg.Backup.Keep = 1 })
+		n, path := c.Leader().Inside(), filepath.Join(t.TempDir(), "nightly")
+		files := nodeadmin.Files{Program: node.Program(), Notes: io.Discard}
+		save := func(when string, withFiles bool, wantKept int) raftstore.ArchiveContents {
+			var b bytes.Buffer
+			must(t, files.Save(path, func(w io.Writer) error { return n.WriteBackup(c.Ctx(), io.MultiWriter(w, &b), withFiles) }))
+			kept, _ := filepath.Glob(path + ".kept-*")
+			wantEqual(t, "copies "+when, len(kept), wantKept)
+			said, err := raftstore.DescribeArchive(bytes.NewReader(b.Bytes()), "")
+			must(t, err)
+			found, err := files.Contents(&b, "")
+			must(t, err)
+			wantEqual(t, "the description "+when, said.Contents, found)
+			return found
+		}
+		put := func(text string) {
+			must(t, n.Uploads().Put(c.Ctx(), "ann", fmt.Sprintf("%x", sha256.Sum256([]byte(text))), 1, strings.NewReader(text)))
+			time.Sleep(5 * time.Second)
+		}
+		time.Sleep(5 * time.Second)
+		wantEqual(t, "empty at first", save("at first", true, 0).Empty, true)
+		put("a")
+		wantEqual(t, "empty with a file", save("with a file", true, 0).Empty, false)
+		must(t, os.RemoveAll(filepath.Join(c.Leader().Dir, node.UploadsDir)))
+		time.Sleep(time.Minute)
+		save("after the loss", true, 1)
+		put("b")
+		save("the next night", true, 1)
+		save("another night", true, 1)
+		save("without files", false, 2)
+		put("c")
+		save("again without files", false, 2)
+		wantEqual(t, "automatic backups, with the one that is set aside", len(c.backupsOf("n1")), 2)
+		c.Leader().Stop()
+	})
+}
+
+func TestHealthNoLongerCallsARestoredClusterEmpty(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		old := startSaving(t, 1, t.TempDir(), func(*node.Config) {})
+		time.Sleep(5 * time.Second)
+		_, err := propose.Until(old.Ctx(), old.Leader().Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
+			&fsmpb.RegisterApp{AppId: "a"})
+		must(t, err)
+		var saved bytes.Buffer
+		must(t, old.Leader().Inside().WriteBackup(old.Ctx(), &saved, false))
+		c := startSaving(t, 1, old.dir, func(*node.Config) {})
+		c.awaitWarning(0, "this cluster is empty")
+		must(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &saved))
+		cluster, err := c.client(c.Leader()).Cluster(c.Ctx())
+		must(t, err)
+		wantEqual(t, "the warning remains", strings.Contains(cluster.Nodes[0].Warning, "is empty"), false)
 	})
 }

@@ -22,7 +22,7 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 	}
 	n.encrypts = rc.EncryptionKeyFile != ""
 	n.backups = backup.New(backup.Config{
-		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger,
+		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
 	}, backupSource{n.replica(), n})
 	return n.backups.Register(n.cfg.Registry)
 }
@@ -82,7 +82,10 @@ func (n *Node) reportStorage(c *api.Cluster) {
 		if storage == nil {
 			continue
 		}
-		m.Warning = nodeadmin.JoinWarnings(m.Warning, storage.BackupProblem)
+		// A member needs a moment to notice a restore, and to announce that.
+		if !backup.AwaitsRestore(storage.BackupProblem) || !hasUserRecords(n.state.View()) {
+			m.Warning = nodeadmin.JoinWarnings(m.Warning, storage.BackupProblem)
+		}
 		if warning := n.replica().KeyWarning(m.ID, members); warning != "" {
 			m.Warning = nodeadmin.JoinWarnings(m.Warning, warning+": follow 'Encrypt the data' in docs/runbooks.md")
 		}

@@ -33,8 +33,9 @@ func (Machine) CommandSetOf(command []byte) uint32 {
 var _ commandset.WorkHolder = Machine{}
 
 // HasWork implements commandset.WorkHolder.
-func (m Machine) HasWork() bool {
-	v := m.State.View()
+func (m Machine) HasWork() bool { return hasWork(m.State.View()) }
+
+func hasWork(v *fsm.View) bool {
 	used := hasUserRecords(v) || !v.RetainsAllDrivers()
 	v.Files(func(fsm.File) bool { used = true; return false })
 	return used

@@ -48,10 +48,7 @@ func (n *Node) WriteBackup(ctx context.Context, w io.Writer, withFiles bool) err
 			return err
 		}
 	}
-	if withFiles {
-		return n.store.Sidecar().SaveSnapshot(ctx, w, n.uploads.Saving(ctx))
-	}
-	return n.store.SaveSnapshot(ctx, w)
+	return n.store.Sidecar().SaveDescribed(ctx, w, n.uploads.Saving(ctx, withFiles, hasWork))
 }
 
 // reportUploads adds to each member what is wrong with its copies.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
@@ -22,12 +23,16 @@ type Program struct {
 	Version uint32
 	// Trailer verifies what the program appends to its archives. Optional.
 	Trailer raftstore.TrailerReader
+	// Contents reads a whole archive that does not say what it contains. Optional.
+	Contents func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error)
 }
 
 // Files works on a program's backups, for one command.
 type Files struct {
 	Program
 	KeyFile string
+	// WithFiles means that a new backup is meant to include the uploaded files.
+	WithFiles bool
 	// Notes gets warnings, and the paths of what was set aside.
 	Notes io.Writer
 }
@@ -46,14 +51,22 @@ func (f Files) Save(path string, write func(io.Writer) error) error {
 	case keptName.MatchString(path):
 		return Usagef("%s was set aside because it may be the last copy; choose another name", path)
 	}
-	if _, err := f.describe(path); err != nil {
+	if _, err := (Files{KeyFile: f.KeyFile}).describe(path); err != nil {
 		return err
 	}
 	return durable.Write(path, 0o600, func(out *os.File) error {
 		if err := f.fill(out, write); err != nil {
 			return err
 		}
-		return f.makeWay(path, out.Name())
+		next, err := f.describe(out.Name())
+		if err != nil {
+			return err
+		}
+		if c := next.Contents; f.WithFiles && c.Omitted > 0 {
+			fmt.Fprintf(f.Notes, "warning: the backup lacks %d of %d uploaded files, because no node has them; upload them again\n",
+				c.Omitted, c.Files+c.Omitted)
+		}
+		return f.makeWay(path, next)
 	})
 }
 
@@ -65,8 +78,12 @@ func (f Files) fill(out *os.File, write func(io.Writer) error) error {
 	if err := durable.Sync(out); err != nil {
 		return err
 	}
+	return f.readBack(out)
+}
+
+func (f Files) readBack(archive io.ReaderAt) error {
 	f.MachineName = "" // any program's command line can save another's state
-	if err := f.Verify(fromStart(out), f.usableKeys()); err != nil && !lacksKey(err) {
+	if err := f.Verify(fromStart(archive), f.usableKeys()); err != nil && !lacksKey(err) {
 		return fmt.Errorf("the new backup cannot be read back, and was not saved: %w", err)
 	}
 	return nil
@@ -89,19 +106,22 @@ func writeTo(out *os.File, write func(io.Writer) error) error {
 	return err
 }
 
-// makeWay sets the backup at path aside, unless the one at newPath supersedes it.
-func (f Files) makeWay(path, newPath string) error {
+// makeWay sets the backup at path aside, unless the next one supersedes it.
+func (f Files) makeWay(path string, next description) error {
 	old, err := f.describe(path)
 	if err != nil || old.size == 0 {
-		return err
-	}
-	next, err := f.describe(newPath)
-	if err != nil {
 		return err
 	}
 	why := old.whyKeep(next)
 	if why == "" {
 		return nil
+	}
+	if _, err := os.Readlink(path); err == nil { // only the link is replaced
+		target, err := filepath.EvalSymlinks(path)
+		if err == nil {
+			fmt.Fprintf(f.Notes, "warning: %s no longer links to %s; keep that file, because %s\n", path, target, why)
+		}
+		return err
 	}
 	kept, err := SetAside(path)
 	if err == nil {
@@ -116,4 +136,4 @@ func (p Program) Verify(archive io.Reader, keyFile string) error {
 	return err
 }
 
-func fromStart(f *os.File) io.Reader { return io.NewSectionReader(f, 0, math.MaxInt64) }
+func fromStart(f io.ReaderAt) io.Reader { return io.NewSectionReader(f, 0, math.MaxInt64) }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,6 +29,16 @@ func archiveAt(cluster string, index, restoredAt uint64) string {
 	meta := raftstore.ArchiveMeta{Cluster: cluster, Index: index, RestoredAt: restoredAt, Size: 5}
 	raftstore.WriteArchive(&b, meta, strings.NewReader("state"))
 	return b.String()
+}
+
+func archiveWith(c raftstore.ArchiveContents) string {
+	var b strings.Builder
+	raftstore.WriteArchive(&b, raftstore.ArchiveMeta{Cluster: "A", Contents: c}, strings.NewReader(""))
+	return b.String()
+}
+
+func omitting(files int, bits uint64) string {
+	return archiveWith(raftstore.ArchiveContents{Counted: true, Files: 1, Omitted: files, OmittedBits: bits})
 }
 
 func writing(text string) func(io.Writer) error {
@@ -62,12 +73,19 @@ func TestABackupNeverDestroysWhatMayBeTheLastCopy(t *testing.T) {
 		"another cluster":        {good, archiveAt("B", 11, 0), "kept"},
 		"an older state":         {good, archiveAt("A", 9, 5), "kept"},
 		"after a restore":        {good, archiveAt("A", 12, 11), "kept"},
+		"one more file is lost":  {omitting(1, 1), omitting(2, 1), "kept"},
+		"another file is lost":   {omitting(1, 1), omitting(1, 2), "kept"},
+		"a lost file expires":    {omitting(2, 3), omitting(1, 2), "replaced"},
+		"files saved by 0.6.0":   {archiveAt("A", 0, 0), omitting(1, 1), "kept"},
 		"not a backup":           {"node-id = n1\nhost = h1\n", good, "refused"},
 		"a download is cut off":  {good, good[:len(good)-1], "refused"},
 		"a download is empty":    {good, "", "refused"},
 	} {
 		dir, notes := t.TempDir(), new(strings.Builder)
 		path, f := filepath.Join(dir, "b"), Files{Notes: notes}
+		f.Contents = func(io.Reader, string) (raftstore.ArchiveContents, error) {
+			return raftstore.ArchiveContents{Files: 1}, nil
+		}
 		noError(t, os.WriteFile(path, []byte(c.old), 0o600))
 		err := f.Save(path, writing(c.next))
 		kept, _ := filepath.Glob(path + ".*")
@@ -132,6 +150,7 @@ func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
 		"unknown outcome": {saved: present, err: io.EOF, sent: true, kept: true},
 		"refused":         {saved: present, err: io.EOF, refused: true, sent: true},
 		"cannot be saved": {saved: present[:20]},
+		"empty":           {saved: archiveWith(raftstore.ArchiveContents{Empty: true}), sent: true},
 		"discarded":       {saved: present, discard: true, sent: true},
 	} {
 		dir, sent := t.TempDir(), false
@@ -144,8 +163,36 @@ func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
 			return c.refused, c.err
 		}})
 		b.Close()
+		for _, list := range []string{"ls -At | head -n 1", "ls | tail -n 1"} {
+			if latest, err := exec.Command("sh", "-c", `cd "$0" && `+list, dir).Output(); string(latest) != "b\n" {
+				t.Errorf("%s: %s finds %q, %v; want the backup", name, list, latest, err)
+			}
+		}
 		if kept := slices.Contains(contents(dir), c.saved); sent != c.sent || kept != c.kept || (err == nil) != (sent && c.err == nil) {
 			t.Errorf("%s: sent %t, kept %t, error %v", name, sent, kept, err)
+		}
+	}
+}
+
+func TestALinkIsNotPassedOffAsACopy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	old, next := archiveAt("A", 1, 0), archiveAt("B", 1, 0)
+	notes := new(strings.Builder)
+	f := Files{Notes: notes}
+	noError(t, errors.Join(f.Save("real", writing(old)), os.Symlink("real", "latest"), f.Save("latest", writing(next))))
+	if got := contents("."); !slices.Equal(got, []string{next, old}) || !strings.Contains(notes.String(), "real; keep that file") {
+		t.Errorf("got %q and the notes %q, want both backups and the name of the old one", got, notes)
+	}
+}
+
+func TestAReadErrorIsNoReasonToDeleteABackup(t *testing.T) {
+	t.Chdir(t.TempDir())
+	noError(t, errors.Join(Files{}.Save("before", writing(archiveAt("A", 1, 0))), Files{}.Save("after", writing(archiveAt("A", 3, 2)))))
+	noError(t, errors.Join(os.MkdirAll("unreadable/x", 0o700), os.WriteFile("destroyed", []byte("x"), 0o600)))
+	for _, series := range []string{"unreadable after", "before unreadable", "before unreadable destroyed gone after"} {
+		paths := strings.Fields(series)
+		if why, err := (Program{}).WhyKeep(paths[0], paths[1:]); why == "" && err == nil {
+			t.Errorf("%s: the first would be deleted", series)
 		}
 	}
 }

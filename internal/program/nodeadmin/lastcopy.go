@@ -1,8 +1,10 @@
 package nodeadmin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// description is what can be told about a backup without reading all of it.
+// description is what can be told about a backup without verifying it.
 type description struct {
 	raftstore.ArchiveMeta
 	size int64 // of the file; 0 if there is none
@@ -21,7 +23,7 @@ type description struct {
 	sealedWith string
 }
 
-// describe returns an error if a file has content that does not start like a backup.
+// describe returns a UsageError if a file has content that does not start like a backup.
 func (f Files) describe(path string) (d description, _ error) {
 	st, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && st.Size() == 0) {
@@ -35,14 +37,41 @@ func (f Files) describe(path string) (d description, _ error) {
 		return d, fmt.Errorf("cannot tell whether the existing file is a backup: %w; choose another name, or remove the file", err)
 	}
 	defer in.Close()
-	d.size = st.Size()
+	watched := &watchedReader{from: in}
+	d, err = f.describeArchive(watched, st.Size())
+	if err != nil {
+		err = Usagef("%s exists and is not a backup; choose another name, or remove the file", path)
+	}
+	return d, cmp.Or(watched.err, err)
+}
+
+func (f Files) describeArchive(in io.ReaderAt, size int64) (d description, err error) {
+	d.size = size
 	d.ArchiveMeta, err = raftstore.DescribeArchive(in, f.usableKeys())
 	if missing, ok := errors.AsType[*raftstore.KeyError](err); ok {
 		d.sealedWith = missing.Key
-	} else if err != nil {
-		return d, Usagef("%s exists and is not a backup; choose another name, or remove the file", path)
+		return d, nil
 	}
-	return d, nil
+	if err == nil && !d.Contents.Counted && f.Contents != nil {
+		if found, err := f.Contents(fromStart(in), f.usableKeys()); err == nil { // or it is damaged or encrypted
+			d.Contents = found
+		}
+	}
+	return d, err
+}
+
+// watchedReader remembers a failure of the disk, which says nothing about the file's content.
+type watchedReader struct {
+	from io.ReaderAt
+	err  error
+}
+
+func (r *watchedReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.from.ReadAt(p, offset)
+	if err != nil && !errors.Is(err, io.EOF) {
+		r.err = err
+	}
+	return n, err
 }
 
 // whyKeep returns why a backup may have data that the next one lacks, or "" if that one continues its history.
@@ -58,18 +87,29 @@ func (d description) whyKeep(next description) string {
 		return fmt.Sprintf("it reaches log entry %d, and the new one only %d", d.Index, next.Index)
 	case next.RestoredAt > d.Index:
 		return "the cluster has restored a backup since"
+	case d.Contents.Files > 0 && (next.Contents.Omitted > d.Contents.Omitted || next.Contents.OmittedBits&^d.Contents.OmittedBits != 0):
+		return "it may have uploaded files that the new one lacks"
 	}
 	return ""
 }
 
-// WhyKeep returns why an automatic backup is known to have a history that the next one does not continue, or "".
-func WhyKeep(path, nextPath string) string {
-	old, oldErr := Files{}.describe(path)
-	next, nextErr := Files{}.describe(nextPath)
-	if oldErr != nil || nextErr != nil || old.Cluster == "" || next.Cluster == "" {
-		return ""
+// WhyKeep returns why an automatic backup may have data that the later ones lack, or "". It compares it with the first
+// of them that can be read. An error means that it cannot tell for now.
+func (p Program) WhyKeep(path string, later []string) (string, error) {
+	f := Files{Program: p}
+	old, err := f.describe(path)
+	if err != nil && !errors.As(err, new(UsageError)) {
+		return "", err
 	}
-	return old.whyKeep(next)
+	if err != nil || old.Cluster == "" { // it is destroyed, or 0.6.0 has encrypted it
+		return "", nil
+	}
+	for _, nextPath := range later {
+		if next, err := f.describe(nextPath); err == nil && next.Cluster != "" {
+			return old.whyKeep(next), nil
+		}
+	}
+	return "", fmt.Errorf("no backup after %s can be read; check that disk", path)
 }
 
 // keptName matches the names of createKept. They don't end like a backup's, so patterns such as *.snap miss them.
@@ -81,6 +121,7 @@ func createKept(path string) (*os.File, error) {
 }
 
 // SetAside gives a backup a name under which nothing overwrites or deletes it, and returns that path.
+// The file keeps its time, so that it never passes for the latest backup.
 func SetAside(path string) (string, error) {
 	kept, err := createKept(path)
 	if err != nil {

@@ -31,10 +31,10 @@ func CheckReady(ctx context.Context, node *raftstore.Store) error {
 	return err
 }
 
-// CheckAddress refuses an address on which a node can listen, but which does not lead other nodes to it.
+// CheckAddress returns an error for an address on which a node can listen, but which does not lead other nodes to it.
 func CheckAddress(addr string) error {
 	if host, port, err := net.SplitHostPort(addr); err == nil && (host == "" || port == "0" || address.IsUnspecified(host)) {
-		return Usagef("the other nodes cannot connect to %s; give the node's own host and Raft port", addr)
+		return fmt.Errorf("nodes on other hosts cannot connect to %s; give the node's own host and Raft port", addr)
 	}
 	return nil
 }
@@ -50,9 +50,6 @@ type Joiner struct {
 
 // Join adds a node, or changes a member's address or vote.
 func Join(ctx context.Context, node *raftstore.Store, j Joiner) error {
-	if err := CheckAddress(j.Addr); err != nil {
-		return err
-	}
 	if err := CheckReady(ctx, node); err != nil { // or the members below may be outdated
 		return fmt.Errorf("%w: %w", raftstore.ErrNoLeader, err)
 	}

@@ -28,7 +28,7 @@ func Repair(out, messages io.Writer, dataDir, id string, immutable ...string) er
 			fmt.Fprintf(messages, "the data from before an earlier repair is still in %s\n", path)
 			continue
 		}
-		fmt.Fprintf(messages, "the old data is now in %s. Delete it once the cluster is healthy. "+
+		fmt.Fprintf(messages, "the old data is now in %s. Delete it once the cluster is healthy, or move it elsewhere now if the disk is full. "+
 			"If no other node has the data, see 'Undo a repair' in the manual\n", path)
 		for _, name := range immutable {
 			if err := linkFiles(filepath.Join(dataDir, name), filepath.Join(path, name)); err != nil {

@@ -1,11 +1,13 @@
 package nodeadmin
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -28,20 +30,28 @@ type Backup struct {
 
 // Open opens a backup for a restore, and passes it to check, such as Program.Verify. The caller must close it.
 func (f Files) Open(path string, check func(archive io.Reader, keyFile string) error) (*Backup, error) {
-	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() {
-		return nil, Usagef("%s is not a regular file; save the backup in one, so that it can be checked first", path)
-	}
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	err = check(fromStart(file), f.KeyFile)
+	err = check(file, f.KeyFile)
 	b := &Backup{Sealed: f.KeyFile == "" && lacksKey(err), files: f, file: file}
 	if err != nil && !b.Sealed {
 		b.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if keptName.MatchString(path) {
+		fmt.Fprintf(f.Notes, "note: %s was set aside, and may not be the latest backup\n", path)
+	}
 	return b, nil
+}
+
+// CheckRereadable refuses a backup that cannot be read a second time, such as a pipe.
+func CheckRereadable(path string) error {
+	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file; save the backup in one, so that it can be checked first", path)
+	}
+	return nil
 }
 
 // Close closes the file.
@@ -76,6 +86,9 @@ func (b *Backup) Restore(to Target) error {
 			"If you don't need that state, add --%s", err, DiscardFlag)
 	}
 	refused, err := to.Send()
+	if kept == "" {
+		return err
+	}
 	if refused {
 		return errors.Join(err, os.Remove(kept))
 	}
@@ -83,22 +96,48 @@ func (b *Backup) Restore(to Target) error {
 	return err
 }
 
-// keepPresentState saves a state beside the backup, or elsewhere if that storage is read-only. It returns the path.
-func (b *Backup) keepPresentState(save func(io.Writer) error) (_ string, err error) {
-	var out *os.File
-	for _, dir := range []string{filepath.Dir(b.file.Name()), ".", os.TempDir()} {
-		if dir == "/dev" { // of /dev/stdin
+// keepPresentState saves a state beside the backup, or elsewhere if that storage is read-only or full. It returns the path,
+// or "" if the state is empty.
+func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
+	var state bytes.Buffer
+	if err := save(&state); err != nil {
+		return "", err
+	}
+	in := bytes.NewReader(state.Bytes())
+	if err := b.files.readBack(in); err != nil {
+		return "", err
+	}
+	if d, err := b.files.describeArchive(in, in.Size()); err != nil || d.Contents.Empty {
+		return "", err
+	}
+	var failures error
+	home, _ := os.UserHomeDir() // there may be none
+	for _, dir := range []string{filepath.Dir(b.file.Name()), ".", home, os.TempDir()} {
+		if dir == "" || dir == "/dev" { // of /dev/stdin
 			continue
 		}
-		if out, err = createKept(filepath.Join(dir, "before-restore")); err == nil {
-			break
+		path, err := b.keepIn(dir, state.Bytes())
+		if err == nil {
+			return path, nil
 		}
+		failures = errors.Join(failures, err)
 	}
+	return "", failures
+}
+
+// keepIn writes a file that is hidden, and older than the backup. Otherwise, a script that restores the latest file of
+// the directory would undo its restore when it runs again.
+func (b *Backup) keepIn(dir string, state []byte) (string, error) {
+	out, err := createKept(filepath.Join(dir, ".before-restore"))
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(b.files.fill(out, save), out.Close(), durable.SyncParent(out.Name())); err != nil {
+	_, err = out.Write(state)
+	if err := errors.Join(err, durable.Sync(out), out.Close(), durable.SyncParent(out.Name())); err != nil {
 		return "", errors.Join(err, os.Remove(out.Name()))
+	}
+	if st, err := b.file.Stat(); err == nil {
+		_ = os.Chtimes(out.Name(), time.Time{}, st.ModTime().Add(-time.Second)) // not all storage allows it
 	}
 	return out.Name(), nil
 }

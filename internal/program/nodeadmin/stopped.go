@@ -75,11 +75,6 @@ func (n Stopped) Backup(path string) error {
 
 // Recover makes the node a member of a new cluster of these peers.
 func (n Stopped) Recover(peers []raftstore.Peer) error {
-	for _, p := range peers {
-		if err := CheckAddress(p.Addr); err != nil {
-			return err
-		}
-	}
 	return n.Replay(func(info raftstore.Info, m raftstore.Machine) error {
 		if len(info.Members) > 0 && !slices.ContainsFunc(info.Members, func(m raftstore.Member) bool { return m.ID == info.NodeID }) {
 			fmt.Fprintf(n.Notes, "warning: %s was removed from its cluster, which may still be running; if so, don't start it\n", info.NodeID)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -20,22 +21,51 @@ const (
 	endEntry     = "end"
 )
 
-// Saving returns a trailer that adds all files to a backup, except those that are lost.
-func (s *Store) Saving(ctx context.Context) raftstore.TrailerWriter {
-	return func(w io.Writer, fetched []byte) error {
+// Count describes a backup of a state that includes some of its files.
+func Count(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents {
+	c, previous := raftstore.ArchiveContents{Counted: true}, ""
+	for f := range v.Files {
+		switch {
+		case f.SHA256 == previous: // another user's record
+		case included(f):
+			c.Files++
+		default:
+			c.Omitted++
+			c.OmittedBits |= 1 << (crc32.ChecksumIEEE([]byte(f.SHA256)) % 64)
+		}
+		previous = f.SHA256
+	}
+	return c
+}
+
+// Saving describes a backup. withFiles adds all files to it, except those that are lost.
+func (s *Store) Saving(ctx context.Context, withFiles bool, hasWork func(*fsm.View) bool) raftstore.ArchiveDescriber {
+	return func(fetched []byte) (c raftstore.ArchiveContents, trailer raftstore.TrailerWriter, _ error) {
 		state := s.cfg.State
 		if fetched != nil {
 			state = fsm.New()
 			if err := state.Restore(bytes.NewReader(fetched)); err != nil {
-				return err
+				return c, nil, err
 			}
 		}
+		// This view is later than the backup's state, but a file outlives its last reference by an hour, unless it is pruned.
+		v := state.View()
+		c = Count(v, func(f fsm.File) bool { return withFiles && !f.Lost })
+		c.Empty = !hasWork(v)
+		if withFiles {
+			trailer = s.trailerOf(ctx, state, contents(v))
+		}
+		return c, trailer, nil
+	}
+}
+
+func (s *Store) trailerOf(ctx context.Context, state *fsm.State, files []fsm.File) raftstore.TrailerWriter {
+	return func(w io.Writer, _ []byte) error {
 		if _, err := io.WriteString(w, trailerMagic); err != nil {
 			return err
 		}
 		out := tar.NewWriter(w)
-		// This view is later than the backup's state, but a file outlives its last reference by an hour, unless it is pruned.
-		for _, f := range contents(state.View()) {
+		for _, f := range files {
 			if err := s.save(ctx, out, state, f); err != nil {
 				return fmt.Errorf("back up the uploaded file %s: %w", f.SHA256, err)
 			}

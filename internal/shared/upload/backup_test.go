@@ -13,6 +13,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -46,14 +47,14 @@ func TestABackupHasTheFilesOfTheStateThatItSaves(t *testing.T) {
 		lagging := c.store(2)
 		c.Until("the node to notice its disk", lagging.host.CannotWrite)
 		var archive bytes.Buffer
-		must(t, lagging.host.SaveSnapshot(c.Ctx(), &archive, lagging.Saving(c.Ctx())))
+		must(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.Saving(c.Ctx(), true, func(*fsm.View) bool { return true })))
 		files := 0
 		_, err := raftstore.ReadArchiveWithTrailer(&archive, io.Discard, "", "", Inspecting(func(string) { files++ }))
 		if err != nil || files != 1 {
 			t.Errorf("got %d files and %v, want the one that the leader has recorded", files, err)
 		}
 		c.damage("hello", 0)
-		wantError(t, "saving a damaged copy", c.store(0).Saving(c.Ctx())(io.Discard, nil), ErrMismatch)
+		wantError(t, "saving a damaged copy", c.saveFiles(io.Discard), ErrMismatch)
 	})
 }
 
@@ -84,4 +85,9 @@ func TestATrailerMayNameOnlyHashes(t *testing.T) {
 	if Inspecting(func(name string) { t.Errorf("%s is taken for an uploaded file", name) })(b) == nil {
 		t.Error("the trailer is accepted")
 	}
+}
+
+func (c *cluster) saveFiles(w io.Writer) error {
+	s := c.store(0)
+	return s.trailerOf(c.Ctx(), s.cfg.State, contents(s.cfg.State.View()))(w, nil)
 }

@@ -26,7 +26,7 @@ func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
 		must(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), s.sweep(c.Ctx(), &replaced)))
 
 		c.Nodes[2].Disk.Hang()
-		must(t, errors.Join(c.put("ann", "hello"), c.store(0).Saving(c.Ctx())(&files, nil)))
+		must(t, errors.Join(c.put("ann", "hello"), c.saveFiles(&files)))
 		wantAfter(2*time.Hour, "while the node lags", true)
 		c.Nodes[2].Disk.Heal()
 		wantError(t, "reading on that node", c.read(2, "hello"), nil)

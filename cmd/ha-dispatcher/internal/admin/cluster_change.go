@@ -3,6 +3,8 @@ package admin
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -10,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
 // change returns a command that changes the cluster and then prints it.
@@ -32,6 +35,13 @@ func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobr
 	return c
 }
 
+// warnAboutAddress does not refuse an address such as 0.0.0.0:7177, because that works while all members share a host.
+func warnAboutAddress(notes io.Writer, addr string) {
+	if err := nodeadmin.CheckAddress(addr); err != nil {
+		fmt.Fprintln(notes, "warning:", err)
+	}
+}
+
 func newJoin() *cobra.Command {
 	nonVoter := false
 	c := change("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
@@ -46,6 +56,7 @@ To give it a vote, run the command with the address that it already has.`,
 			cli.NeverAValue(c.Flags(), "--non-voter")
 		},
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
+			warnAboutAddress(os.Stderr, args[1])
 			return c.Join(ctx, args[0], args[1], !nonVoter)
 		})
 	c.Example = `  # Add n4, which listens for the other nodes on host4:7177

@@ -55,8 +55,8 @@ func newRepair() *cobra.Command {
 	var dataDir, id string
 	c := &cobra.Command{
 		Use:   "repair --offline DIR --node-id ID",
-		Short: "Empty the damaged data directory of a stopped node, so that it can restore its data from the others",
-		Long: `Empties the data directory of a stopped node, so that it copies the data of the others when it starts. Use this if a node
+		Short: "Set the damaged data of a stopped node aside, so that it copies that of the others",
+		Long: `Sets the data of a stopped node aside, so that it copies the data of the others when it starts. Use this if a node
 does not start because a file is damaged.
 
 First check with 'cluster health' that the other nodes have a leader, because they must have everything that this node
@@ -123,6 +123,7 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
 			}
 			var members []raftstore.Peer
 			for _, p := range list {
+				warnAboutAddress(c.ErrOrStderr(), p.Raft)
 				members = append(members, raftstore.Peer{ID: p.ID, Addr: p.Raft})
 			}
 			if err := stoppedNode(c, dataDir, keyFile).Recover(members); err != nil {

@@ -58,7 +58,6 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 	for _, line := range []string{
 		"repair --offline .", "repair --node-id n1", "snapshot save backup --offline . --with-files",
 		"recover --offline . --peers n1=h:1", "recover --offline . --yes", "recover --peers n1=h:1 --yes",
-		"recover --offline . --peers n1=0.0.0.0:1 --yes",
 	} {
 		code, out := command(t, strings.Fields("cluster "+line)...)
 		if after, err := raftstore.Inspect(n.Dir, ""); code != cli.ExitUsage || after.LastIndex != before.LastIndex {
@@ -68,7 +67,10 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 
 	owner := cmp.Or(os.Geteuid(), 65534) // only root can tell whether the owner is kept
 	must(t, os.Chown(n.Dir, owner, -1))
-	code, out := command(t, "cluster", "recover", "--offline", n.Dir, "--peers", "n1=h:1", "--yes")
+	code, out := command(t, "cluster", "recover", "--offline", n.Dir, "--peers", "n1=0.0.0.0:1", "--yes")
+	if !strings.Contains(out, "cannot connect to 0.0.0.0:1") {
+		t.Errorf("got %q, want a warning about the address", out)
+	}
 	if st, err := os.Stat("node.json"); code != cli.ExitOK || err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
 		t.Errorf("the recovery: exit code %d and %q; node.json is %+v, %v, want it owned by %d", code, out, st, err, owner)
 	}

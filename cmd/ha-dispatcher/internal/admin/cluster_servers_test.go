@@ -73,7 +73,7 @@ func TestSaveAndRestoreSayWhatTheyHaveKept(t *testing.T) {
 	server := backupServer(t, new(atomic.Int32))
 	for i, line := range []string{"restore b --yes --discard-state", "restore b --yes", "save b"} {
 		code, out := command(t, strings.Fields("cluster snapshot "+line+" "+server)...)
-		if kept, _ := filepath.Glob("*.kept-*"); code != cli.ExitOK || len(kept) != i || (i > 0 && !strings.Contains(out, kept[0])) {
+		if kept, _ := filepath.Glob("*.kept-*"); code != cli.ExitOK || len(kept) != i || (i > 0 && !strings.Contains(out, kept[i-1])) {
 			t.Errorf("%s: got exit code %d, %q and the copies %q, want %d of them", line, code, out, kept, i)
 		}
 	}

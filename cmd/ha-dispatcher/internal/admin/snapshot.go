@@ -16,8 +16,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func newSnapshot() *cobra.Command {
@@ -48,7 +46,9 @@ have data which the new one lacks, and prints that name.`,
 			if offline != "" {
 				return explain(stoppedNode(c, offline, keyFile).Backup(args[0]))
 			}
-			return explain(backupFiles(c, keyFile).Save(args[0], func(w io.Writer) error {
+			files := backupFiles(c, keyFile)
+			files.WithFiles = withFiles
+			return explain(files.Save(args[0], func(w io.Writer) error {
 				return withCluster(c.Context(), &cf, func(cl *client.Client) error {
 					if withFiles {
 						return cl.SaveSnapshotWithFiles(c.Context(), w)
@@ -106,7 +106,8 @@ func newSnapshotRestore() *cobra.Command {
 		Long: `Replaces the cluster's state with a backup. Drivers that the backup knows keep running, and those that were submitted
 later are killed. Afterward, follow 'After going back in time' in docs/runbooks.md.
 
-The command first saves the present state beside FILE, without uploaded files, and prints the name of that copy.
+The command first saves the present state in a hidden file beside FILE, and prints its name. That copy lacks uploaded
+files. An empty cluster gets no copy.
 
 Without --yes, the command only shows what the file contains. If the file is encrypted and the leader does not have the
 key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.
@@ -134,6 +135,9 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 			if !yes && !drill {
 				return cli.UsageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+
 					"add --yes to continue", last)
+			}
+			if err := nodeadmin.CheckRereadable(args[0]); err != nil {
+				return err
 			}
 			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
 				if drill {
@@ -191,35 +195,17 @@ type archive struct {
 
 // read checks a complete archive, and summarizes it.
 func (a *archive) read(f io.Reader, keyFile string) error {
-	r, w := io.Pipe()
-	state, read := fsm.New(), make(chan error, 1)
-	go func() {
-		err := state.Restore(r)
-		r.CloseWithError(err)
-		read <- err
-	}()
-	files := map[string]bool{}
-	trailer := upload.Inspecting(func(hash string) { files[hash] = true })
-	meta, err := raftstore.ReadArchiveWithTrailer(f, w, node.MachineName, keyFile, trailer)
-	w.CloseWithError(err)
-	if stateErr := <-read; err == nil {
-		err = stateErr
-	}
+	meta, v, err := node.ReadBackup(f, keyFile)
 	if err != nil {
 		return err
 	}
-	v := state.View()
 	n := v.Counts()
 	*a = archive{
 		Cluster: meta.Cluster, LastChange: time.UnixMilli(v.TimeMs()), Index: meta.Index, Version: max(meta.Version, 1),
 		Framework: v.Framework().ID, Waiting: n.Waiting, Running: n.Active, Retrying: n.Retrying, Finished: n.Finished,
 	}
 	v.Apps(func(*fsm.App) bool { a.Applications++; return true })
-	a.Files = len(files)
-	for file := range v.Files {
-		files[file.SHA256] = true
-	}
-	a.FilesOmitted = len(files) - a.Files
+	a.Files, a.FilesOmitted = meta.Contents.Files, meta.Contents.Omitted
 	return nil
 }
 

@@ -39,7 +39,8 @@ func backupServer(t *testing.T, restores *atomic.Int32) (flag string) {
 		json.NewEncoder(w).Encode(api.Cluster{Leader: "n1", Nodes: []api.ClusterNode{{ID: "n1", REST: "http://" + r.Host}}})
 	})
 	mux.HandleFunc("GET /v1/cluster/snapshot", func(w http.ResponseWriter, r *http.Request) {
-		raftstore.WriteArchive(w, raftstore.ArchiveMeta{Cluster: r.Host, Size: int64(len(r.URL.RawQuery))}, strings.NewReader(r.URL.RawQuery))
+		meta := raftstore.ArchiveMeta{Cluster: r.Host, Size: int64(len(r.URL.RawQuery)), Contents: raftstore.ArchiveContents{Omitted: 1}}
+		raftstore.WriteArchive(w, meta, strings.NewReader(r.URL.RawQuery))
 	})
 	mux.HandleFunc("POST /v1/cluster/restore", func(w http.ResponseWriter, r *http.Request) {
 		restores.Add(1)
@@ -94,6 +95,9 @@ func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
 		t.Errorf("a power failure leaves %q, %v; want a backup with files\n%s", got, err, out)
 	}
 	wantMode(t, path, 0o600)
+	if !strings.Contains(out, "lacks 1 of 1 uploaded files") {
+		t.Errorf("got %q, want a warning about the lost file", out)
+	}
 }
 
 func wantMode(t *testing.T, path string, want os.FileMode) {
@@ -117,5 +121,11 @@ func TestAnEncryptedBackupIsRestoredIntoAClusterWithoutItsKey(t *testing.T) {
 	server, path := backupServer(t, new(atomic.Int32)), clitest.File(t, "backup", backup.String())
 	if code, out := command(t, "cluster", "snapshot", "restore", server, "--yes", "--"+keyFileFlag, keys, path); code != cli.ExitOK {
 		t.Errorf("got exit code %d, want 0:\n%s", code, out)
+	}
+}
+
+func TestRestoringADirectoryIsAFailure(t *testing.T) {
+	if code, out := command(t, "cluster", "snapshot", "restore", backupServer(t, nil), "--yes", t.TempDir()); code != cli.ExitFailed {
+		t.Errorf("got exit code %d, want 1:\n%s", code, out)
 	}
 }
