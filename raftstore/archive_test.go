@@ -22,7 +22,8 @@ func FuzzArchive(f *testing.F) {
 	if err := format.WriteSnapshot(&stream, &format.Metadata{Cluster: "c", Version: 2}, writeState); err != nil {
 		f.Fatal(err)
 	}
-	if err := writeSnapshot(&good, ArchiveMeta{Machine: "m"}, &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}, &stream); err != nil {
+	snapshot := &raft.SnapshotMeta{Index: 7, Term: 2, Size: int64(stream.Len())}
+	if err := writeSnapshot(&good, ArchiveMeta{Machine: "m"}, snapshot, &stream); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(good.Bytes())

@@ -46,3 +46,17 @@ func TestARepairSucceedsOnAFullDisk(t *testing.T) {
 		n.stop()
 	}
 }
+
+func TestARepairThatCannotBeginLeavesNothingBehind(t *testing.T) {
+	dir := diskfault.SmallDisk(t)
+	if dir == "" {
+		return
+	}
+	for _, name := range []string{lockFile, metaFile, votesFile} {
+		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+	must(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT, "nr_inodes=5")) // enough for the directory, but not for its first file
+	if err := EmptyDir(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
+		t.Errorf("got %v, want a full disk and an unchanged directory", err)
+	}
+}

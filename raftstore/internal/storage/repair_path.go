@@ -24,7 +24,10 @@ func checkRepairPath(path string) error {
 	if hasEntry(dir, metaFile) || hasEntry(dir, votesFile) {
 		return nil
 	}
-	neighbors := []string{parent}
+	var neighbors []string
+	if hasEntry(parent, votesFile) { // its node.json alone may be left from this very slip with 0.6.0
+		neighbors = append(neighbors, parent)
+	}
 	entries, _ := os.ReadDir(dir) // the repair reports an unusable directory
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), copyPrefix) {

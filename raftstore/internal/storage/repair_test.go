@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/fstest"
@@ -53,6 +54,13 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 		c.watch = func(string) { synced = append(synced, c.outcomes()[0]) }
 		must(t, EmptyDir(c.path(), "n1"))
 		c.watch = nil
+		prepared := func(files fstest.MapFS) bool { return files["n1/"+partialCopy+"/node.json"] != nil }
+		if i := slices.IndexFunc(synced, prepared); i < 0 || synced[i]["n1/votes.db"] == nil {
+			t.Error("data moves into a directory that a power failure can still take away")
+		}
+		if c.outcomes()[0]["n1/set-aside-1/votes.db"] == nil {
+			t.Error("after a power failure, the copy is not where the repair has said")
+		}
 		for i, files := range append(synced, c.outcomes()[0]) {
 			dir := fastDir(t)
 			must(t, os.CopyFS(dir, files))
@@ -91,18 +99,21 @@ func TestARepairAsRootLeavesEverythingToTheNodesUser(t *testing.T) {
 }
 
 func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
-	n := newMember(t, WAL, "", 1024)
+	dir := filepath.Join(fastDir(t), "data")
+	n := &node{t: t, path: func() string { return dir }, kind: Bolt, keys: keyring(t, "")}
+	n.found()
 	want := n.contents()
 	n.stop()
-	dir := n.path()
-	must(t, errors.Join(EmptyDir(dir, "n1"), os.Mkdir(dir+"/files", 0o700)))
-	for _, slip := range []string{filepath.Dir(dir), dir + "/files", dir + "/set-aside-1/."} {
+	must(t, EmptyDir(dir, "n1"))
+	n.found()
+	n.stop()
+	for _, slip := range []string{filepath.Dir(dir), dir + "/snapshots", dir + "/set-aside-1/."} {
 		if err := EmptyDir(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
 			t.Errorf("%s: got %v, want a refusal that leaves no file", slip, err)
 		}
 	}
 	n.wantCopies(dir, want)
-	must(t, errors.Join(os.Remove(filepath.Join(dir, metaFile)), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
+	must(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
 }
 
 func TestARepeatedRepairOverwritesNothing(t *testing.T) {
@@ -117,7 +128,14 @@ func TestARepeatedRepairOverwritesNothing(t *testing.T) {
 		}
 	}
 	must(t, os.CopyFS(".", fstest.MapFS{partialCopy + "/votes.db": {Data: []byte("first")}, "log.db.mark": {Data: []byte("mark")}}))
-	repair(map[string]string{"set-aside-1/votes.db": "first", "set-aside-1/votes.db.later": "votes", "set-aside-1/log.db.mark": "mark"})
+	must(t, os.WriteFile(partialCopy+"/node.json", []byte("old"), 0o600))
+	if copies, _ := SetAsideCopies("."); len(copies) > 0 {
+		t.Errorf("%v is offered as a copy, although it has only a part of the data", copies)
+	}
+	repair(map[string]string{
+		"set-aside-1/node.json": "old", "set-aside-1/votes.db": "first",
+		"set-aside-1/votes.db.later": "votes", "set-aside-1/log.db.mark": "mark",
+	})
 
 	must(t, errors.Join(os.Mkdir(partialCopy, 0o700), os.Link(metaFile, partialCopy+"/node.json")))
 	meta, err := os.ReadFile(metaFile)
