@@ -92,6 +92,10 @@ func (m *watchedMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if bytes.Contains(body, []byte(m.framework)) && bytes.Contains(body, []byte("ha-dispatcher.cluster")) {
 		m.Failf("a copy of the cluster subscribes as its framework")
 	}
+	if r.URL.Path == "/master/redirect" {
+		http.Redirect(w, r, "//"+m.program.mesos.Addr(), http.StatusTemporaryRedirect)
+		return
+	}
 	var reply json.RawMessage
 	relay := frameworklist.Master{Call: func(ctx context.Context, _, path string, call []byte, into any) error {
 		return errors.Join(m.mesos.Call(ctx, "http://"+m.program.mesos.Addr()+path, call, &reply), json.Unmarshal(reply, into))
