@@ -74,7 +74,8 @@ func (l *leadership) yield(ctx context.Context, to *rivalError) {
 			AppId: cfg.AppID, FrameworkId: to.framework, Generation: to.holder.generation, YieldTo: to.holder.cluster, Message: to.advice(),
 		})
 	case cfg.AppID == "" && self.set >= fsm.NumberSetRetired.Since():
-		l.insist(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Message: to.advice()}})
+		reason := &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Message: to.advice()}
+		l.insist(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: reason})
 		l.insist(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	default:
 		l.engine.rival.Store(to)

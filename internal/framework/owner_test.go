@@ -44,8 +44,9 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 		connected = other + `,"connected":true}]}`
 		recovered = other + `,"recovered":true}]}`
 		running   = `{"frameworks":[{"id":"fw","tasks":[{"state":"TASK_RUNNING"}]}]}`
-		inList    = `{"get_frameworks":{"frameworks":[{"connected":true,"framework_info":{"id":{"value":"fw"},"labels":{"labels":` + labels + `}}}]}}`
-		failure   = "no answer"
+		inList    = `{"get_frameworks":{"frameworks":[{"connected":true,"framework_info":{"id":{"value":"fw"},"labels":{"labels":` +
+			labels + `}}}]}}`
+		failure = "no answer"
 	)
 	for name, tc := range map[string]struct {
 		restored bool

@@ -219,7 +219,9 @@ func (h *hosting) lingerAs(cluster, framework string) {
 	info.Labels = &mesos.Labels{Labels: []mesos.Label{
 		{Key: "ha-dispatcher.cluster", Value: &cluster}, {Key: "ha-dispatcher.generation", Value: new("0")},
 	}}
-	m, err := scheduler.New(scheduler.Config{Master: h.Mesos.Addr(), Dialer: h.Loopback, Framework: info, Suppressed: true, Logger: h.Logger()})
+	m, err := scheduler.New(scheduler.Config{
+		Master: h.Mesos.Addr(), Dialer: h.Loopback, Framework: info, Suppressed: true, Logger: h.Logger(),
+	})
 	h.Do(err)
 	go func() { _ = m.Run(h.tb.Context()) }() // until it is displaced
 	time.Sleep(5 * time.Second)

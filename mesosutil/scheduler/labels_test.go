@@ -54,7 +54,8 @@ func TestAProgramKeepsItsOwnLabels(t *testing.T) {
 
 func TestTheGateOverrulesWhatTheHookHasFound(t *testing.T) {
 	wrongMesos, rival := errors.New("another Mesos"), fmt.Errorf("%w: another owner", ErrGate)
-	d, err := New(Config{Master: "127.0.0.1:1", Framework: &mesos.FrameworkInfo{Name: "f"}, Gate: func(context.Context) error { return wrongMesos }})
+	gate := func(context.Context) error { return wrongMesos }
+	d, err := New(Config{Master: "127.0.0.1:1", Framework: &mesos.FrameworkInfo{Name: "f"}, Gate: gate})
 	if err != nil {
 		t.Fatal(err)
 	}

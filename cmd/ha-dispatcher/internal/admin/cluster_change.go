@@ -106,7 +106,7 @@ describes. Otherwise, the cluster also repeats the drivers that you submitted th
 		})
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !yes {
-			return cli.UsageError("if Spark's dispatcher or another cluster has had the framework, this kills and repeats drivers; add --yes to continue")
+			return cli.UsageError("if another dispatcher or cluster has had the framework, this kills and repeats drivers; add --yes to continue")
 		}
 		return nil
 	}

@@ -14,9 +14,10 @@ func TestTheMasterListsTheLabelsOfTheLatestSubscriptionOnEachMesos(t *testing.T)
 	onEachMesos(t, setting{}, func(t *testing.T, m eachMesos, f *framework) {
 		wantListed := func(label string, connected bool) {
 			t.Helper()
-			master := frameworklist.Master{URL: "http://" + m.addr, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
+			master := frameworklist.Master{URL: "http://" + m.addr}
+			master.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
 				return new(operator.Client).Call(ctx, master+path, body, into)
-			}}
+			}
 			for _, source := range []frameworklist.Source{master.AmongAll, master.Alone} {
 				got, err := source(t.Context(), f.id)
 				must(t, err)
