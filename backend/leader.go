@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -44,6 +45,7 @@ func (c *application) newEngine(policy func(*framework.Session) framework.Policy
 		Log: c.cfg.Log, Feed: c.cfg.Feed, Record: record{c.cfg.State, c.cfg.AppID, c.settings.Framework.ID != ""},
 		Ready: c.ready, NewPolicy: policy, Stopped: c.stopped, StopWithin: c.settings.ShutdownTimeout, TaskLevel: c.taskLevel, MaxResult: c.maxResult,
 		Gone: c.gone, Vacant: c.vacant, AwaitFailures: true, AppID: c.cfg.AppID, Parent: c.cfg.State.Framework,
+		Origin: c.origin, View: c.cfg.State.View,
 		NewMesos: func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 			f := c.settings.Framework
 			f.ID, f.Checkpoint = id, c.checkpoints()
@@ -77,6 +79,14 @@ func (c *application) ready(ctx context.Context, w *framework.Writer) error {
 	again := registrationOf(a)
 	again.FrameworkId = uuid.NewString()
 	return w.Do(ctx, fsm.NumberRegisterApp, again)
+}
+
+// origin is the engine's Config.Origin. Only a program's own application can start again.
+func (c *application) origin() string {
+	if a, found := c.app(); found && !a.Hosted() {
+		return fmt.Sprintf("%s@%d", a.ID, a.RegisteredMs)
+	}
+	return ""
 }
 
 // registrationOf returns a command that registers an application again without changing it.

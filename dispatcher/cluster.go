@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -33,6 +34,9 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		ID: fw.ID, State: string(fw.State), Master: fw.Master,
 		RefusesDrivers: s.unregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
 		Retired:        fw.Retired,
+	}
+	if fw.Message == frameworkid.Unsettled {
+		out.Framework.Problem = fw.Message
 	}
 	if fw.Retired {
 		out.Framework.Problem = s.state.View().WhyRetired()

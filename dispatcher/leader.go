@@ -73,6 +73,7 @@ func NewLeader(s *Service) (*Leader, error) {
 	l.engine = framework.New(framework.Config{
 		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.ready, NewMesos: s.cfg.NewMesos, Vet: l.vetBootstrap,
 		Timing: s.cfg.Timing, Unreachable: s.cfg.Unreachable, Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
+		View:      s.state.View,
 		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
 	})
 	return l, nil

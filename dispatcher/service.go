@@ -14,6 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
@@ -74,6 +76,9 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 	defer cancel()
 	if err := s.registered(ctx); err != nil {
 		return Receipt{}, err
+	}
+	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
+		return Receipt{}, fmt.Errorf("%w: %s", raftstore.ErrNoLeader, frameworkid.Unsettled)
 	}
 	if cmd.TimeLimits != nil {
 		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 )
 
 // Ownership is what a cluster knows about its right to a framework. Copies of a cluster have the same framework ids, so
@@ -109,6 +110,9 @@ func (t *txn) reclaimApps() bool {
 // yielded is a fact about the present, so that comes from current instead of the old state.
 func (s *State) markOwnershipPending(current *View) {
 	s.scalars.framework.goBack(current.Framework())
+	if fw := &s.scalars.framework; fw.subscribable() && fw.State != FrameworkNew && !fw.Retired {
+		fw.stayAway(frameworkid.Unsettled)
+	}
 	s.View().Apps(func(a *App) bool {
 		var now Framework
 		if same, found := current.App(a.ID); found {

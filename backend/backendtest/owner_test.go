@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
@@ -26,13 +30,7 @@ func TestARestoredCopyLeavesTheFrameworkAloneUntilItIsReinstated(t *testing.T) {
 			t.Fatal(err)
 		}
 		scale(original, original.Leader(), 2)
-		spare := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
-			store := cfg.Log.(*raftstore.Store)
-			if err := cmp.Or(store.WaitLeader(t.Context()), store.RestoreSnapshot(t.Context(), &archive)); err != nil {
-				return nil, err
-			}
-			return coarse(cfg)
-		}, storetest.Options{Nodes: 1})
+		spare := restoredCopy(t, m, &archive)
 		wantYielded := func(c *storetest.Cluster[*backend.Coarse]) {
 			t.Helper()
 			time.Sleep(time.Minute)
@@ -59,5 +57,38 @@ func TestARestoredCopyLeavesTheFrameworkAloneUntilItIsReinstated(t *testing.T) {
 			t.Fatal(err)
 		}
 		scale(spare, spare.Leader(), 2)
+	})
+}
+
+func restoredCopy(t *testing.T, m *mesostest.Mesos, archive io.Reader) *cluster {
+	return backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
+		store := cfg.Log.(*raftstore.Store)
+		if err := cmp.Or(store.WaitLeader(t.Context()), store.RestoreSnapshot(t.Context(), archive)); err != nil {
+			return nil, err
+		}
+		return coarse(cfg)
+	}, storetest.Options{Nodes: 1})
+}
+
+func TestACopyYieldsToAnOriginalThatHasStartedAgain(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		original := backendtest.Start(t, m, func(cfg backend.Config) (*backend.Coarse, error) {
+			cfg.TuneMesos = func(c *scheduler.Config) { c.Framework.FailoverTimeout = new(0.0) }
+			return coarse(cfg)
+		}, storetest.Options{Nodes: 1})
+		n := original.Leader()
+		var archive bytes.Buffer
+		err := n.Store().SaveSnapshot(t.Context(), &archive)
+		original.Network.Reset(n.Addr, m.Addr())
+		original.Until("the removal", func() bool { return n.Inside().Status().Framework == fsm.FrameworkRemoved })
+		if err := errors.Join(err, n.Inside().StartAgain(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		spare := restoredCopy(t, m, &archive).Leader()
+		time.Sleep(5 * time.Second)
+		if st := spare.Inside().Status(); !errors.Is(st.Problem, backend.ErrOtherOwner) {
+			t.Errorf("the copy has %+v, want ErrOtherOwner", st)
+		}
 	})
 }

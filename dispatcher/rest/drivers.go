@@ -170,7 +170,7 @@ func (x *exchange) replyCluster() {
 		return
 	}
 	if c.Framework.State != string(fsm.FrameworkSubscribed) && !c.Framework.Retired {
-		c.Framework.Problem = query.Text(x.s.service.MesosProblem(x.r.Context()))
+		c.Framework.Problem = cmp.Or(query.Text(x.s.service.MesosProblem(x.r.Context())), c.Framework.Problem)
 	}
 	if !x.role.Includes(fsm.RoleOperate) {
 		for i := range c.ExpiringTokens {

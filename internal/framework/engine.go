@@ -59,6 +59,10 @@ type Config struct {
 	// AppID is empty for the dispatcher's framework. For an application, Parent returns that framework. Optional.
 	AppID  string
 	Parent func() fsm.Framework
+	// Origin identifies an application in all copies of its cluster, even after it has got a new framework. Optional.
+	Origin func() string
+	// View returns the state, for its journal. Optional.
+	View func() *fsm.View
 	// Ready returns nil once the framework has a committed id to subscribe with.
 	// ErrOver ends Run, a *BlockedError waits for the state to change, and any other
 	// error is retried.

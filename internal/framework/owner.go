@@ -1,6 +1,8 @@
 package framework
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/proto"
 
 	"cmp"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -74,7 +77,7 @@ func (l *leadership) yield(ctx context.Context, to *rivalError) {
 			AppId: cfg.AppID, FrameworkId: to.framework, Generation: to.holder.generation, YieldTo: to.holder.cluster, Message: to.advice(),
 		})
 	case cfg.AppID == "" && self.set >= fsm.NumberSetRetired.Since():
-		reason := &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Message: to.advice()}
+		reason := &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Subject: to.holder.cluster, Message: to.advice()}
 		l.insist(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: reason})
 		l.insist(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	default:
@@ -121,4 +124,14 @@ func UnlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Conte
 		}
 		return nil, nil
 	})
+}
+
+// AwaitSettled waits while a restored or recovered cluster may turn out to be a copy. It reports whether that is over.
+func AwaitSettled(ctx context.Context, state *fsm.State) bool {
+	for state.Framework().Message == frameworkid.Unsettled {
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
+			return false
+		}
+	}
+	return true
 }

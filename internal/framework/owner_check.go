@@ -15,15 +15,19 @@ import (
 
 // How long another cluster must stay disconnected before this one takes its framework.
 const (
-	failoverGrace  = 1500 * time.Millisecond // it may be electing a leader
-	challengeGrace = 5 * time.Second         // it has just been displaced, to see whether it is alive
-	newMasterGrace = 12 * time.Second        // it may be in its longest back-off
+	failoverGrace = 1500 * time.Millisecond // it may be electing a leader
+	// After a challenge or a change of the master, it may lose ten seconds to a silent master, or to its back-off.
+	reconnectGrace = 12 * time.Second
 )
+
+// SettleLimit is enough for AwaitSettled, unless Mesos or the cluster fails meanwhile.
+const SettleLimit = reconnectGrace + 3*time.Second
 
 // ownerCheck reads the framework's labels before each subscription of one leadership.
 type ownerCheck struct {
 	cfg        *Config
 	sent       atomic.Pointer[attempt] // the latest
+	waiting    atomic.Bool             // for another cluster to return
 	challenged atomic.Bool             // a challenge has reached Mesos
 }
 
@@ -44,8 +48,14 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		return nil, nil
 	}
 	self.replaces = []string{fw.Owner.Replaces, o.cfg.parent().Owner.Replaces}
+	if !self.remembers() {
+		self.predecessors = slices.Concat(self.predecessors, o.overruled())
+	}
 	h, err := o.look(ctx, m, self, fw)
 	if err == nil && !h.connected && self.contests(fw, h) {
+		o.cfg.Logger.Info("waiting to see whether the framework's previous cluster returns", "cluster", h.cluster, "for", h.grace)
+		o.waiting.Store(true)
+		defer o.waiting.Store(false)
 		retry.Sleep(ctx, h.grace)
 		h, err = o.look(ctx, m, self, fw)
 	}
@@ -61,7 +71,32 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	}
 	next := self.ownership(fw, h)
 	o.sent.Store(&attempt{ownership: next})
-	return labels(self.cluster, next.Generation), nil
+	own := labels(self.cluster, next.Generation)
+	if origin := o.cfg.origin(); origin != "" {
+		own = append(own, frameworklist.Label{Key: originLabel, Value: origin})
+	}
+	return own, nil
+}
+
+// overruled returns the clusters to which this one had yielded before it was reinstated. Below commandset.OwnersSince, only
+// the journal knows them.
+func (o *ownerCheck) overruled() (clusters []string) {
+	if o.cfg.View == nil {
+		return nil
+	}
+	for e := range o.cfg.View().Journal {
+		if e.What == fsm.JournalFrameworkYielded {
+			clusters = append(clusters, e.Subject)
+		}
+	}
+	return clusters
+}
+
+func (c *Config) origin() string {
+	if c.Origin == nil {
+		return ""
+	}
+	return c.Origin()
 }
 
 func (c *Config) parent() fsm.Framework {
@@ -99,6 +134,15 @@ func (o *ownerCheck) look(ctx context.Context, m frameworklist.Master, self clai
 	if err != nil {
 		return holder{}, fmt.Errorf("find out which cluster owns the framework: %w", err)
 	}
+	if origin := o.cfg.origin(); found.ID == "" && fw.Owner.Pending && origin != "" { // the original may have started again
+		successor, err := frameworklist.Find(ctx, origin, m.Labeled(originLabel))
+		if err != nil {
+			return holder{}, fmt.Errorf("look for a later framework of the application: %w", err)
+		}
+		if h := holderOf(successor); h.connected && self.contests(fw, h) {
+			return holder{}, &rivalError{fw.ID, h}
+		}
+	}
 	if found.ID != "" || fw.Master == "" || fw.Master == m.URL {
 		return holderOf(found), nil
 	}
@@ -115,7 +159,11 @@ func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master
 	if !live && !fw.Owner.Pending {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastMasterTimeout)
+	limit := lastMasterTimeout
+	if fw.Owner.Pending && o.cfg.parent().ID == "" { // this happens once, and a busy master must not count as gone
+		limit = reconnectGrace
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	m.URL = fw.Master
 	there, _ := frameworklist.Find(ctx, fw.ID, m.Alone, m.AmongAll) // that master may be gone for good
@@ -138,7 +186,6 @@ func (o *ownerCheck) subscribed(ctx context.Context, w *Writer) error {
 	}
 	o.challenged.Store(sent.challenge)
 	if sent.challenge {
-		o.cfg.Logger.Info("the cluster from before the recovery looks connected to mesos; waiting to see whether it is alive")
 		return errFence
 	}
 	if sent.ownership == fw.Owner || fw.State == fsm.FrameworkTornDown || !claimantOf(o.cfg.Log).remembers() {

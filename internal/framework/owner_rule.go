@@ -16,6 +16,7 @@ import (
 const (
 	clusterLabel    = "ha-dispatcher.cluster"
 	generationLabel = "ha-dispatcher.generation"
+	originLabel     = "ha-dispatcher.origin"     // see Config.Origin
 	challengeLabel  = "ha-dispatcher.challenger" // the connection is not the owner's
 )
 
@@ -36,13 +37,9 @@ func holderOf(f frameworklist.Framework) holder {
 		return holder{}
 	}
 	h := holder{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
-	switch {
-	case f.Recovered:
-		h.grace = newMasterGrace
-	case f.Label(challengeLabel) != "":
-		h.grace = challengeGrace
-	default:
-		h.connected, h.grace = f.Connected, failoverGrace
+	h.connected, h.grace = f.Connected, failoverGrace
+	if f.Recovered || f.Label(challengeLabel) != "" {
+		h.connected, h.grace = false, reconnectGrace
 	}
 	return h
 }

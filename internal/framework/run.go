@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -222,8 +223,10 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 
 // notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
 func (l *leadership) notSubscribed(ctx context.Context, why error) {
+	fw := l.engine.cfg.Record.Framework()
+	unsettled := fw.Message == frameworkid.Unsettled && !l.owner.waiting.Load() // submissions must not wait for a Mesos that is down
 	// In any other state, Apply would refuse the event or only replace its message.
-	if l.engine.cfg.Record.Framework().State != fsm.FrameworkSubscribed {
+	if fw.State != fsm.FrameworkSubscribed && !unsettled {
 		return
 	}
 	if err := l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: fmt.Sprint(why)}); err != nil && ctx.Err() == nil {

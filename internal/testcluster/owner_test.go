@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,9 @@ func (s *site) restored(t *testing.T) *hosting {
 
 func (s *site) restoreInto(t *testing.T, c *hosting) {
 	c.Do(clientOf(t, c.Cluster).RestoreSnapshot(c.Ctx(), bytes.NewReader(s.backup)))
+	if fw := c.Leader().State().Framework(); s.conf == nil && !fw.Retired && (fw.Owner.Pending || fw.State != fsm.FrameworkSubscribed) {
+		t.Errorf("the restore has returned while the framework is %+v", fw)
+	}
 	time.Sleep(3 * time.Second)
 }
 
@@ -134,7 +138,7 @@ func TestAClusterThatHasMovedStaysAwayEvenWhileItsHeirIsDown(t *testing.T) {
 		restart := heir.halt()
 		boot()
 		old.wantYieldedTo(owner)
-		if answer := old.Leader().Submit(old.Ctx(), testcluster.Submission{Key: "stray"}); answer.SubmissionID != "" {
+		if answer := old.Leader().Submit(old.Ctx(), testcluster.Submission{Key: "stray", Command: "true"}); answer.SubmissionID != "" {
 			t.Errorf("the old cluster has accepted a driver: %+v", answer)
 		}
 		restart()
@@ -240,7 +244,11 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 		undisturbed := s.keepsTasks()
 		stray.Isolate() // so only Mesos can tell
 		s.recoverAlone(stray)
-		time.Sleep(10 * time.Second)
+		time.Sleep(time.Second)
+		if stray.State().Framework().State == fsm.FrameworkSubscribed {
+			t.Error("the recovered node calls itself subscribed")
+		}
+		time.Sleep(20 * time.Second)
 		undisturbed()
 		if !leader.Leads() || !stray.State().Framework().Retired {
 			t.Errorf("the majority has %+v, and the recovered node %+v", leader.State().Framework(), stray.State().Framework())
@@ -279,4 +287,36 @@ func TestRestoringTheEmptyStateOfAnHeirIsRefused(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	})
+}
+
+func TestAHeldHeirIsReinstatedAlthoughTheLostClusterLooksConnected(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, heldAt9)
+		lost := s.id()
+		s.lingerAs(lost, s.Leader().State().Framework().ID)
+		heir := s.restored(t)
+		heir.wantYieldedTo(lost)
+		_, err := clientOf(t, heir.Cluster).Reinstate(s.Ctx())
+		s.Do(err)
+		heir.addWork("later", 3)
+	})
+}
+
+func TestARecoveredNodeAcceptsNothingWhileItMayBeACopyUnlessMesosIsDown(t *testing.T) {
+	for name, down := range map[string]bool{"contested": false, "without Mesos": true} {
+		subtest(t, name, func(t *testing.T) {
+			s := newSite(t, nil)
+			survivor := s.Ready()
+			s.lingerAs(s.id(), survivor.State().Framework().ID)
+			if down {
+				survivor.CutMesos()
+			}
+			s.recoverAlone(survivor)
+			s.Leader()
+			answer := survivor.Submit(s.Ctx(), testcluster.Submission{Key: "early", Command: "true"})
+			if answer.Success != down || (!down && answer.HTTP != http.StatusServiceUnavailable) {
+				t.Errorf("got %+v", answer)
+			}
+		})
+	}
 }

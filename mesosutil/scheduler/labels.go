@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -33,8 +35,28 @@ func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
 	}
 }
 
-// read decodes the JSON at a path of the leading master, following redirects.
+// read decodes the JSON at a path of the leading master. A proxy may pass on only the scheduler API. So a path counts as
+// hidden if it fails both before and after that API has responded.
 func (d *Client) read(ctx context.Context, master, path string, body []byte, into any) error {
+	err := d.readOnce(ctx, master, path, body, into)
+	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !d.responds(ctx, master) {
+		return err
+	}
+	if err = d.readOnce(ctx, master, path, body, into); err != nil && d.responds(ctx, master) {
+		return fmt.Errorf("%w: %w", frameworklist.ErrHidden, err)
+	}
+	return err
+}
+
+// responds reports whether the scheduler API answers promptly. A silent master must not delay the next one for long.
+func (d *Client) responds(ctx context.Context, master string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
+	defer cancel()
+	return answered(d.masters.knock(ctx, d.masters.endpoint(master), d.cfg.Credentials))
+}
+
+// readOnce is one attempt of read. It follows redirects.
+func (d *Client) readOnce(ctx context.Context, master, path string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.CallTimeout)
 	defer cancel()
 	for range maxRedirects + 1 {

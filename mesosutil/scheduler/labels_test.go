@@ -25,8 +25,12 @@ func TestOnlyAFinalAnswerHidesTheFrameworks(t *testing.T) {
 		}
 	}))
 	defer leader.Close()
-	for status, want := range map[int]string{307: "listed", 200: "hidden", 401: "hidden", 404: "hidden", 502: "failed", 503: "failed"} {
-		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	for status, want := range map[int]string{307: "listed", 200: "hidden", 401: "hidden", 404: "hidden", 502: "hidden", 503: "failed"} {
+		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if status == http.StatusBadGateway && r.URL.Path == schedulerPath { // a proxy for that path alone
+				w.WriteHeader(http.StatusBadRequest)
+				return
+			}
 			w.Header().Set("Location", leader.URL+"/api/v1")
 			w.WriteHeader(status)
 		}))

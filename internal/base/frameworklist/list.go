@@ -42,6 +42,17 @@ type Master struct {
 
 // AmongAll reads the list of all frameworks, which leaves out their tasks.
 func (m Master) AmongAll(ctx context.Context, id string) (Framework, error) {
+	return m.first(ctx, func(f Framework) bool { return f.ID == id })
+}
+
+// Labeled is like AmongAll, but finds a connected framework by the value of a label.
+func (m Master) Labeled(key string) Source {
+	return func(ctx context.Context, value string) (Framework, error) {
+		return m.first(ctx, func(f Framework) bool { return f.Connected && f.Label(key) == value })
+	}
+}
+
+func (m Master) first(ctx context.Context, wanted func(Framework) bool) (Framework, error) {
 	var reply struct {
 		List struct {
 			Frameworks []struct {
@@ -56,10 +67,12 @@ func (m Master) AmongAll(ctx context.Context, id string) (Framework, error) {
 	}
 	err := m.Call(ctx, m.URL, "/api/v1", []byte(`{"type":"GET_FRAMEWORKS"}`), &reply)
 	for _, f := range reply.List.Frameworks {
-		if f.Info.ID.Value == id {
-			return Framework{
-				ID: id, User: f.Info.User, Hostname: f.Info.Hostname, Labels: f.Info.Labels.Labels, Connected: f.Connected, Recovered: f.Recovered,
-			}, err
+		listed := Framework{
+			ID: f.Info.ID.Value, User: f.Info.User, Hostname: f.Info.Hostname, Labels: f.Info.Labels.Labels,
+			Connected: f.Connected, Recovered: f.Recovered,
+		}
+		if wanted(listed) {
+			return listed, err
 		}
 	}
 	return Framework{}, err

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -204,6 +205,11 @@ func (r restDispatcher) RestoreWithFiles(ctx context.Context, in io.Reader, acce
 	err := r.store.Sidecar().RestoreSnapshot(ctx, in, r.node.uploads.Restoring(ctx, accepted))
 	if errors.As(err, new(*raftstore.KeyError)) {
 		return fmt.Errorf("%w; nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file FILE' decrypts it for the cluster", err)
+	}
+	if err == nil { // so that the next command of a script finds the outcome
+		ctx, cancel := context.WithTimeout(ctx, framework.SettleLimit)
+		defer cancel()
+		framework.AwaitSettled(ctx, r.node.state)
 	}
 	return r.node.explainHeldRestore(err)
 }

@@ -145,7 +145,11 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 						return err
 					}
 				}
-				return restore(c.Context(), cl, b, discard || drill)
+				err := restore(c.Context(), cl, b, discard || drill)
+				if err == nil && !drill {
+					warnIfRetired(c, cl)
+				}
+				return err
 			})
 		},
 	}
@@ -175,6 +179,15 @@ func restore(ctx context.Context, cl *client.Client, b *nodeadmin.Backup, discar
 		fmt.Println("restored")
 	}
 	return err
+}
+
+// warnIfRetired tells the operator if the restored cluster does no work.
+func warnIfRetired(c *cobra.Command, cl *client.Client) {
+	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+	defer cancel()
+	if now, err := cl.Cluster(ctx); err == nil && now.Framework.Retired {
+		c.PrintErrln("warning:", cli.Plain(now.Framework.Problem))
+	}
 }
 
 // archive is a human-readable summary of a saved state.
