@@ -14,6 +14,7 @@ func (s *Store) Yielded() error {
 
 // Reinstate takes back the duties that Yielded reports. A backend then kills the tasks that only the other cluster
 // knows, so call it only when an operator says so. It does not wait until the work has resumed.
+// As after Revive, no earlier recovery can stop the cluster any more.
 func (s *Store) Reinstate(ctx context.Context) error {
 	if _, err := s.Linearize(ctx); err != nil {
 		return err
@@ -27,6 +28,7 @@ func (s *Store) Reinstate(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", d.Name, err)
 		}
 	}
+	s.membership.Reinstate()
 	return nil
 }
 

@@ -62,6 +62,9 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 		return err
 	}
 	defer o.Close()
+	if err := storage.CheckNotSetAside(dataDir); err != nil {
+		return err
+	}
 	cfg := Config{NodeID: o.Dir.Info().NodeID, DataDir: dataDir, Peers: peers, BindAddr: "offline"}.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return err

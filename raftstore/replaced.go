@@ -23,9 +23,6 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 		ID: rand.Text(), Node: old.NodeID, Of: old.Cluster, At: time.Now(), Members: make(map[string]string),
 		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
 	}
-	for _, p := range peers {
-		r.Kept = append(r.Kept, p.ID)
-	}
 	return o.Dir.Update(func(info *storage.NodeInfo) {
 		list := info.Recoveries()
 		for _, m := range old.Members {
@@ -36,10 +33,21 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 				r.Members = attempt.Members
 			}
 		}
+		r.Moved = countMoved(r.Members, peers) > 1
 		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.Of == r.Of })
 		if _, member := r.Members[r.Node]; member && r.Of != "" {
 			list = append(list, r)
 		}
 		info.SetRecoveries(list)
 	})
+}
+
+// countMoved returns how many of the old members get a new address.
+func countMoved(old map[string]string, peers []Peer) (n int) {
+	for _, p := range peers {
+		if addr, member := old[p.ID]; member && addr != p.Addr {
+			n++
+		}
+	}
+	return n
 }

@@ -193,6 +193,7 @@ func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
 		s.n2.Start()
 		s.comeBack(s.n1, s.n3)()
 		s.n2.Crash()
+		succeed(s.t, removeMatches("*.tmp")(s.n1.Dir)) // as any offline command of 0.6.0 does
 		s.comeBack(s.n1, s.n3)()
 		_, err := raftstore.Revive(s.n1.Dir)
 		succeed(s.t, err)
@@ -386,29 +387,29 @@ func TestTwoRecoveredCopiesAreTwoClusters(t *testing.T) {
 	})
 }
 
-// dialsExcept counts the dials to all addresses but one.
-type dialsExcept struct {
+// dialsTo counts the dials to one address.
+type dialsTo struct {
 	raftstore.Transport
-	ignored string
-	count   atomic.Int32
+	addr  string
+	count atomic.Int32
 }
 
-func (d *dialsExcept) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if addr != d.ignored {
+func (d *dialsTo) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if addr == d.addr {
 		d.count.Add(1)
 	}
 	return d.Transport.Dial(ctx, addr)
 }
 
-func TestARecoveredClusterLeavesReusedAndVacatedAddressesAlone(t *testing.T) {
+func TestARecoveredClusterLeavesTheReusedAddressOfAMemberAlone(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		crash(s.Nodes...)
 		cfg := s.recoverAt(s.n2, s.n2.Dir, "elsewhere")
-		dials := &dialsExcept{Transport: cfg.Transport, ignored: s.n3.Addr}
+		dials := &dialsTo{Transport: cfg.Transport, addr: s.n2.Addr}
 		cfg.Transport = dials
 		openList(s.t, cfg)
-		cfg = s.n1.Config()
-		cfg.DataDir, cfg.Peers = s.t.TempDir(), cfg.Peers[:1]
+		cfg = s.n2.Config()
+		cfg.DataDir, cfg.Peers = s.t.TempDir(), cfg.Peers[1:2]
 		stranger := openList(s.t, cfg)
 		time.Sleep(3 * time.Second)
 		if st := stranger.Status(); !st.Ready || st.Members[0].Warning != "" {
@@ -419,6 +420,51 @@ func TestARecoveredClusterLeavesReusedAndVacatedAddressesAlone(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		if n := dials.count.Load(); n > 1 {
 			s.t.Errorf("got %d dials", n)
+		}
+	})
+}
+
+func TestAReinstatedClusterIgnoresOnlyEarlierRecoveries(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		s.recover(s.n2)
+		s.wantServing(s.n2)
+		s.n2.Crash()
+		s.wantServing(s.n1, s.n3)
+		succeed(s.t, s.n1.Store().Reinstate(s.Ctx()))
+		crash(s.n1, s.n3)
+		s.wantServing(s.n2, s.n1, s.n3)
+
+		crash(s.Nodes...)
+		s.recover(s.n3)
+		s.n3.Start()
+		s.comeBack(s.n1)()
+	})
+}
+
+func TestOldHostsStopAfterAllAddressesHaveChanged(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		crash(s.Nodes...)
+		peers := []raftstore.Peer{{ID: "n1", Addr: "new1"}, {ID: "n2", Addr: "new2"}, {ID: "n3", Addr: "new3"}}
+		for i, n := range s.Nodes {
+			cfg := n.Config()
+			cfg.DataDir, cfg.Peers = copyOfDir(s.t, n.Dir), peers
+			cfg.AdvertiseAddr, cfg.Transport = peers[i].Addr, s.Network.Node(peers[i].Addr)
+			succeed(s.t, raftstore.RecoverPeers(cfg.DataDir, "", &list{}, peers))
+			openList(s.t, cfg)
+		}
+		time.Sleep(20 * time.Second)
+		s.comeBack(s.Nodes...)()
+	})
+}
+
+func TestACopyThatWasSetAsideIsNotRecovered(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		s.n1.Crash()
+		succeed(s.t, raftstore.Repair(s.n1.Dir, "n1"))
+		err := raftstore.RecoverPeers(s.n1.Dir+"/set-aside-1", "", &list{}, s.n1.Config().Peers[:1])
+		if err == nil || !strings.Contains(err.Error(), "Undo a repair") {
+			s.t.Errorf("got %v, want a refusal", err)
 		}
 	})
 }

@@ -139,3 +139,28 @@ func TestASingleNodeRestoresRightAfterItsFirstOpen(t *testing.T) {
 		succeed(t, fresh().RestoreSnapshot(t.Context(), &archive))
 	})
 }
+
+func TestASoleFounderThatARecoveryHasLeftOutCanBeJoined(t *testing.T) {
+	withoutFoundersDisk(t, func(s *site) {
+		crash(s.n2, s.n3)
+		s.recover(s.n3)
+		s.n1.Start() // too early, so it founds a cluster
+		s.wantServing(s.n3)
+		s.load(s.n1.Store())
+		time.Sleep(30 * time.Second)
+		if s.served.Load() {
+			s.t.Error("it serves an empty cluster")
+		}
+		for i := range 8 { // at any moment between two calls
+			s.n1.Crash()
+			succeed(s.t, os.RemoveAll(s.n1.Dir))
+			time.Sleep(time.Duration(i) * 40 * time.Millisecond)
+			s.n1.Start()
+			if id := s.n1.Store().Status().Cluster; id != "" {
+				s.t.Fatalf("start %d has founded the cluster %s", i, id)
+			}
+		}
+		joinVoter(s.cluster, s.n3, s.n1)
+		wantCommands(s.t, s.cluster, s.n1, "before more")
+	})
+}

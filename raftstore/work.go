@@ -18,8 +18,10 @@ func (a *applier) hasWork() bool {
 
 // noteWork is called before a command is applied.
 func (a *applier) noteWork(e Entry) {
-	if w := a.work.Load(); (w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data) {
-		a.work.Store(&membership.Work{Term: e.Term, At: time.Now()})
+	m, ok := a.machine.(commandset.Housekeeper)
+	reinstates := ok && m.IsReinstatement(e.Data)
+	if w := a.work.Load(); reinstates || ((w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data)) {
+		a.work.Store(&membership.Work{Term: e.Term, At: time.Now(), Reinstates: reinstates})
 	}
 }
 

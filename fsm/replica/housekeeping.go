@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"bytes"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -25,4 +27,18 @@ var housekeeping = []fsm.Number{
 func (Machine) IsHousekeeping(command []byte) bool {
 	var c fsmpb.Command
 	return proto.Unmarshal(command, &c) == nil && slices.Contains(housekeeping, fsm.Number(c.Number))
+}
+
+// setRetiredPrefix spares other commands the decoding. The number is always the first field.
+var setRetiredPrefix = protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), uint64(fsm.NumberSetRetired))
+
+// IsReinstatement reports whether a command is an operator's choice of this cluster over its copies. raftstore then ignores
+// all earlier recoveries.
+func (Machine) IsReinstatement(command []byte) bool {
+	if !bytes.HasPrefix(command, setRetiredPrefix) {
+		return false
+	}
+	var c fsmpb.Command
+	var body fsmpb.SetRetired
+	return proto.Unmarshal(command, &c) == nil && proto.Unmarshal(c.Body, &body) == nil && !body.Retired
 }

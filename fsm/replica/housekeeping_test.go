@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +41,41 @@ func TestAFounderThatHasOnlyKeptHouseYieldsToItsOldMembers(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			if why := founder.Status().Waiting; (why != "") != yields {
 				t.Errorf("after %q, it waits for %q", number.Name(), why)
+			}
+		})
+	}
+}
+
+func TestAReinstatementVoidsAnEarlierRecovery(t *testing.T) {
+	for retired, want := range map[bool]error{false: nil, true: raftstore.ErrReplaced} {
+		synctest.Test(t, func(t *testing.T) {
+			t.Cleanup(func() { time.Sleep(time.Minute) })
+			machine := func() replica.Machine { return replica.Machine{State: fsm.New()} }
+			c := storetest.New(t, machine, storetest.Options{})
+			c.Leader()
+			c.Applied()
+			for _, n := range c.Nodes {
+				n.Crash()
+			}
+			recovered, old := c.Nodes[0], c.Nodes[1:]
+			if err := raftstore.RecoverPeers(recovered.Dir, "", machine(), recovered.Config().Peers[:1]); err != nil {
+				t.Fatal(err)
+			}
+			recovered.Start()
+			time.Sleep(2 * time.Second)
+			recovered.Crash()
+			for _, n := range old {
+				n.Start()
+			}
+			body, _ := proto.Marshal(&fsmpb.SetRetired{Retired: retired})
+			command, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsm.NumberSetRetired), Body: body})
+			c.Leader().Propose(command)
+			recovered.Start()
+			time.Sleep(5 * time.Second)
+			for _, n := range old {
+				if err := n.Store().Err(); !errors.Is(err, want) {
+					t.Errorf("retired=%v: %s has %v, want %v", retired, n.ID, err, want)
+				}
 			}
 		})
 	}

@@ -96,7 +96,14 @@ func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
 		s.add(1)
 		s.online(0, "", "backup", nightly)
 	}
+	longAgo := time.Unix(1e8, 0)
+	if err := os.Chtimes(first, longAgo, longAgo); err != nil {
+		t.Fatal(err)
+	}
 	s.online(0, "before-restore.kept-", "restore", "-yes", first)
+	if st, err := os.Stat(filesIn(dir, ".before-restore*")[0]); err != nil || !st.ModTime().After(longAgo) {
+		t.Errorf("a cleanup by age would delete the copy at once: %v, %v", st, err)
+	}
 	s.online(0, "has restored a backup since", "backup", nightly)
 	s.online(0, "", "backup", nightly)
 	offline := []string{"backup", nightly, "-data-dir", s.Nodes[2].Dir, "-encryption-key-file", keys}

@@ -13,6 +13,8 @@ type Dispatcher interface {
 type Housekeeper interface {
 	// IsHousekeeping reports whether a command neither comes from a user nor launches anything.
 	IsHousekeeping(command []byte) bool
+	// IsReinstatement reports whether a command is an operator's choice of this cluster over its copies.
+	IsReinstatement(command []byte) bool
 }
 
 // WorkHolder is a state machine that knows whether it is empty. For other machines, raftstore takes any snapshot for work.

@@ -177,8 +177,8 @@ func (c *Config) hostNames() []string {
 
 // joinHelp explains how a node can rejoin after it has been a member of a
 // cluster.
-const joinHelp = "to add the node to the cluster, stop it, delete everything in its data directory, start it with '--peers none', " +
-	"and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
+const joinHelp = "to add the node to the cluster, end any drivers that only it knows, stop it, move its data directory away, " +
+	"start it with '--peers none', and run 'ha-dispatcher cluster join ID ADDRESS' against a member"
 
 // WithRaft returns the configuration with the identity, addresses and settings of r. The node
 // keeps its own Version, MachineName, MaxCommandBytes, Fit, Answer, Clock and Registerer.

@@ -85,7 +85,8 @@ func checkOneCluster[T any](answers []Answer[T]) error {
 		case a.Cluster != first.Cluster:
 			return fmt.Errorf("the servers belong to different clusters: %s, and %s; name only the servers of one. "+
 				"If they should be one cluster, back up both, and decide which to keep; "+
-				"then empty the data directories of the other's nodes, and add them as new nodes", first.describe(), a.describe())
+				"then end the other's drivers or tasks, stop its nodes, move their data directories away, and add them as new nodes",
+				first.describe(), a.describe())
 		}
 	}
 	return nil

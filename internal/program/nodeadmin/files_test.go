@@ -163,7 +163,7 @@ func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
 			return c.refused, c.err
 		}})
 		b.Close()
-		for _, list := range []string{"ls -At | head -n 1", "ls | tail -n 1"} {
+		for _, list := range []string{"ls -t | head -n 1", "ls | tail -n 1"} {
 			if latest, err := exec.Command("sh", "-c", `cd "$0" && `+list, dir).Output(); string(latest) != "b\n" {
 				t.Errorf("%s: %s finds %q, %v; want the backup", name, list, latest, err)
 			}

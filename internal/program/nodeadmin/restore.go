@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -116,7 +115,7 @@ func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
 		if dir == "" || dir == "/dev" { // of /dev/stdin
 			continue
 		}
-		path, err := b.keepIn(dir, state.Bytes())
+		path, err := keepIn(dir, state.Bytes())
 		if err == nil {
 			return path, nil
 		}
@@ -125,9 +124,9 @@ func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
 	return "", failures
 }
 
-// keepIn writes a file that is hidden, and older than the backup. Otherwise, a script that restores the latest file of
-// the directory would undo its restore when it runs again.
-func (b *Backup) keepIn(dir string, state []byte) (string, error) {
+// keepIn writes a hidden file. Otherwise, a script that restores the latest file of the directory would undo its restore
+// when it runs again.
+func keepIn(dir string, state []byte) (string, error) {
 	out, err := createKept(filepath.Join(dir, ".before-restore"))
 	if err != nil {
 		return "", err
@@ -135,9 +134,6 @@ func (b *Backup) keepIn(dir string, state []byte) (string, error) {
 	_, err = out.Write(state)
 	if err := errors.Join(err, durable.Sync(out), out.Close(), durable.SyncParent(out.Name())); err != nil {
 		return "", errors.Join(err, os.Remove(out.Name()))
-	}
-	if st, err := b.file.Stat(); err == nil {
-		_ = os.Chtimes(out.Name(), time.Time{}, st.ModTime().Add(-time.Second)) // not all storage allows it
 	}
 	return out.Name(), nil
 }

@@ -3,10 +3,12 @@ package membership
 import (
 	"errors"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
@@ -14,9 +16,6 @@ import (
 const (
 	announceEvery = 250 * time.Millisecond
 	announceFor   = 30 * 24 * time.Hour
-	// announceKeptFor applies to the nodes that the new cluster has kept. They answer at their old addresses only if a copy was
-	// recovered, which must learn that before it acts as their successor.
-	announceKeptFor = 10 * time.Second
 	// maxAnnouncePause applies while a stranger has the address.
 	maxAnnouncePause = time.Minute
 )
@@ -26,10 +25,13 @@ func (m *Manager) announce(p raftnode.Peer) {
 	ctx := m.node.Gate.Open
 	for pause := announceEvery; ctx.Err() == nil && slices.Contains(m.leftBehind(), p); retry.Sleep(ctx, pause) {
 		answer, err := m.exchange(ctx, p)
-		unrelated := answer.Cluster != "" && !anyOf(m.Recoveries(), answer.Cluster)
-		if unrelated || errors.Is(err, errs.ErrRefused) || errors.Is(err, errs.ErrUntrusted) {
+		unrelated := answer.Cluster != "" && !answer.IdleFounder && !anyOf(m.Recoveries(), answer.Cluster)
+		switch {
+		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
 			pause = min(2*pause, maxAnnouncePause)
-		} else {
+		case m.isLeftOut(p) && (err == nil || errors.Is(err, syscall.ECONNREFUSED)):
+			pause = liveness.MaxRedialRefused // it may start as a sole founder, which listens only briefly
+		default:
 			pause = announceEvery
 		}
 	}
@@ -41,12 +43,17 @@ func (m *Manager) leftBehind() (peers []raftnode.Peer) {
 		if r.Of == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
 			continue
 		}
-		mayBeCopy := r.Void || r.Started.IsZero() || time.Since(r.Started) < announceKeptFor
 		for id, addr := range r.Members {
-			if m.node.MemberAt(addr) == "" && (mayBeCopy || !slices.Contains(r.Kept, id)) {
+			if m.node.MemberAt(addr) == "" {
 				peers = append(peers, raftnode.Peer{ID: id, Addr: addr})
 			}
 		}
 	}
 	return peers
+}
+
+// isLeftOut tells a node that has yet to rejoin from one that has only changed its address.
+func (m *Manager) isLeftOut(p raftnode.Peer) bool {
+	_, member := m.node.Server(p.ID)
+	return !member
 }

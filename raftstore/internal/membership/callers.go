@@ -73,7 +73,8 @@ func (m *Manager) foundingDelay() time.Duration {
 // checkNotCalled returns an error if a sole founder should wait to be admitted instead.
 func (m *Manager) checkNotCalled() error {
 	if c := m.foreignCaller(); c != nil && len(m.cfg.Peers) == 1 {
-		return fmt.Errorf("%v, which waits to be admitted or joined to that cluster; to found a new one, stop that cluster's nodes", c)
+		return fmt.Errorf("%v, which waits to be admitted or joined to that cluster; "+
+			"to found a new one, give this node another id or address, or stop that cluster's nodes", c)
 	}
 	return nil
 }
@@ -94,14 +95,17 @@ func (m *Manager) checkNotMistaken() error {
 
 // mayBeMistaken returns the call that a sole founder must heed, unless the rest of its log has work. Otherwise, it returns nil.
 func (m *Manager) mayBeMistaken() *foreignCall {
-	c := m.foreignCaller()
-	if c == nil || len(m.cfg.Peers) != 1 || len(m.node.Servers()) != 1 || m.cfg.HasWork() {
-		return nil
+	if c := m.foreignCaller(); c != nil && len(m.node.Servers()) == 1 && m.isIdleFounder() {
+		return c
 	}
-	if meta := m.cfg.Metadata(); meta != nil && meta.RecoveredAt > 0 {
-		return nil
-	}
-	return c
+	return nil
+}
+
+// isIdleFounder reports whether this node is about to found a cluster alone, or has one without work or other members.
+func (m *Manager) isIdleFounder() bool {
+	meta := m.cfg.Metadata()
+	recovered := meta != nil && meta.RecoveredAt > 0
+	return len(m.cfg.Peers) == 1 && len(m.node.Servers()) <= 1 && !recovered && !m.cfg.HasWork()
 }
 
 func (m *Manager) hasReplayed() bool { return m.cfg.Applied() >= m.logEnd }

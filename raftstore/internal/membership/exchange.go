@@ -20,10 +20,12 @@ const maxReport = 1 << 20 // bytes
 
 // report is what each side of a network.KindRecoveries connection sends, the caller first.
 type report struct {
-	Cluster    string             `json:"cluster"`
-	Now        time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
-	Recoveries []storage.Recovery `json:"recoveries"`
-	ToMember   bool               `json:"toMember,omitempty"` // the caller lists the other node as a member, at this address
+	Cluster     string             `json:"cluster"`
+	Now         time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
+	Recoveries  []storage.Recovery `json:"recoveries"`
+	ToMember    bool               `json:"toMember,omitempty"`    // the caller lists the other node as a member, at this address
+	ToLeftOut   bool               `json:"toLeftOut,omitempty"`   // the caller's predecessor did, and no member has that id now
+	IdleFounder bool               `json:"idleFounder,omitempty"` // the answering node heeds ToLeftOut, for as long as the calls last
 }
 
 // Recoveries returns those that have led to this node's cluster, and those that were made of it.
@@ -40,10 +42,11 @@ func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	if err != nil {
 		return
 	}
-	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || anyOf(r.Recoveries, own)) {
+	heeds := r.ToLeftOut && m.isIdleFounder()
+	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || heeds || anyOf(r.Recoveries, own)) {
 		m.noteCall(network.Caller{ID: from, Cluster: r.Cluster})
 	}
-	_ = m.sendReport(conn, false) // the caller tries again
+	_ = m.sendReport(conn, report{IdleFounder: heeds}) // the caller tries again
 }
 
 // anyOf reports whether one of the recoveries was made of a cluster.
@@ -60,7 +63,7 @@ func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := m.sendReport(conn, m.node.MemberAt(p.Addr) == p.ID); err != nil {
+	if err := m.sendReport(conn, report{ToMember: m.node.MemberAt(p.Addr) == p.ID, ToLeftOut: m.isLeftOut(p)}); err != nil {
 		return report{}, err
 	}
 	return m.receiveReport(conn)
@@ -74,8 +77,11 @@ func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
 	calls.Wait()
 }
 
-func (m *Manager) sendReport(conn net.Conn, toMember bool) error {
-	b, err := json.Marshal(report{m.dir.Info().Cluster, time.Now(), m.Recoveries(), toMember})
+func (m *Manager) sendReport(conn net.Conn, r report) error {
+	r.Cluster = m.dir.Info().Cluster
+	r.Now = time.Now()
+	r.Recoveries = m.Recoveries()
+	b, err := json.Marshal(r)
 	if err == nil {
 		_, err = conn.Write(b)
 	}
@@ -107,6 +113,7 @@ func (m *Manager) merge(from report) (changed bool) {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
 			m.void(i, "another node knows that the cluster goes on")
 		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
+			r.StoppedAt = 0
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
 			if !r.Started.IsZero() {
 				r.Started = time.Now().Add(-max(from.Now.Sub(r.Started), 0))

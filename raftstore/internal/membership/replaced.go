@@ -33,19 +33,31 @@ func (m *Manager) judge() (err error) {
 		}
 		_, member := m.node.Server(r.Node)
 		switch {
-		case r.Node == m.node.ID:
+		case r.Node == m.node.ID && !r.Moved:
 			m.void(i, "it was made from a copy of this node's data")
 		case !member && !m.node.Position().Before(r.Log): // otherwise, this node may have missed its join
 			m.void(i, "that node is not a member")
 		case s.service.outlasted(r):
 			m.void(i, keptServing)
 		case !s.service.mayOutlast(r.At):
+			if last := m.node.Raft.LastIndex(); r.StoppedAt != last {
+				s.recoveries[i].StoppedAt, s.unsaved = last, true
+			}
 			err = fmt.Errorf("%w: %s was recovered at about %s, while cluster %s was not serving; the data in %s is kept; "+
 				"move it away and join this node to the recovered cluster, or revive this node if the recovery was a mistake",
 				errs.ErrReplaced, r.Node, r.At.UTC().Format("2006-01-02 15:04:05 UTC"), r.Of, m.dir.Path)
 		}
 	}
 	return err
+}
+
+// Reinstate voids all recoveries so far, including those that this node has yet to hear of. The cluster must have a leader.
+func (m *Manager) Reinstate() {
+	_, _ = m.review() // notes that leader
+	m.standing.mu.Lock()
+	m.standing.service.coverThePast()
+	m.standing.mu.Unlock()
+	m.saveStanding()
 }
 
 const keptServing = "the cluster has kept serving"

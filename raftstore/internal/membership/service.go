@@ -14,10 +14,11 @@ const establishedAfter = 10 * time.Minute
 // resumedAfter is how long a cluster without new work counts as merely starting.
 const resumedAfter = 5 * time.Second
 
-// Work describes the first command of a term that was not housekeeping.
+// Work describes the first command of a term that was not housekeeping, or its latest reinstatement.
 type Work struct {
-	Term uint64
-	At   time.Time // when this node applied it
+	Term       uint64
+	At         time.Time // when this node applied it
+	Reinstates bool      // an operator has chosen this cluster over its copies
 }
 
 // instant is a time by both of a machine's clocks. The monotonic one may stop while a virtual machine is paused.
@@ -42,6 +43,7 @@ type service struct {
 	periods []storage.Period
 	term    uint64  // in which this process saw the last of the periods begin, or 0
 	seen    instant // when this process last saw a leader, which was in the last of the periods
+	noted   *Work   // the latest that has counted
 }
 
 // note records that there was a leader at a recent time, and reports whether that begins a period.
@@ -70,8 +72,19 @@ func (s *service) noteWork(w *Work) {
 	if w == nil || s.term == 0 || w.Term < s.term {
 		return
 	}
+	if w.Reinstates && w != s.noted { // only once, because a term can outlast an outage
+		s.coverThePast()
+	}
+	s.noted = w
 	if p := &s.periods[len(s.periods)-1]; p.Resumed.IsZero() {
 		p.Resumed = p.From.Add(max(w.At.Sub(p.From), 0))
+	}
+}
+
+// coverThePast makes the cluster count as having always served, up to the end of the last period.
+func (s *service) coverThePast() {
+	if n := len(s.periods); n > 0 {
+		s.periods = []storage.Period{{From: time.Unix(0, 0), Until: s.periods[n-1].Until}}
 	}
 }
 

@@ -19,8 +19,10 @@ type Recovery struct {
 	At      time.Time         `json:"at"`      // by the clock of the node that keeps this record
 	// Started is when the new cluster first had a leader, by the same clock. It is zero until then.
 	Started time.Time `json:"started,omitzero"`
-	// Kept lists the nodes that the new cluster began with.
-	Kept []string `json:"kept,omitempty"`
+	// Moved means that several members got new addresses. Whatever still runs at the old ones is a leftover, and not the original.
+	Moved bool `json:"moved,omitempty"`
+	// StoppedAt is the last index of the node that keeps this record, if the recovery has stopped that node. Otherwise, it is 0.
+	StoppedAt uint64 `json:"stopped_at,omitempty"`
 	// Void means that the old cluster goes on all the same. It is never reset.
 	Void bool `json:"void,omitempty"`
 }
@@ -39,6 +41,13 @@ func (m *NodeInfo) SetRecoveries(list []Recovery) {
 	if len(list) > 0 {
 		m.KnownRecoveries = &list
 	}
+}
+
+// stillStopped reports whether a recovery has stopped the node, and no earlier release has added to its log since.
+func (m NodeInfo) stillStopped(lastIndex uint64) bool {
+	return slices.ContainsFunc(m.Recoveries(), func(r Recovery) bool {
+		return !r.Void && r.Of == m.Cluster && r.StoppedAt > 0 && lastIndex <= r.StoppedAt
+	})
 }
 
 // VoidRecoveries makes a stopped node ignore all recoveries of its cluster so far, including those that it has yet to hear of.

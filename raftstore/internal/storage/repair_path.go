@@ -1,31 +1,49 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// checkRepairPath refuses a path that has missed the data directory by one level. Any other may be that of a node which has lost its files.
-func checkRepairPath(path string) error {
+// CheckNotSetAside refuses a copy that a repair has left in a data directory, because nothing may change it.
+func CheckNotSetAside(path string) error {
+	dir, err := realPath(path)
+	if err != nil {
+		return err
+	}
+	if parent := filepath.Dir(dir); strings.HasPrefix(filepath.Base(dir), copyPrefix) && hasEntry(parent, lockFile) {
+		return fmt.Errorf("raftstore: %s is a copy that a repair has set aside; the data directory is %s. "+
+			"To put the copy back, see 'Undo a repair' in the manual", path, parent)
+	}
+	return nil
+}
+
+func realPath(path string) (string, error) {
 	dir, err := filepath.Abs(path)
 	if err == nil {
 		dir, err = filepath.EvalSymlinks(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("raftstore: data directory: %w", err)
+		return "", fmt.Errorf("raftstore: data directory: %w", err)
 	}
-	parent := filepath.Dir(dir)
-	if strings.HasPrefix(filepath.Base(dir), copyPrefix) && hasEntry(parent, lockFile) {
-		return fmt.Errorf("raftstore: %s is a copy that a repair has set aside; the data directory is %s. "+
-			"To put the copy back, see 'Undo a repair' in the manual", path, parent)
+	return dir, nil
+}
+
+// checkRepairPath refuses a path that has missed the data directory. An empty one may be that of a node which has lost its files.
+func checkRepairPath(path string) error {
+	dir, err := realPath(path)
+	if err := cmp.Or(err, CheckNotSetAside(path)); err != nil {
+		return err
 	}
 	if hasEntry(dir, metaFile) || hasEntry(dir, votesFile) {
 		return nil
 	}
 	var neighbors []string
-	if hasEntry(parent, votesFile) { // its node.json alone may be left from this very slip with 0.6.0
+	if parent := filepath.Dir(dir); hasEntry(parent, votesFile) { // its node.json alone may be left from this very slip with 0.6.0
 		neighbors = append(neighbors, parent)
 	}
 	entries, _ := os.ReadDir(dir) // the repair reports an unusable directory
@@ -39,7 +57,17 @@ func checkRepairPath(path string) error {
 			return fmt.Errorf("raftstore: %s is not a data directory, but %s is; check the path. A node without data needs no repair", path, other)
 		}
 	}
+	if i := slices.IndexFunc(entries, isForeign); i >= 0 && !hasEntry(dir, lockFile) && !hasData(dir) {
+		return fmt.Errorf("raftstore: %s is not a data directory: it has %s, but no file of a node; check the path. "+
+			"A node without data needs no repair", path, entries[i].Name())
+	}
 	return nil
+}
+
+// isForeign reports whether an entry would be out of place on a new disk, or among the remains of a node.
+func isForeign(e os.DirEntry) bool {
+	usual := append(slices.Concat(dataNames...), "lost+found", "files") // the dispatcher's uploads
+	return !strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), copyPrefix) && !slices.Contains(usual, e.Name())
 }
 
 func hasEntry(dir, name string) bool {

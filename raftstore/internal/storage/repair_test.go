@@ -107,7 +107,9 @@ func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
 	must(t, EmptyDir(dir, "n1"))
 	n.found()
 	n.stop()
-	for _, slip := range []string{filepath.Dir(dir), dir + "/snapshots", dir + "/set-aside-1/."} {
+	config := t.TempDir()
+	must(t, os.WriteFile(config+"/node.conf", nil, 0o600))
+	for _, slip := range []string{config, filepath.Dir(dir), dir + "/snapshots", dir + "/set-aside-1/."} {
 		if err := EmptyDir(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
 			t.Errorf("%s: got %v, want a refusal that leaves no file", slip, err)
 		}

@@ -50,7 +50,7 @@ type Served struct {
 	closed  bool
 }
 
-func (d *Dir) openServed() (*Served, error) {
+func (d *Dir) openServed(lastIndex uint64) (*Served, error) {
 	s := &Served{dir: d, file: markFile[servedMark]{path: filepath.Join(d.Path, servedFile)}}
 	mark, found := readMark[servedMark](s.file.path)
 	switch status := d.Info().Status(); {
@@ -66,7 +66,7 @@ func (d *Dir) openServed() (*Served, error) {
 			s.Earlier = append(s.Earlier, period)
 		}
 		return s, nil
-	case status == Member: // releases up to 0.6.0 keep no record
+	case status == Member && !d.Info().stillStopped(lastIndex): // releases up to 0.6.0 keep no record
 		s.Earlier = allThePast()
 	}
 	// A member must be able to start with a full disk. Save tries again.

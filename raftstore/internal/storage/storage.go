@@ -97,7 +97,11 @@ func (s *Storage) open(cfg Config) (err error) {
 	if err := s.detectDataLoss(); err != nil {
 		return err
 	}
-	if s.Served, err = s.Dir.openServed(); err != nil {
+	last, err := s.Files.Log.LastIndex()
+	if err != nil {
+		return err
+	}
+	if s.Served, err = s.Dir.openServed(last); err != nil {
 		return err
 	}
 	s.Dir.presence = newPresence(s.Dir, s.Files.needed, cfg.OnGone)
