@@ -2,6 +2,7 @@ package framework
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
@@ -22,6 +24,9 @@ const (
 
 // SettleLimit is enough for AwaitSettled, unless Mesos or the cluster fails meanwhile.
 const SettleLimit = reconnectGrace + 3*time.Second
+
+// errChallenged ends a session that was only a challenge. Health shows it until the next one has subscribed.
+var errChallenged = errors.New(frameworkid.Unsettled)
 
 // ownerCheck reads the framework's labels before each subscription of one leadership.
 type ownerCheck struct {
@@ -186,7 +191,7 @@ func (o *ownerCheck) subscribed(ctx context.Context, w *Writer) error {
 	}
 	o.challenged.Store(sent.challenge)
 	if sent.challenge {
-		return errFence
+		return errChallenged
 	}
 	if sent.ownership == fw.Owner || fw.State == fsm.FrameworkTornDown || !claimantOf(o.cfg.Log).remembers() {
 		return nil

@@ -116,7 +116,7 @@ func (l *leadership) session(ctx context.Context) {
 		l.notSubscribed(ctx, err)
 		retry.Sleep(ctx, subscribeLimit)
 		return
-	case errors.Is(err, errFence), errors.Is(err, ErrSubscribeAgain), errors.Is(err, scheduler.ErrGate):
+	case errors.Is(err, errFence), errors.Is(err, errChallenged), errors.Is(err, ErrSubscribeAgain), errors.Is(err, scheduler.ErrGate):
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
 	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
