@@ -39,20 +39,22 @@ var worksWhenRetired = map[Number]bool{
 
 func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	fw := t.scalars.framework
+	// A new cluster passes through SUBSCRIBED when it commits its id, before Mesos knows it.
+	unused := t.set >= commandset.OwnersSince && fw.Master == "" && t.records.bySeq.Len() == 0
 	reclaimed := !c.Retired && t.reclaimApps()
 	switch {
 	case reclaimed && !fw.Retired:
 		return ok()
 	case fw.Retired == c.Retired:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
-	case fw.State == FrameworkSubscribed && !c.EvenIfSubscribed:
+	case fw.State == FrameworkSubscribed && !c.EvenIfSubscribed && !unused:
 		return refuse(CodeConflict, "the cluster is connected to Mesos")
 	}
 	fw.setRetired(c.Retired)
 	if fw.Owner.YieldedTo != "" {
 		fw.reclaim(fw.Owner.YieldedTo)
 	}
-	if c.Retired && t.set >= commandset.OwnersSince && fw.Master == "" && t.records.bySeq.Len() == 0 {
+	if c.Retired && unused {
 		fw.Message = drillReason
 	}
 	t.storeFramework(nil, fw, true)

@@ -77,3 +77,7 @@ func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 		wantEqual(t, "the spare's backup retires a cluster", production.s.Framework().Retired, set == 9)
 	}
 }
+
+func TestASpareCanBeRetiredWhileItCommitsItsFrameworkID(t *testing.T) {
+	wantCode(t, subscribed(t).do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeOK)
+}
