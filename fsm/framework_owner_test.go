@@ -63,6 +63,55 @@ func TestAYieldedFrameworkIsNotTornDownByARestore(t *testing.T) {
 	wantEqual(t, "Former", n.s.Framework().Former, "")
 }
 
+func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "app-fw"})
+	n.yield("", "fw")
+	n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
+	a, _ := n.s.App("app")
+	wantEqual(t, "ownership after a retirement", a.Framework.Owner, Ownership{})
+	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
+	a, _ = n.s.App("app")
+	wantEqual(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B"})
+}
+
+func TestTheGenerationNeverFalls(t *testing.T) {
+	n := subscribed(t)
+	for _, generation := range []uint64{4, 3} {
+		n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: "fw", Generation: generation})
+		wantEqual(t, "generation", n.s.Framework().Owner.Generation, 4)
+	}
+}
+
+func TestAFrameworkThatHasEndedHasNoOwner(t *testing.T) {
+	n := subscribed(t)
+	wantCode(t, n.framework(FrameworkRemove, "fw").Code, CodeOK)
+	before := n.s.Framework()
+	wantCode(t, n.yield("", before.ID).Code, CodeFrameworkID)
+	n.s.Recover(time.Time{})
+	wantEqual(t, "ownership", n.s.Framework().Owner, Ownership{})
+	wantEqual(t, "message", n.s.Framework().Message, before.Message)
+}
+
+func TestARestoredApplicationDoesNotInheritTheRivalOfAnotherFramework(t *testing.T) {
+	n, other := subscribed(t), subscribed(t)
+	n.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "yielded"})
+	other.ok(NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app", FrameworkId: "own"})
+	wantCode(t, n.yield("app", "yielded").Code, CodeOK)
+	n.restoreAt(snapshot(t, other.s), Present{State: n.s.View()})
+	a, _ := n.s.App("app")
+	wantEqual(t, "ownership", a.Framework.Owner, Ownership{Pending: true})
+}
+
+func TestAClusterThatIsInUseIsNotRetiredAsASpare(t *testing.T) {
+	connected, busy := subscribed(t), newNode(t)
+	busy.framework(FrameworkSubscribe, "fw")
+	busy.submit(nil)
+	for _, n := range []*node{connected, busy} {
+		wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeConflict)
+	}
+}
+
 func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 	for set, want := range map[uint32][2]string{9: {"master:5050", RetiredReason}, 10: {"", drillReason}} {
 		production, spare := newNode(t), newNode(t)
@@ -79,5 +128,7 @@ func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 }
 
 func TestASpareCanBeRetiredWhileItCommitsItsFrameworkID(t *testing.T) {
-	wantCode(t, subscribed(t).do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeOK)
+	n := newNode(t)
+	wantCode(t, n.framework(FrameworkSubscribe, "fw").Code, CodeOK)
+	wantCode(t, n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true}).Code, CodeOK)
 }

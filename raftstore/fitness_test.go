@@ -240,3 +240,70 @@ func TestStatusDoesNotAllocateForEachDuty(t *testing.T) {
 		}
 	})
 }
+
+func TestATransferPrefersANodeWithTheLeadersDuties(t *testing.T) {
+	for _, heir := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := virtualCluster(t, storetest.Options{})
+			c.Nodes[0].Lead()
+			for _, i := range []int{0, heir} {
+				c.Nodes[i].Store().AddDuty(raftstore.Duty{Name: "a", Fit: func(context.Context) error { return nil }})
+			}
+			time.Sleep(4 * time.Second)
+			succeed(t, c.Nodes[0].Store().Transfer(c.Ctx(), ""))
+			if got := c.NextLeader(c.Nodes[0]); got != c.Nodes[heir] {
+				t.Errorf("%s leads, although it lacks the duty", got.ID)
+			}
+		})
+	}
+}
+
+func TestASlowCheckCountsOnlyOnceItHasEnded(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		s := c.Leader().Store()
+		time.Sleep(3 * time.Second)
+		s.AddDuty(raftstore.Duty{Name: "a", Fit: func(ctx context.Context) error {
+			time.Sleep(600 * time.Millisecond)
+			return ctx.Err()
+		}})
+		if vouchers(c, 0) != 0 {
+			t.Error("the node vouches for a duty that it has not checked")
+		}
+		time.Sleep(4 * time.Second)
+		s.CheckMembers(c.Ctx())
+		time.Sleep(200 * time.Millisecond)
+		if vouchers(c, 0) != 1 {
+			t.Errorf("an interrupted check raises a false alarm: %+v", viewsOf(c, 0))
+		}
+	})
+}
+
+func TestACheckThatHangsIsReported(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{Nodes: 1})
+		var calls atomic.Int32
+		c.Leader().Store().AddDuty(raftstore.Duty{Name: "a", Fit: func(ctx context.Context) error {
+			if calls.Add(1) > 1 {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+		time.Sleep(30 * time.Second)
+		if vouchers(c, 0) != 0 {
+			t.Error("the node still reports the result of its first check")
+		}
+	})
+}
+
+func TestANodeWithoutChecksDoesNotDisproveAnOutage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Leader()
+		c.Nodes[0].Store().AddDuty(raftstore.Duty{Name: "a", Fit: func(context.Context) error { return raftstore.ErrOutage }})
+		time.Sleep(4 * time.Second)
+		if vouchers(c, 0) != 3 {
+			t.Errorf("n1 is blamed: %+v", viewsOf(c, 0))
+		}
+	})
+}

@@ -468,3 +468,16 @@ func TestACopyThatWasSetAsideIsNotRecovered(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOldNodeStopsAlthoughItHasMissedTheJoinOfTheRecoveredOne(t *testing.T) {
+	atSite(t, storetest.Options{}, func(s *site) {
+		s.n1.Crash()
+		n4 := s.Add()
+		joinVoter(s.cluster, s.n2, n4)
+		time.Sleep(2 * time.Second)
+		crash(s.n2, s.n3, n4)
+		s.recover(n4)
+		n4.Start()
+		s.comeBack(s.n1)()
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -55,4 +56,104 @@ func TestThereIsNoOutageWhileTheLeaderIsSubscribed(t *testing.T) {
 			t.Errorf("%s: Check = %v", fw.State, err)
 		}
 	}
+}
+
+// amongPeers is a node that cannot reach Mesos, and has these notes from the others. n1 leads.
+type amongPeers struct {
+	cutOff
+	notes map[string]raftstore.Note
+}
+
+func (n *amongPeers) Notes(string) map[string]raftstore.Note { return n.notes }
+func (*amongPeers) LeaderID() string                         { return "n1" }
+
+func TestARefusalIsRememberedUntilMesosMayHaveChangedItsMind(t *testing.T) {
+	for name, tc := range map[string]struct {
+		then      func(context.Context, *Fitness, *amongPeers)
+		forgotten bool
+	}{
+		"nothing happens": {func(context.Context, *Fitness, *amongPeers) {}, false},
+		"Mesos restarts": {func(ctx context.Context, f *Fitness, n *amongPeers) {
+			_, _ = f.probe(ctx, scheduler.Config{Master: "a", Dialer: n})
+		}, true},
+		"a probe is canceled": {func(ctx context.Context, f *Fitness, n *amongPeers) {
+			ctx, cancel := context.WithCancel(ctx)
+			cancel()
+			_, _ = f.probe(ctx, scheduler.Config{Master: "a", Dialer: n})
+		}, false},
+		"it subscribes": {func(_ context.Context, f *Fitness, _ *amongPeers) {
+			f.Status = func() Status { return Status{Subscribed: true} }
+		}, true},
+		"a leader with its settings subscribes": {func(_ context.Context, _ *Fitness, n *amongPeers) {
+			n.notes["n1"] = raftstore.Note{Text: `{"master":"a"}`}
+		}, true},
+		"that leader uses another Mesos": {func(_ context.Context, _ *Fitness, n *amongPeers) {
+			n.notes["n1"] = raftstore.Note{Text: `{"master":"b"}`}
+		}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &amongPeers{notes: map[string]raftstore.Note{"n1": {Text: `{"master":"a","user":"allowed"}`}}}
+			status := Status{Err: scheduler.ErrRefused}
+			f := &Fitness{
+				Peers: n, Master: "a", Status: func() Status { return status },
+				Framework: func() fsm.Framework { return fsm.Framework{State: fsm.FrameworkSubscribed} },
+			}
+			f.publish(scheduler.Config{}, nil)
+			if err := f.refused(); !Refused(err) {
+				t.Fatalf("got %v, want the refusal", err)
+			}
+			status = Status{}
+			tc.then(t.Context(), f, n)
+			if err := f.refused(); (err == nil) != tc.forgotten {
+				t.Errorf("%s: got %v", name, err)
+			}
+		})
+	}
+}
+
+func TestANodeThatIsDownDoesNotObjectToANewlyElectedMaster(t *testing.T) {
+	note := raftstore.Note{Text: `{"master":"a,b","leader":"a:5050","current":true}`, Down: true}
+	f := Fitness{Peers: &amongPeers{notes: map[string]raftstore.Note{"n1": note, "n2": {}}}}
+	if !f.setups().backed(f.candidate("b:5050", "b:5050")) {
+		t.Error("its last sighting counts against a master that it lists")
+	}
+}
+
+func TestFrameworksWithDifferentCredentialsDoNotShareAProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(cutOff)
+		for i, login := range [][2]string{{"spark", "old"}, {"spark", "new"}, {"other", "new"}} {
+			credentials, err := mesosutil.NewCredentials(login[0], login[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = (&Fitness{Peers: n}).askMesos(t.Context(), scheduler.Config{Master: "a", Dialer: n, Credentials: credentials})
+			if n.dials != i+1 {
+				t.Fatalf("%s has got another's answer: %v", login, err)
+			}
+		}
+	})
+}
+
+type dialingFunc func(context.Context, string) (net.Conn, error)
+
+func (f dialingFunc) Dial(ctx context.Context, addr string) (net.Conn, error) { return f(ctx, addr) }
+
+func TestAProgramsDialerMayBeAFunction(t *testing.T) {
+	cfg := scheduler.Config{Master: "a", Dialer: dialingFunc(new(cutOff).Dial)}
+	if _, err := new(Fitness).askMesos(t.Context(), cfg); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("got %v, want the dialer's error", err)
+	}
+}
+
+func TestTheErrorOfAnImpatientCallerIsNotShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		for _, ctx := range []context.Context{canceled, t.Context()} {
+			if _, err := share(ctx, t, func() (map[string]string, error) { return nil, ctx.Err() }); !errors.Is(err, ctx.Err()) {
+				t.Errorf("got %v, want %v", err, ctx.Err())
+			}
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -107,4 +108,70 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestALeaderYieldsAlthoughTheLogFailsUntilTheOwnerIsOutOfSight(t *testing.T) {
+	run(t, func(r *rig) {
+		r.log.Cluster, r.cfg.AppID = "self", app
+		r.log.Clocked.Store(true)
+		failing := func() bool { return time.Since(r.began) < time.Second }
+		r.log.Intercept(func(context.Context) error {
+			if failing() {
+				return errors.New("the disk is full")
+			}
+			return nil
+		}, nil)
+		call := func(ctx context.Context, _, _ string, _ []byte, into any) error {
+			retry.Sleep(ctx, time.Millisecond)
+			if !failing() {
+				return frameworklist.ErrHidden
+			}
+			return json.Unmarshal([]byte(`{"frameworks":[{"id":"fw","labels":[
+				{"key":"ha-dispatcher.cluster","value":"other"},{"key":"ha-dispatcher.generation","value":"1"}]}]}`), into)
+		}
+		r.cfg.NewMesos = func(id string, gate func(context.Context) error) (framework.Mesos, error) {
+			m := fake.NewMesos(scheduler.Framework{ID: id}, gate)
+			return lookingMesos{m, frameworklist.Master{Call: call}, func() { r.t.Error("it takes the framework") }}, nil
+		}
+	}, func(r *rig) {
+		pass(time.Minute)
+		if got := r.cfg.Record.Framework().Owner; got.YieldedTo != "other" {
+			r.t.Errorf("the ownership is %+v", got)
+		}
+	})
+}
+
+func TestAYieldedApplicationCanBeStoppedWithoutMesos(t *testing.T) {
+	run(t, func(r *rig) {
+		r.log.Clocked.Store(true)
+		r.write(fsm.NumberSetOwner, &fsmpb.SetOwner{AppId: app, FrameworkId: "fw", YieldTo: "other"})
+		r.cfg.Stopped = func() bool { return true }
+	}, func(r *rig) {
+		pass(time.Second)
+		if got := r.cfg.Record.Framework().State; got != fsm.FrameworkTornDown || len(r.sessions) > 0 {
+			r.t.Errorf("the framework is %s after %d sessions", got, len(r.sessions))
+		}
+	})
+}
+
+// wrongMesos is a client that its gate keeps away.
+type wrongMesos struct{ framework.Mesos }
+
+func (wrongMesos) Run(ctx context.Context) error {
+	retry.Sleep(ctx, 100*time.Millisecond)
+	return errors.Join(scheduler.ErrGate, framework.ErrOtherMesos)
+}
+
+func TestALeaderAtAnotherMesosReportsThatAndPauses(t *testing.T) {
+	run(t, func(r *rig) {
+		r.cfg.NewMesos = func(id string, gate func(context.Context) error) (framework.Mesos, error) {
+			m, err := r.newMesos(id, gate)
+			return wrongMesos{m}, err
+		}
+	}, func(r *rig) {
+		pass(time.Second / 2)
+		if got := r.cfg.Record.Framework().State; got != fsm.FrameworkDisconnected || len(r.sessions) != 1 {
+			r.t.Errorf("the framework is %s after %d sessions", got, len(r.sessions))
+		}
+	})
 }

@@ -36,6 +36,8 @@ func TestWhichMesosANodeMaySubscribeAt(t *testing.T) {
 		"a repointed name during an outage":   {at("a", "b:5050"), at("a"), []setup{lost, lost}, false},
 		"a repointed name in a tie":           {at("a", "b:5050"), at("a", "b:5050"), []setup{lost}, false},
 		"mixed lists have no say":             {b, a, []setup{mixed, mixed}, false},
+		"its own mixed list has no say":       {mixed, gone, []setup{b}, false},
+		"only a node that is down disagrees":  {at("p", "c:5050"), at("p"), []setup{{Master: "p,q", Leader: "a:5050", down: true}}, true},
 		"a proxy hides the names":             {at("p"), gone, []setup{at("p"), at("p")}, true},
 		"the cluster's Mesos is down":         {b, at("a"), []setup{at("a"), at("a")}, false},
 		"the others have a typo":              {a, a, []setup{at("x"), at("x")}, true},

@@ -1,12 +1,17 @@
 package scheduler
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -66,5 +71,57 @@ func TestTheGateOverrulesWhatTheHookHasFound(t *testing.T) {
 	hook := func(context.Context, frameworklist.Master) ([]frameworklist.Label, error) { return nil, rival }
 	if err := d.Run(frameworklist.WithHook(t.Context(), hook)); !errors.Is(err, wrongMesos) || errors.Is(err, rival) {
 		t.Errorf("Run = %v, want only the gate's error", err)
+	}
+}
+
+// statusScript is a master that answers its requests with these statuses. After the last one, it is silent.
+type statusScript chan int
+
+func (s statusScript) Dial(context.Context, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		if _, err := http.ReadRequest(bufio.NewReader(server)); err != nil {
+			return
+		}
+		if status, ok := <-s; ok {
+			fmt.Fprintf(server, "HTTP/1.1 %d -\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", status)
+		}
+		_, _ = io.Copy(io.Discard, server) // until the client hangs up
+	}()
+	return client, nil
+}
+
+func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
+	for name, tc := range map[string]struct {
+		statuses []int // of the list and the scheduler API, in turn
+		listed   bool
+		took     time.Duration
+	}{
+		"an election ends":        {statuses: []int{503, 400, 200}, listed: true},
+		"a rate limit":            {statuses: []int{429, 400, 200}, listed: true},
+		"a proxy reconnects":      {statuses: []int{502, 400, 200}, listed: true},
+		"a proxy times out":       {statuses: []int{504, 400, 200}, listed: true},
+		"an election ends late":   {statuses: []int{503, 503, 503, 400}},
+		"another election begins": {statuses: []int{503, 400, 503, 503}},
+		"the master falls silent": {statuses: []int{503}, took: time.Second / 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			script := make(statusScript, len(tc.statuses))
+			for _, status := range tc.statuses {
+				script <- status
+			}
+			close(script)
+			d, err := New(Config{Master: "master:5050", Framework: &mesos.FrameworkInfo{Name: "f"}, Dialer: script})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer d.stop()
+			began := time.Now()
+			_, err = frameworklist.Master{URL: "http://master:5050", Call: d.read}.Alone(t.Context(), "fw")
+			if took := time.Since(began); (err == nil) != tc.listed || errors.Is(err, frameworklist.ErrHidden) || took != tc.took {
+				t.Errorf("%s: got %v after %v", name, err, took)
+			}
+		})
 	}
 }

@@ -40,3 +40,47 @@ func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
+	for name, restarts := range map[string]bool{"its term outlasts the outage": false, "a restarted node replays it": true} {
+		synctest.Test(t, func(t *testing.T) {
+			s, term := service{outage: 3 * time.Second}, uint64(1)
+			reinstatement := &Work{Term: term, At: time.Now(), Reinstates: true}
+			s.note(time.Now(), term)
+			s.noteWork(reinstatement)
+			time.Sleep(time.Minute)
+			recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
+			time.Sleep(time.Minute)
+			if restarts {
+				s, term = service{outage: s.outage, periods: s.periods}, 2
+			}
+			s.noteOutage()
+			s.note(time.Now(), term)
+			s.noteWork(reinstatement)
+			if s.outlasted(recovered) {
+				t.Errorf("%s: the outage counts as service: %v", name, s.periods)
+			}
+		})
+	}
+}
+
+func TestManyRestartsDoNotReviveAMistakenRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := service{outage: 3 * time.Second}, time.Now()
+		s.note(began, 1)
+		s.noteWork(&Work{Term: 1, At: began})
+		time.Sleep(2 * time.Second)
+		for range storage.MaxPeriods + 1 {
+			s.note(time.Now(), 1)
+			time.Sleep(time.Minute)
+		}
+		for name, r := range map[string]storage.Recovery{
+			"was serving":    {At: began.Add(time.Second)},
+			"was back first": {At: began.Add(-time.Second), Started: began.Add(time.Second)},
+		} {
+			if !s.outlasted(r) {
+				t.Errorf("the cluster has forgotten that it %s", name)
+			}
+		}
+	})
+}

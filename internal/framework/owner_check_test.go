@@ -1,0 +1,119 @@
+package framework
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// logOfSelf is the log of the cluster "self".
+type logOfSelf struct{ Log }
+
+func (logOfSelf) Status() raftstore.Status {
+	return raftstore.Status{Cluster: "self", MinVersion: fsm.CommandVersion}
+}
+
+// idleRecord is a framework without tasks.
+type idleRecord struct {
+	Record
+	fw fsm.Framework
+}
+
+func (r idleRecord) Framework() fsm.Framework { return r.fw }
+func (idleRecord) Live(func(Task) bool)       {}
+
+// replying is a master that sends these replies, and then knows nothing.
+func replying(replies ...string) frameworklist.Master {
+	return frameworklist.Master{Call: func(_ context.Context, _, _ string, _ []byte, into any) error {
+		if len(replies) == 0 {
+			return nil
+		}
+		reply := replies[0]
+		replies = replies[1:]
+		return json.Unmarshal([]byte(reply), into)
+	}}
+}
+
+func connectedAs(cluster string) string {
+	reply, _ := json.Marshal(map[string][]frameworklist.Framework{"frameworks": {{ID: "fw", Connected: true, Labels: labels(cluster, 0)}}})
+	return string(reply)
+}
+
+func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
+	removed := fsm.Framework{ID: "dispatcher", State: fsm.FrameworkRemoved, Owner: fsm.Ownership{Pending: true}}
+	for name, tc := range map[string]struct {
+		replies  []string      // of its master
+		last     string        // of the master of its latest subscription
+		delay    time.Duration // of that master
+		replaces string
+		parent   fsm.Framework
+		want     string
+	}{
+		"the owner is at the old master":      {last: connectedAs("other"), want: "yields"},
+		"the old master is busy":              {last: connectedAs("other"), delay: 5 * time.Second, want: "yields"},
+		"the old master is silent":            {delay: time.Hour, want: "subscribes"},
+		"an operator has overruled the owner": {last: connectedAs("other"), replaces: "other", want: "subscribes"},
+		"its own connection lingers there":    {last: connectedAs("self"), want: "subscribes"},
+		"the search for a successor fails":    {replies: []string{"{}", "{}", "no answer"}, want: "waits"},
+		"its dispatcher will never subscribe": {parent: removed, want: "subscribes"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fw := fsm.Framework{ID: "fw", Master: "last", Owner: fsm.Ownership{Pending: true, Replaces: tc.replaces}}
+			check := ownerCheck{cfg: &Config{
+				Log: logOfSelf{}, Record: idleRecord{fw: fw}, AppID: "app", Logger: slog.New(slog.DiscardHandler),
+				Parent: func() fsm.Framework { return tc.parent }, Origin: func() string { return "origin" },
+			}}
+			own := replying(tc.replies...)
+			call := func(ctx context.Context, master, path string, body []byte, into any) error {
+				if master != "last" {
+					return own.Call(ctx, master, path, body, into)
+				}
+				if !retry.Sleep(ctx, tc.delay) {
+					return ctx.Err()
+				}
+				return json.Unmarshal([]byte(cmp.Or(tc.last, "{}")), into)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err := check.beforeSubscribing(ctx, frameworklist.Master{Call: call})
+			got := "waits"
+			if errors.Is(err, ErrOtherOwner) {
+				got = "yields"
+			} else if err == nil && ctx.Err() == nil {
+				got = "subscribes"
+			}
+			if got != tc.want {
+				t.Errorf("%s: got %s (%v), want %s", name, got, err, tc.want)
+			}
+		})
+	}
+}
+
+func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
+	hook := frameworklist.HookOf(UnlessOwnedElsewhere(t.Context(), logOfSelf{}, "fw"))
+	for reply, allowed := range map[string]bool{"{}": true, connectedAs("self"): true, connectedAs("other"): false, "no answer": false} {
+		if _, err := hook(t.Context(), replying("{}", reply)); (err == nil) != allowed {
+			t.Errorf("the reply %s gives %v", reply, err)
+		}
+	}
+}
+
+func TestAProcessStaysAwayOnlyFromTheFrameworkThatItHasYielded(t *testing.T) {
+	for id, want := range map[string]error{"fw": ErrOtherOwner, "later": nil} {
+		e := &Engine{cfg: Config{Record: idleRecord{fw: fsm.Framework{ID: id}}, AppID: "app", Logger: slog.New(slog.DiscardHandler)}}
+		(&leadership{engine: e}).yield(t.Context(), &rivalError{framework: "fw"})
+		if err := e.Yielded(); !errors.Is(err, want) {
+			t.Errorf("%s: Yielded = %v, want %v", id, err, want)
+		}
+	}
+}

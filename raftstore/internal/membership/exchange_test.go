@@ -1,0 +1,44 @@
+package membership
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+)
+
+// nodeOfOld is enough of a node of the cluster "old" to receive reports.
+func nodeOfOld(t *testing.T, lostData bool) *Manager {
+	t.Helper()
+	dir, err := storage.OpenDir(t.TempDir(), "n1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dir.Close() })
+	if err := dir.Update(func(info *storage.NodeInfo) { info.Cluster, info.LostData = "old", lostData }); err != nil {
+		t.Fatal(err)
+	}
+	return &Manager{dir: dir}
+}
+
+func TestARecoveryIsDatedByTheClockOfTheNodeThatHearsOfIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, theirs := nodeOfOld(t, false), time.Now().Add(-time.Hour)
+		r := storage.Recovery{Of: "old", At: theirs.Add(-time.Minute), Started: theirs.Add(-time.Second), StoppedAt: 7}
+		m.merge(report{Cluster: "new", Now: theirs, Recoveries: []storage.Recovery{r}})
+		if got := m.Recoveries()[0]; time.Since(got.At) != time.Minute || time.Since(got.Started) != time.Second || got.StoppedAt != 0 {
+			t.Errorf("at %v, the node has recorded %+v", time.Now(), got)
+		}
+	})
+}
+
+func TestANodeIgnoresARecoveryThatItCannotJudge(t *testing.T) {
+	for of, lostData := range map[string]bool{"unrelated": false, "old": true} {
+		m := nodeOfOld(t, lostData)
+		m.merge(report{Cluster: "new", Recoveries: []storage.Recovery{{Of: of}}})
+		if got := m.Recoveries(); len(got) > 0 {
+			t.Errorf("the node has recorded %+v", got)
+		}
+	}
+}
