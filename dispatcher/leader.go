@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
@@ -149,7 +150,7 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 		return &framework.BlockedError{Err: err}
 	}
 	if fw.Former != "" {
-		l.endFramework(ctx, fw.Former)
+		l.endFramework(ctx, w, fw.Former)
 	}
 	if fw.ID != "" {
 		return nil
@@ -169,21 +170,35 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	return nil
 }
 
+// settleWithoutMesos lets submissions go ahead after a restore, once a client has failed to reach Mesos.
+func (l *Leader) settleWithoutMesos(ctx context.Context, w *framework.Writer, m Mesos) {
+	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.Unsettled {
+		if why := m.Status().Err; why != nil {
+			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: why.Error()}
+			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again
+		}
+	}
+}
+
 // endFramework removes the cluster's previous framework after the restore of an
 // archive with a different one: its tasks are no longer known here.
-func (l *Leader) endFramework(ctx context.Context, id string) {
+func (l *Leader) endFramework(ctx context.Context, w *framework.Writer, id string) {
 	ctx, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
 	m, err := l.svc.cfg.NewMesos(id, l.svc.log.VerifyLeader)
 	if err == nil {
 		ended := make(chan error, 1)
 		go func() { ended <- m.Run(framework.UnlessOwnedElsewhere(ctx, l.svc.log, id)) }()
+		var watch sync.WaitGroup
+		watch.Go(func() { l.settleWithoutMesos(ctx, w, m) })
 		for ev := range m.Events() {
 			if _, ok := ev.(scheduler.EventSubscribed); ok && m.Teardown(ctx) != nil {
 				cancel()
 			}
 		}
 		err = <-ended
+		cancel()
+		watch.Wait()
 	}
 	if err != nil && !errors.Is(err, scheduler.ErrFrameworkRemoved) && !errors.Is(err, framework.ErrOtherOwner) {
 		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there", "framework", id, "error", err)

@@ -32,7 +32,11 @@ func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body
 			return nil, err
 		}
 	}
-	return propose.Until(ctx, s.log, n, stamp, body)
+	r, err := propose.Until(ctx, s.log, n, stamp, body)
+	if r.GetMessage() == fsm.RetiredReason { // in command set 9, Apply knows no other reason
+		r.Message = s.state.View().WhyRetired()
+	}
+	return r, err
 }
 
 // commandSet returns the latest command set that all members support.

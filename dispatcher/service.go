@@ -72,13 +72,13 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 		return Receipt{}, err
 	}
 	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
+	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
+		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.Unsettled}
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
 	if err := s.registered(ctx); err != nil {
 		return Receipt{}, err
-	}
-	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
-		return Receipt{}, fmt.Errorf("%w: %s", raftstore.ErrNoLeader, frameworkid.Unsettled)
 	}
 	if cmd.TimeLimits != nil {
 		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {

@@ -2908,7 +2908,7 @@ components:
             state: {type: string, description: "NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN or REMOVED."}
             master: {type: string}
             refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded or has removed the framework, or because the cluster is retired."}
-            retired: {type: boolean, description: The cluster has handed its framework back to another dispatcher.}
+            retired: {type: boolean, description: The cluster leaves its framework to another dispatcher or cluster.}
             problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
         checked: {type: boolean, description: The members were asked whether they could lead. Release 0.6.0 does not ask.}

@@ -126,10 +126,10 @@ func UnlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Conte
 	})
 }
 
-// AwaitSettled waits while a restored or recovered cluster may turn out to be a copy. It reports whether that is over.
+// AwaitSettled waits while a restored or recovered cluster may turn out to be a copy. It reports whether that has ended in time.
 func AwaitSettled(ctx context.Context, state *fsm.State) bool {
-	for state.Framework().Message == frameworkid.Unsettled {
-		if !retry.Sleep(ctx, 10*time.Millisecond) {
+	for began := time.Now(); state.Framework().Message == frameworkid.Unsettled; {
+		if time.Since(began) > settleLimit || !retry.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}
 	}

@@ -1,6 +1,7 @@
 package framework
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +23,8 @@ const (
 	reconnectGrace = 12 * time.Second
 )
 
-// SettleLimit is enough for AwaitSettled, unless Mesos or the cluster fails meanwhile.
-const SettleLimit = reconnectGrace + 3*time.Second
+// settleLimit is enough for AwaitSettled, unless Mesos or the cluster fails meanwhile.
+const settleLimit = reconnectGrace + 3*time.Second
 
 // errChallenged ends a session that was only a challenge. Health shows it until the next one has subscribed.
 var errChallenged = errors.New(frameworkid.Unsettled)
@@ -32,7 +33,9 @@ var errChallenged = errors.New(frameworkid.Unsettled)
 type ownerCheck struct {
 	cfg        *Config
 	sent       atomic.Pointer[attempt] // the latest
-	waiting    atomic.Bool             // for another cluster to return
+	looking    atomic.Bool             // the hook is running
+	failed     atomic.Bool             // it has failed before
+	blockedAt  time.Time               // since when reads have been blocked
 	challenged atomic.Bool             // a challenge has reached Mesos
 }
 
@@ -45,6 +48,18 @@ type attempt struct {
 
 // beforeSubscribing is a frameworklist.Hook.
 func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
+	o.looking.Store(true)
+	defer o.looking.Store(false)
+	labels, err := o.claim(ctx, m)
+	o.failed.Store(err != nil)
+	return labels, err
+}
+
+// deciding reports whether it will soon be known if the cluster is a copy.
+func (o *ownerCheck) deciding() bool { return o.looking.Load() && !o.failed.Load() }
+
+// claim returns the labels to subscribe with.
+func (o *ownerCheck) claim(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 	if err := o.awaitParent(ctx); err != nil {
 		return nil, err
 	}
@@ -56,11 +71,12 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	if !self.remembers() {
 		self.predecessors = slices.Concat(self.predecessors, o.overruled())
 	}
+	if fw.Owner.Pending || !self.remembers() {
+		m = o.patient(m)
+	}
 	h, err := o.look(ctx, m, self, fw)
 	if err == nil && !h.connected && self.contests(fw, h) {
 		o.cfg.Logger.Info("waiting to see whether the framework's previous cluster returns", "cluster", h.cluster, "for", h.grace)
-		o.waiting.Store(true)
-		defer o.waiting.Store(false)
 		retry.Sleep(ctx, h.grace)
 		h, err = o.look(ctx, m, self, fw)
 	}
@@ -81,6 +97,24 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		own = append(own, frameworklist.Label{Key: originLabel, Value: origin})
 	}
 	return own, nil
+}
+
+// patient is for a cluster that may be a copy. It repeats blocked reads for a while, before it does without the labels.
+func (o *ownerCheck) patient(m frameworklist.Master) frameworklist.Master {
+	once := m.Call
+	m.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
+		for {
+			err := once(ctx, master, path, body, into)
+			if !errors.Is(err, frameworklist.ErrBlocked) {
+				return err
+			}
+			o.blockedAt = cmp.Or(o.blockedAt, time.Now())
+			if time.Since(o.blockedAt) >= reconnectGrace || !retry.Sleep(ctx, time.Second) {
+				return err
+			}
+		}
+	}
+	return m
 }
 
 // overruled returns the clusters to which this one had yielded before it was reinstated. Below commandset.OwnersSince, only

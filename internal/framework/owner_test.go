@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -58,6 +59,9 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 	}{
 		"hidden labels hold nobody up":    {restored: true, want: "0s"},
 		"a failed read is repeated":       {replies: []string{failure}, want: "1m0s"},
+		"a copy outwaits a brief block":   {restored: true, replies: []string{"blocked", "blocked", "blocked", connected}, want: "yields"},
+		"but not a lasting one":           {restored: true, replies: slices.Repeat([]string{"blocked"}, 99), want: "12s"},
+		"a failover waits for neither":    {replies: []string{"blocked", "blocked"}, want: "0s"},
 		"only the list shows the owner":   {replies: []string{"{}", inList}, want: "yields"},
 		"the owner is gone":               {restored: true, replies: []string{gone, gone}, want: "1.5s"},
 		"the owner is failing over":       {restored: true, replies: []string{gone, connected}, want: "yields"},
@@ -81,6 +85,9 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 				}
 				reply := tc.replies[0]
 				tc.replies = tc.replies[1:]
+				if reply == "blocked" {
+					return frameworklist.ErrBlocked
+				}
 				return json.Unmarshal([]byte(reply), into)
 			}
 			got := "waits"

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -121,6 +120,9 @@ func TestARestoredCopyStaysAwayWhileProductionRestarts(t *testing.T) {
 			production.restoreInto(t, spare)
 			time.Sleep(20 * time.Second)
 			spare.wantYieldedTo(owner)
+			if answer := spare.Leader().Submit(spare.Ctx(), testcluster.Submission{Command: "true"}); !strings.Contains(answer.Message, owner) {
+				t.Errorf("got %+v, want a refusal that names the owner", answer)
+			}
 			restart()
 			undisturbed()
 			production.addWork("later", 3)
@@ -274,6 +276,20 @@ func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 	})
 }
 
+func TestARestoreDoesNotWaitForAMesosThatIsDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		heir := newHosting(t, testcluster.Options{Beside: s.Cluster})
+		heir.Ready()
+		s.Mesos.StopMaster()
+		began := time.Now()
+		s.Do(clientOf(t, heir.Cluster).RestoreSnapshot(s.Ctx(), bytes.NewReader(s.backup)))
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the restore took %v", took)
+		}
+	})
+}
+
 func TestRestoringTheEmptyStateOfAnHeirIsRefused(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
@@ -314,8 +330,8 @@ func TestARecoveredNodeAcceptsNothingWhileItMayBeACopyUnlessMesosIsDown(t *testi
 			s.recoverAlone(survivor)
 			s.Leader()
 			answer := survivor.Submit(s.Ctx(), testcluster.Submission{Key: "early", Command: "true"})
-			if answer.Success != down || (!down && answer.HTTP != http.StatusServiceUnavailable) {
-				t.Errorf("got %+v", answer)
+			if fw := survivor.State().Framework(); !answer.Success || fw.Owner.Pending != down {
+				t.Errorf("got %+v while the framework is %+v", answer, fw)
 			}
 		})
 	}

@@ -36,14 +36,14 @@ func addLabels(info *mesos.FrameworkInfo, labels []frameworklist.Label) {
 }
 
 // read decodes the JSON at a path of the leading master. A proxy may pass on only the scheduler API. So a path counts as
-// hidden if it fails both before and after that API has responded.
+// blocked if it fails both before and after that API has responded.
 func (d *Client) read(ctx context.Context, master, path string, body []byte, into any) error {
 	err := d.readOnce(ctx, master, path, body, into)
 	if err == nil || errors.Is(err, frameworklist.ErrHidden) || !d.responds(ctx, master) {
 		return err
 	}
 	if err = d.readOnce(ctx, master, path, body, into); err != nil && d.responds(ctx, master) {
-		return fmt.Errorf("%w: %w", frameworklist.ErrHidden, err)
+		return fmt.Errorf("%w: %w", frameworklist.ErrBlocked, err)
 	}
 	return err
 }

@@ -295,7 +295,7 @@ type Framework struct {
 	RefusesDrivers bool `json:"refusesDrivers,omitempty"`
 	// Problem says why the leader is not subscribed, if the leader responds.
 	Problem string `json:"problem,omitempty"`
-	// Retired means that the cluster has handed its framework back to another dispatcher.
+	// Retired means that the cluster leaves its framework to another dispatcher or cluster.
 	Retired bool `json:"retired,omitempty"`
 }
 

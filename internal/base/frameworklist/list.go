@@ -5,11 +5,15 @@ package frameworklist
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 )
 
 // ErrHidden means that a master has responded, but not with its frameworks. Asking again would not help.
 var ErrHidden = errors.New("the Mesos master does not list its frameworks")
+
+// ErrBlocked is an ErrHidden that may pass: the request has failed, although the scheduler API responds.
+var ErrBlocked = fmt.Errorf("%w at the moment", ErrHidden)
 
 // Framework is what a master knows about a framework. It is zero if the master does not know it, or hides it from the caller.
 type Framework struct {

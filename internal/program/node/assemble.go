@@ -207,8 +207,6 @@ func (r restDispatcher) RestoreWithFiles(ctx context.Context, in io.Reader, acce
 		return fmt.Errorf("%w; nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file FILE' decrypts it for the cluster", err)
 	}
 	if err == nil { // so that the next command of a script finds the outcome
-		ctx, cancel := context.WithTimeout(ctx, framework.SettleLimit)
-		defer cancel()
 		framework.AwaitSettled(ctx, r.node.state)
 	}
 	return r.node.explainHeldRestore(err)
