@@ -31,7 +31,7 @@ func (s *Store) awaitSuccessor(ctx context.Context, toID string) (raft.Server, e
 }
 
 // fitVoters returns the other voters that could lead, by their latest reports. If some of them have all of this node's
-// duties, it returns only those.
+// checked duties, it returns only those.
 func (s *Store) fitVoters() []string {
 	var fit, best []string
 	duties := s.duties.current().unfinished()

@@ -33,8 +33,7 @@ var errChallenged = errors.New(frameworkid.Unsettled)
 type ownerCheck struct {
 	cfg        *Config
 	sent       atomic.Pointer[attempt] // the latest
-	looking    atomic.Bool             // the hook is running
-	failed     atomic.Bool             // it has failed before
+	begun      atomic.Bool             // the hook has been called
 	blockedAt  time.Time               // since when reads have been blocked
 	challenged atomic.Bool             // a challenge has reached Mesos
 }
@@ -48,18 +47,7 @@ type attempt struct {
 
 // beforeSubscribing is a frameworklist.Hook.
 func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
-	o.looking.Store(true)
-	defer o.looking.Store(false)
-	labels, err := o.claim(ctx, m)
-	o.failed.Store(err != nil)
-	return labels, err
-}
-
-// deciding reports whether it will soon be known if the cluster is a copy.
-func (o *ownerCheck) deciding() bool { return o.looking.Load() && !o.failed.Load() }
-
-// claim returns the labels to subscribe with.
-func (o *ownerCheck) claim(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
+	o.begun.Store(true)
 	if err := o.awaitParent(ctx); err != nil {
 		return nil, err
 	}
@@ -97,6 +85,11 @@ func (o *ownerCheck) claim(ctx context.Context, m frameworklist.Master) ([]frame
 		own = append(own, frameworklist.Label{Key: originLabel, Value: origin})
 	}
 	return own, nil
+}
+
+// deciding reports whether a subscription is late only because this check takes time.
+func (o *ownerCheck) deciding(why error) bool {
+	return o.begun.Load() && (errors.Is(why, errSilent) || errors.Is(why, errChallenged))
 }
 
 // patient is for a cluster that may be a copy. It repeats blocked reads for a while, before it does without the labels.

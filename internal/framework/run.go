@@ -224,7 +224,7 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 // notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
 func (l *leadership) notSubscribed(ctx context.Context, why error) {
 	fw := l.engine.cfg.Record.Framework()
-	unsettled := fw.Message == frameworkid.Unsettled && !l.owner.deciding() // submissions must not wait for a Mesos that is down
+	unsettled := fw.Message == frameworkid.Unsettled && !l.owner.deciding(why) // submissions must not wait for a Mesos that is down
 	// In any other state, Apply would refuse the event or only replace its message.
 	if fw.State != fsm.FrameworkSubscribed && !unsettled {
 		return
