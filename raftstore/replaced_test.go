@@ -317,6 +317,7 @@ func TestAnAbandonedRecoveryDoesNotStopAClusterThatWasBackFirst(t *testing.T) {
 		"idle":      func(*site) { time.Sleep(8 * time.Second) },
 		"and is down again": func(s *site) {
 			s.Leader().Propose([]byte("new"))
+			s.Applied() // a follower that has not seen the work could start only after the leader
 			crash(s.n1, s.n3)
 		},
 	} {

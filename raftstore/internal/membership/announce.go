@@ -2,8 +2,8 @@ package membership
 
 import (
 	"errors"
+	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -29,7 +29,7 @@ func (m *Manager) announce(p raftnode.Peer) {
 		switch {
 		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
 			pause = min(2*pause, maxAnnouncePause)
-		case m.isLeftOut(p) && (err == nil || errors.Is(err, syscall.ECONNREFUSED)):
+		case m.isLeftOut(p) && !errors.As(err, new(*net.DNSError)): // also after a call that its stop has cut off
 			pause = liveness.MaxRedialRefused // it may start as a sole founder, which listens only briefly
 		default:
 			pause = announceEvery
