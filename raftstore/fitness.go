@@ -174,8 +174,12 @@ func (s *Store) cannotLead() string {
 	if s.exit.begun.Load() {
 		return "it is stopping"
 	}
-	if why := s.behind(); why != "" || !s.node.IsVoter(s.cfg.NodeID) {
+	if why := s.behind(); why != "" {
 		return why
+	}
+	// A node that is about to get its vote counts too, because the others keep its report beyond the promotion.
+	if c := s.applier.metadata.Load(); c != nil && !c.Votes(s.cfg.NodeID) {
+		return ""
 	}
 	if _, why := s.duties.yielded(); len(why) > 0 {
 		return why[0].Error()
