@@ -29,10 +29,10 @@ func (m *Manager) announce(p raftnode.Peer) {
 		switch {
 		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
 			pause = min(2*pause, maxAnnouncePause)
-		case m.isLeftOut(p) && !errors.As(err, new(*net.DNSError)): // also after a call that its stop has cut off
-			pause = liveness.MaxRedialRefused // it may start as a sole founder, which listens only briefly
-		default:
+		case errors.As(err, new(*net.DNSError)):
 			pause = announceEvery
+		default: // a sole founder and a complete cluster listen only briefly
+			pause = liveness.MaxRedialRefused
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (m *Manager) review() (listens bool, objection error) {
 	if !listens {
 		s.listenUntil = time.Time{}
 	}
-	listens = listens || (m.mayBeMistaken() != nil && !m.hasReplayed())
+	listens = listens || m.justRestarted() || (m.mayBeMistaken() != nil && !m.hasReplayed())
 	objection = cmp.Or(m.judge(), m.checkNotMistaken())
 	if listens || objection != nil {
 		s.cleared.Store(nil)
@@ -106,6 +106,12 @@ func (m *Manager) review() (listens bool, objection error) {
 		s.cleared.Store(new(s.service.seen))
 	}
 	return listens, objection
+}
+
+// justRestarted reports whether an announcement may not have reached this member yet. If all members have moved to new
+// addresses, the old hosts find none missing.
+func (m *Manager) justRestarted() bool {
+	return m.logEnd > 0 && time.Since(m.cfg.Listening) < liveness.MaxRedialRefused+m.callTime()/2 && len(m.node.Servers()) > 1
 }
 
 // callTime is the time allowed for another node's call to arrive, once it has dialed.
