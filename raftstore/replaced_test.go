@@ -291,18 +291,19 @@ func TestARecoveryCountsAfterAMistakenOne(t *testing.T) {
 	})
 }
 
-func TestOnlyAnOutageWithAMissingMemberDelaysALeader(t *testing.T) {
+func TestACompleteClusterListensBrieflyAfterARestartAndNotAfterAFailover(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		crash(s.Nodes...)
 		time.Sleep(time.Minute)
 		for _, n := range s.Nodes {
 			n.Start()
 		}
+		listens := map[string]time.Duration{"a restart": 150 * time.Millisecond}
 		for _, after := range []string{"a restart", "a failover"} {
 			s.Until("an election", func() bool { return s.n1.Store().IsLeader() || s.n2.Store().IsLeader() || s.n3.Store().IsLeader() })
 			elected := time.Now()
 			leader := s.Leader()
-			if took := time.Since(elected); took > 50*time.Millisecond {
+			if took := time.Since(elected); took > listens[after]+50*time.Millisecond {
 				s.t.Errorf("after %s, the leader has waited %v", after, took)
 			}
 			time.Sleep(50 * time.Millisecond)
