@@ -217,7 +217,7 @@ func (b *boltFile) follow(p boltPage) {
 	take := func(size []byte) []byte {
 		from := next
 		next += int(native.Uint32(size))
-		return p.page[from:next]
+		return p.page[from:next:next] // a value may be a page itself
 	}
 	for i := range count {
 		start := boltHeader * (1 + i)

@@ -74,6 +74,31 @@ func TestEachKindOfDamageIsFound(t *testing.T) {
 	}
 }
 
+// bbolt may copy a small bucket to the heap. A pointer beyond that copy crashes the garbage collector.
+func TestASmallBucketMustEndWithinItsValue(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: pageSize, NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	writeErr := db.Update(func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket([]byte("small"))
+		if err != nil {
+			return err
+		}
+		return b.Put([]byte("key"), []byte("value"))
+	})
+	data, err := os.ReadFile(path)
+	if err := errors.Join(writeErr, err, File(path)); err != nil {
+		t.Fatal(err)
+	}
+	native.PutUint32(data[bytes.Index(data, []byte("keyvalue"))-8:], 100) // the size of the key
+	if _, err := Bytes(data); err == nil {
+		t.Error("the file is accepted")
+	}
+}
+
 // bbolt's own assertions panic with a string.
 func TestAnyPanicBecomesAnError(t *testing.T) {
 	if Recover(func() error { panic("assertion failed") }) == nil {
