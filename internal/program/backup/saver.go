@@ -49,6 +49,7 @@ type Config struct {
 	MinFree int64
 	Logger  *slog.Logger
 	Program nodeadmin.Program // only its Contents is used
+	KeyFile string            // opens the backups that 0.6.0 has encrypted, which have no label
 }
 
 // Source is the node whose state is saved.
@@ -197,7 +198,7 @@ func (s *Saver) prune(own series, saved []entry) (first error) {
 
 // retire deletes a backup, or sets it aside if the later ones lack some of its data.
 func (s *Saver) retire(path string, later []string) error {
-	why, err := s.cfg.Program.WhyKeep(path, later)
+	why, err := nodeadmin.Files{Program: s.cfg.Program, KeyFile: s.cfg.KeyFile}.WhyKeep(path, later)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"io"
 	"log/slog"
@@ -323,6 +325,27 @@ func TestTheLastBackupBeforeARestoreIsNeverDeleted(t *testing.T) {
 		wantBackups(t, s.cfg.Dir, 6, 7)
 		if kept, _ := filepath.Glob(filepath.Join(s.cfg.Dir, "*.kept-*")); len(kept) != 1 || !strings.Contains(kept[0], "-000002-") {
 			t.Errorf("kept %q, want only the second backup", kept)
+		}
+	})
+}
+
+// The fixture is an empty archive of c1 at index 1, encrypted without a label, as 0.6.0 does.
+func TestAnUnlabeledBackupFromBeforeARestoreIsNeverDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, source := newSaver(t.TempDir())
+		s.cfg.KeyFile = filepath.Join(t.TempDir(), "keys")
+		key := base64.StdEncoding.AppendEncode(nil, bytes.Repeat([]byte("t"), 32))
+		old, err := os.ReadFile("testdata/unlabeled.snap")
+		first := filepath.Join(s.cfg.Dir, own.name(entry{number: 1, at: time.Now()}))
+		if err := errors.Join(err, os.WriteFile(s.cfg.KeyFile, key, 0o600), os.WriteFile(first, old, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		source.write = func(w io.Writer) error {
+			return raftstore.WriteArchive(w, raftstore.ArchiveMeta{Cluster: own.cluster, Index: 3, RestoredAt: 2}, strings.NewReader(""))
+		}
+		runFor(t, s, 3*time.Hour+time.Second)
+		if kept, _ := filepath.Glob(first + ".kept-*"); len(kept) != 1 {
+			t.Errorf("kept %q, want the first backup", kept)
 		}
 	})
 }

@@ -23,6 +23,7 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 	n.encrypts = rc.EncryptionKeyFile != ""
 	n.backups = backup.New(backup.Config{
 		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
+		KeyFile: rc.EncryptionKeyFile,
 	}, backupSource{n.replica(), n})
 	return n.backups.Register(n.cfg.Registry)
 }

@@ -95,13 +95,12 @@ func (d description) whyKeep(next description) string {
 
 // WhyKeep returns why an automatic backup may have data that the later ones lack, or "". It compares it with the first
 // of them that can be read. An error means that it cannot tell for now.
-func (p Program) WhyKeep(path string, later []string) (string, error) {
-	f := Files{Program: p}
+func (f Files) WhyKeep(path string, later []string) (string, error) {
 	old, err := f.describe(path)
 	if err != nil && !errors.As(err, new(UsageError)) {
 		return "", err
 	}
-	if err != nil || old.Cluster == "" { // it is destroyed, or 0.6.0 has encrypted it
+	if err != nil || old.Cluster == "" { // it is destroyed, or 0.6.0 has encrypted it with a key that is gone
 		return "", nil
 	}
 	for _, nextPath := range later {
