@@ -338,6 +338,39 @@ func TestAnAbandonedRecoveryDoesNotStopAClusterThatWasBackFirst(t *testing.T) {
 	}
 }
 
+func TestARecoveredClusterWithoutWorkStopsOnlyAnIdleOne(t *testing.T) {
+	for name, then := range map[string]func(*site){
+		"idle": func(s *site) {
+			time.Sleep(8 * time.Second)
+			s.n2.Start()
+			s.wantStopped(s.n1.Store(), s.n3.Store())
+		},
+		"with work": func(s *site) {
+			s.wantServing(s.n1, s.n3)
+			s.wantServing(s.n2, s.n1, s.n3)
+		},
+		"with work before a restart": func(s *site) {
+			s.wantServing(s.n1, s.n3)
+			time.Sleep(time.Second)
+			crash(s.n1, s.n3)
+			s.wantServing(s.n2, s.n1, s.n3)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, storetest.Options{}, func(s *site) {
+				crash(s.Nodes...)
+				s.recover(s.n2)
+				s.n2.Start()
+				time.Sleep(8 * time.Second)
+				s.n2.Crash()
+				s.n1.Start()
+				s.n3.Start()
+				then(s)
+			})
+		})
+	}
+}
+
 func TestWorkAfterTheStartOfTheRecoveredClusterDoesNotSaveTheOldOne(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		crash(s.Nodes...)

@@ -78,6 +78,7 @@ func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
 }
 
 func (m *Manager) sendReport(conn net.Conn, r report) error {
+	_, _ = m.review() // notes the latest work
 	r.Cluster = m.dir.Info().Cluster
 	r.Now = time.Now()
 	r.Recoveries = m.Recoveries()
@@ -112,6 +113,8 @@ func (m *Manager) merge(from report) (changed bool) {
 		switch {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
 			m.void(i, "another node knows that the cluster goes on")
+		case i >= 0 && r.Worked && !s.recoveries[i].Worked:
+			s.recoveries[i].Worked = true
 		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
 			r.StoppedAt = 0
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))

@@ -56,6 +56,7 @@ func (s *service) note(at time.Time, term uint64) (begins bool) {
 	if len(s.periods) > storage.MaxPeriods { // in doubt, it has served
 		s.periods[1].From = s.periods[0].From
 		s.periods[1].Resumed = cmp.Or(s.periods[0].Resumed, s.periods[1].Resumed)
+		s.periods[1].Worked = s.periods[0].Worked || s.periods[1].Worked
 		s.periods = slices.Delete(s.periods, 0, 1)
 	}
 	s.seen = instantOf(at)
@@ -68,15 +69,18 @@ func (s *service) note(at time.Time, term uint64) (begins bool) {
 }
 
 // noteWork ignores the commands of earlier terms, which a node only replays. w may be nil.
+// Each counts only once, because a term can outlast an outage.
 func (s *service) noteWork(w *Work) {
-	if w == nil || s.term == 0 || w.Term < s.term {
+	if w == nil || w == s.noted || s.term == 0 || w.Term < s.term {
 		return
 	}
-	if w.Reinstates && w != s.noted { // only once, because a term can outlast an outage
+	s.noted = w
+	if w.Reinstates {
 		s.coverThePast()
 	}
-	s.noted = w
-	if p := &s.periods[len(s.periods)-1]; p.Resumed.IsZero() {
+	p := &s.periods[len(s.periods)-1]
+	p.Worked = true
+	if p.Resumed.IsZero() {
 		p.Resumed = p.From.Add(max(w.At.Sub(p.From), 0))
 	}
 }
@@ -110,12 +114,14 @@ func (s *service) mayOutlast(t time.Time) bool {
 }
 
 // outlasted reports whether the cluster was serving at the time of a recovery, was back at work before the new cluster
-// started, or has served for long since.
+// started, is the only one with new work, or has served for long since.
 func (s *service) outlasted(r storage.Recovery) bool {
 	var since time.Duration
 	for _, p := range s.periods {
 		switch {
 		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started):
+			return true
+		case p.From.After(r.At) && p.Worked && !r.Worked:
 			return true
 		case p.Until.Before(r.At):
 		case p.From.Before(r.At):

@@ -89,11 +89,7 @@ func (m *Manager) review() (listens bool, objection error) {
 		s.listenUntil = time.Now().Add(liveness.MaxRedial + m.callTime())
 	}
 	s.service.noteWork(m.cfg.LatestWork())
-	for i, r := range s.recoveries {
-		if r.Started.IsZero() && s.service.ongoing() {
-			s.recoveries[i].Started, s.unsaved = time.Now(), true
-		}
-	}
+	m.noteProgress()
 	listens = time.Now().Before(s.listenUntil) && slices.ContainsFunc(m.node.Servers(), m.isMissing)
 	if !listens {
 		s.listenUntil = time.Time{}
@@ -106,6 +102,19 @@ func (m *Manager) review() (listens bool, objection error) {
 		s.cleared.Store(new(s.service.seen))
 	}
 	return listens, objection
+}
+
+// noteProgress records how far this cluster has got since the recoveries that led to it. The caller has locked the standing.
+func (m *Manager) noteProgress() {
+	s, work := &m.standing, m.cfg.LatestWork()
+	for i, r := range s.recoveries {
+		if r.Started.IsZero() && s.service.ongoing() {
+			s.recoveries[i].Started, s.unsaved = time.Now(), true
+		}
+		if !r.Worked && r.Of != m.dir.Info().Cluster && work != nil && work.Term > r.Log.Term {
+			s.recoveries[i].Worked, s.unsaved = true, true
+		}
+	}
 }
 
 // justRestarted reports whether an announcement may not have reached this member yet. If all members have moved to new

@@ -19,6 +19,8 @@ type Recovery struct {
 	At      time.Time         `json:"at"`      // by the clock of the node that keeps this record
 	// Started is when the new cluster first had a leader, by the same clock. It is zero until then.
 	Started time.Time `json:"started,omitzero"`
+	// Worked means that the new cluster has applied a command other than housekeeping. It is never reset.
+	Worked bool `json:"worked,omitempty"`
 	// Moved means that several members got new addresses. Whatever still runs at the old ones is a leftover, and not the original.
 	Moved bool `json:"moved,omitempty"`
 	// StoppedAt is the last index of the node that keeps this record, if the recovery has stopped that node. Otherwise, it is 0.

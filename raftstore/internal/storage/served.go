@@ -17,18 +17,23 @@ const servedFile = "restore-served.tmp"
 type Period struct {
 	From, Until time.Time
 	Resumed     time.Time // when the cluster was back at work, and not merely starting; zero if it never was
+	Worked      bool      // it applied a new command other than housekeeping
 }
 
 // MaxPeriods is how many periods fit in a sector.
 const MaxPeriods = 20
 
 // servedMark has Unix times in nanoseconds. Unused periods are zero.
-type servedMark [MaxPeriods]struct{ From, Until, Resumed int64 }
+type servedMark [MaxPeriods]struct {
+	From, Until, Resumed int64
+	Worked               bool
+}
 
 func markOf(periods []Period) (mark servedMark) {
 	now := time.Now() // the wall clock may have been set since a period began
 	for i, p := range periods {
 		mark[i].From, mark[i].Until = now.Add(p.From.Sub(now)).UnixNano(), now.Add(p.Until.Sub(now)).UnixNano()
+		mark[i].Worked = p.Worked
 		if !p.Resumed.IsZero() {
 			mark[i].Resumed = now.Add(p.Resumed.Sub(now)).UnixNano()
 		}
@@ -59,7 +64,7 @@ func (d *Dir) openServed(lastIndex uint64) (*Served, error) {
 			if p.Until == 0 {
 				break
 			}
-			period := Period{From: time.Unix(0, p.From), Until: time.Unix(0, p.Until)}
+			period := Period{From: time.Unix(0, p.From), Until: time.Unix(0, p.Until), Worked: p.Worked}
 			if p.Resumed != 0 {
 				period.Resumed = time.Unix(0, p.Resumed)
 			}
