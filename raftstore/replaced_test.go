@@ -330,8 +330,8 @@ func TestAnAbandonedRecoveryDoesNotStopAClusterThatWasBackFirst(t *testing.T) {
 				s.n3.Start()
 				resume(s)
 				s.wantServing(s.n2, s.n1, s.n3)
-				if got := s.n2.Store().Status().Predecessors; len(got) > 0 {
-					s.t.Errorf("the recovered node claims to replace %v", got)
+				if st := s.n2.Store().Status(); len(st.Predecessors) > 0 || len(st.Originals) != 1 {
+					s.t.Errorf("the recovered node claims to replace %v, and to be a copy of %v", st.Predecessors, st.Originals)
 				}
 			})
 		})

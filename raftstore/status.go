@@ -77,6 +77,8 @@ type Status struct {
 	Cluster string
 	// Predecessors are the ids of the clusters that this one was recovered from, except those that have kept serving.
 	Predecessors []string
+	// Originals are the ids of those that have kept serving. This cluster is only a copy of them.
+	Originals []string
 	// Waiting is why the node is not admitted to a cluster, or has yet to receive its log. Otherwise, it is empty.
 	Waiting string
 	// MinVersion is the command version that all members support: commands up to
@@ -101,7 +103,11 @@ func (s *Store) Status() Status {
 	st.MinVersion = s.membership.MinVersion()
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
-		if !r.Void && r.Of != st.Cluster {
+		switch {
+		case r.Of == st.Cluster:
+		case r.Void:
+			st.Originals = append(st.Originals, r.Of)
+		default:
 			st.Predecessors = append(st.Predecessors, r.Of)
 		}
 	}

@@ -20,11 +20,15 @@ var housekeeping = []fsm.Number{
 	fsm.NumberFrameworkEvent, fsm.NumberSetOwner, fsm.NumberRecordStatuses, fsm.NumberRecordFailure, fsm.NumberConfirmLaunches,
 	fsm.NumberRegisterApp, fsm.NumberAppFrameworkEvent, fsm.NumberRecordExecutorStatuses, fsm.NumberEndAgentExecutor, fsm.NumberKeepApp,
 	fsm.NumberExpireDrivers, fsm.NumberExpireApp, fsm.NumberAnnounceMaintenance, fsm.NumberEnforceGuarantees,
+	fsm.NumberAdvanceSchedule, fsm.NumberSetRetired,
 }
 
 // IsHousekeeping reports whether a command neither comes from a user nor launches anything. raftstore asks that when it must
-// choose between two clusters.
-func (Machine) IsHousekeeping(command []byte) bool {
+// choose between two clusters. A retired cluster refuses work, so nothing counts there.
+func (m Machine) IsHousekeeping(command []byte) bool {
+	if m.State.Framework().Retired {
+		return true
+	}
 	var c fsmpb.Command
 	return proto.Unmarshal(command, &c) == nil && slices.Contains(housekeeping, fsm.Number(c.Number))
 }

@@ -46,6 +46,22 @@ func TestAFounderThatHasOnlyKeptHouseYieldsToItsOldMembers(t *testing.T) {
 	}
 }
 
+func TestNeitherADueScheduleNorARefusedSubmissionIsWork(t *testing.T) {
+	m := replica.Machine{State: fsm.New()}
+	command := func(n fsm.Number, message proto.Message) []byte {
+		body, _ := proto.Marshal(message)
+		data, _ := proto.Marshal(&fsmpb.Command{Number: uint32(n), RequestId: []byte("0123456789abcdef"), Body: body})
+		return data
+	}
+	if !m.IsHousekeeping(command(fsm.NumberAdvanceSchedule, nil)) {
+		t.Error("a due schedule counts as work")
+	}
+	m.Apply(raftstore.Entry{Index: 1, Data: command(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true})})
+	if !m.IsHousekeeping(command(fsm.NumberSubmitDriver, nil)) {
+		t.Error("a submission to a retired cluster counts as work")
+	}
+}
+
 func TestAReinstatementVoidsAnEarlierRecovery(t *testing.T) {
 	for retired, want := range map[bool]error{false: nil, true: raftstore.ErrReplaced} {
 		synctest.Test(t, func(t *testing.T) {
@@ -62,6 +78,8 @@ func TestAReinstatementVoidsAnEarlierRecovery(t *testing.T) {
 				t.Fatal(err)
 			}
 			recovered.Start()
+			work, _ := proto.Marshal(&fsmpb.Command{Number: uint32(fsm.NumberSubmitDriver)})
+			recovered.Propose(work)
 			time.Sleep(2 * time.Second)
 			recovered.Crash()
 			for _, n := range old {

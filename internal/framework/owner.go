@@ -64,7 +64,7 @@ func claimantOf(log Log) claimant {
 		return claimant{}
 	}
 	st := known.Status()
-	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, set: st.MinVersion}
+	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, originals: st.Originals, set: st.MinVersion}
 }
 
 // yield makes the cluster stay away from a framework. If the command set cannot store that, only this process does.

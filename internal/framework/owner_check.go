@@ -51,13 +51,10 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	if err := o.awaitParent(ctx); err != nil {
 		return nil, err
 	}
-	self, fw := claimantOf(o.cfg.Log), o.cfg.Record.Framework()
+	fw := o.cfg.Record.Framework()
+	self := o.claimant(fw)
 	if self.cluster == "" {
 		return nil, nil
-	}
-	self.replaces = []string{fw.Owner.Replaces, o.cfg.parent().Owner.Replaces}
-	if !self.remembers() {
-		self.predecessors = slices.Concat(self.predecessors, o.overruled())
 	}
 	if fw.Owner.Pending || !self.remembers() {
 		m = o.patient(m)
@@ -66,6 +63,7 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 	if err == nil && !h.connected && self.contests(fw, h) {
 		o.cfg.Logger.Info("waiting to see whether the framework's previous cluster returns", "cluster", h.cluster, "for", h.grace)
 		retry.Sleep(ctx, h.grace)
+		self = o.claimant(fw) // it may have heard meanwhile that the other cluster goes on
 		h, err = o.look(ctx, m, self, fw)
 	}
 	challenge := h.connected && self.contests(fw, h)
@@ -85,6 +83,15 @@ func (o *ownerCheck) beforeSubscribing(ctx context.Context, m frameworklist.Mast
 		own = append(own, frameworklist.Label{Key: originLabel, Value: origin})
 	}
 	return own, nil
+}
+
+func (o *ownerCheck) claimant(fw fsm.Framework) claimant {
+	self := claimantOf(o.cfg.Log)
+	self.replaces = []string{fw.Owner.Replaces, o.cfg.parent().Owner.Replaces}
+	if !self.remembers() {
+		self.predecessors = slices.Concat(self.predecessors, o.overruled())
+	}
+	return self
 }
 
 // deciding reports whether a subscription is late only because this check takes time.

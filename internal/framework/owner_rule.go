@@ -52,7 +52,7 @@ func (h holder) String() string {
 	if h.connected {
 		return text + " was connected to Mesos as this framework"
 	}
-	return text + " has taken it over after a restore or a recovery"
+	return text + " has the better claim after a restore or a recovery"
 }
 
 // claimant is a cluster that is about to subscribe.
@@ -60,6 +60,7 @@ type claimant struct {
 	cluster      string
 	set          uint32   // its command set
 	predecessors []string // the clusters that it was recovered from
+	originals    []string // likewise, but they have kept serving
 	replaces     []string // those that it has taken over from, or was told to
 }
 
@@ -81,7 +82,7 @@ func (c claimant) mustYield(fw fsm.Framework, h holder) bool {
 	replaces := slices.Contains(c.replaces, h.cluster) || slices.Contains(c.predecessors, h.cluster)
 	switch {
 	case raises(fw), !c.remembers(), h.generation < fw.Owner.Generation:
-		return h.connected && !replaces
+		return (h.connected || slices.Contains(c.originals, h.cluster)) && !replaces
 	case h.generation == fw.Owner.Generation:
 		return h.connected
 	}

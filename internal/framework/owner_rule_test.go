@@ -35,6 +35,7 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 		"restored beside the cluster":            {own: pending, found: connected("other", 2), want: yields},
 		"restored from an old backup":            {own: pending, found: gone("other", 7), want: 8, replaces: "other"},
 		"recovered while the lost nodes linger":  {own: pending, found: connected("lost", 2), want: 3, replaces: "lost"},
+		"recovered in vain":                      {own: pending, found: gone("original", 2), want: yields},
 		"a new application":                      {state: fsm.FrameworkNew},
 		"an application that registers again":    {state: fsm.FrameworkNew, found: gone("other", 4), want: 5, replaces: "other"},
 		"an application with another's id":       {state: fsm.FrameworkNew, found: connected("other", 0), want: yields},
@@ -43,6 +44,7 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 		"held, and recovered":                    {held: true, found: connected("lost", 0)},
 	} {
 		self := claimant{cluster: "self", predecessors: []string{"lost"}, replaces: []string{tc.own.Replaces}, set: 10}
+		self.originals = []string{"original"}
 		if tc.held {
 			self.set = 9
 		}

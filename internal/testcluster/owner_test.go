@@ -258,6 +258,24 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 	})
 }
 
+func TestAMistakenRecoveryLeavesTheWorkToAMajorityThatIsBrieflyDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		leader := s.Ready()
+		stray := s.Others(leader)[0]
+		stray.Crash()
+		s.addWork("later", 3)
+		for _, n := range s.Others(stray) {
+			n.CutMesos()
+		}
+		s.recoverAlone(stray)
+		time.Sleep(30 * time.Second)
+		if fw := stray.State().Framework(); !fw.Retired {
+			t.Errorf("the recovered node has %+v", fw)
+		}
+	})
+}
+
 func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, heldAt9) // or the state would say that the framework is not its own
