@@ -105,8 +105,11 @@ func (a *applier) Apply(l *raft.Log) any {
 		result = a.command(l, l.Data)
 	case format.EntryShared:
 		result = a.shared(l)
-	case format.EntryMetadata:
+	case format.EntryMetadata, format.EntryMetadata2:
 		if c, err := format.DecodeMetadata(l.Data); err == nil {
+			if was := a.metadata.Load(); was != nil && was.Format() < c.Format() {
+				c.SwitchedAt = l.Index
+			}
 			a.adopt(c)
 		} else {
 			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, l.Index))

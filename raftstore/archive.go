@@ -16,10 +16,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// An archive is a portable snapshot: magic number, length and JSON of
+// An archive is a portable snapshot: magic number, data format, length and JSON of
 // ArchiveMeta, the state as the machine wrote it, and the SHA-256 of everything
 // before. If the node has keys, all of it is encrypted; but see labeledWriter.
-var archiveMagic = [8]byte{'R', 'S', 'A', 'R', 'C', 'H', 0, 1}
+var archiveMagic = [7]byte{'R', 'S', 'A', 'R', 'C', 'H', 0}
 
 const maxArchiveMeta = 64 << 10
 
@@ -34,6 +34,8 @@ type ArchiveMeta struct {
 	// Version is the lowest Config.Version that supports everything in the state; 0
 	// means 1.
 	Version uint32 `json:"version,omitempty"`
+	// DataFormat is the format of a Replicated's state; see Config.DataFormat. 0 means 1.
+	DataFormat uint32 `json:"dataFormat,omitempty"`
 	// RestoredAt is the entry at which that cluster last restored an archive, or 0 if none is known. An archive from
 	// before that entry may have data that this one lacks.
 	RestoredAt uint64 `json:"restoredAt,omitempty"`
@@ -58,7 +60,7 @@ type ArchiveContents struct {
 func (m *ArchiveMeta) setCluster(c *format.Metadata) {
 	if c != nil {
 		m.Cluster, m.Version = c.Cluster, c.Version
-		m.RestoredAt = c.RestoredAt
+		m.RestoredAt, m.DataFormat = c.RestoredAt, c.DataFormat
 	}
 }
 
@@ -76,13 +78,17 @@ func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
 }
 
 func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) error {
+	if meta.DataFormat > format.Data2 {
+		return fmt.Errorf("%w: DataFormat %d; use that of the archive which the state is from", ErrWrongVersion, meta.DataFormat)
+	}
 	b, err := json.Marshal(meta)
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
 	out := io.MultiWriter(w, sum)
-	head := binary.BigEndian.AppendUint32(archiveMagic[:], uint32(len(b)))
+	head := append(archiveMagic[:], byte(max(meta.DataFormat, format.Data1)))
+	head = binary.BigEndian.AppendUint32(head, uint32(len(b)))
 	if _, err := out.Write(append(head, b...)); err != nil { // in one piece, for labeledWriter
 		return err
 	}
@@ -166,7 +172,7 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
 	}
-	if [8]byte(head[:8]) != archiveMagic {
+	if [7]byte(head[:7]) != archiveMagic || head[7] == 0 || uint32(head[7]) > format.Data2 {
 		return meta, fmt.Errorf("%w: not an archive of this version", ErrWrongVersion)
 	}
 	n := binary.BigEndian.Uint32(head[8:])

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
@@ -86,6 +87,15 @@ type Config struct {
 	// back until the last node runs it. Default: the CommandVersion of a machine that is a Versioner,
 	// or else 1.
 	Version uint32
+	// DataFormat chooses how a Replicated stores its data. Format 2 describes your types, which makes it safe to change them.
+	// Releases up to 0.6.0 of this package read only format 1, and a cluster never returns to it.
+	//
+	//   - 0: a new cluster gets format 2 if all its founders can read it. An existing one keeps its format.
+	//   - 1: a new cluster gets format 1, and keeps it. In a cluster that has format 2, the node uses that, and warns.
+	//   - 2: like 0, but an existing cluster switches once all members are running with this value.
+	//
+	// Status.DataFormat has the result. Other machines ignore this field.
+	DataFormat uint32
 	// MachineName is recorded in snapshot archives, so that a different machine
 	// refuses them. Optional.
 	MachineName string
@@ -255,6 +265,9 @@ func (c Config) validate() error {
 	}
 	if c.KeyRetention < 0 || c.MaxKeys < 0 {
 		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
+	}
+	if c.DataFormat > format.Data2 {
+		return fmt.Errorf("raftstore: DataFormat %d is unknown; use 1 or 2, or 0 for the default", c.DataFormat)
 	}
 	return c.validatePeers()
 }

@@ -313,7 +313,7 @@ func TestOpenRefusesAnUnusableDirectoryOrAddress(t *testing.T) {
 	meta := filepath.Join(first.DataDir, "node.json")
 	var damaged *raftstore.DamagedError
 	for text, refused := range map[string]func(error) bool{
-		`{"format":4,"node_id":"n1"}`:             func(err error) bool { return errors.Is(err, raftstore.ErrWrongVersion) },
+		`{"format":5,"node_id":"n1"}`:             func(err error) bool { return errors.Is(err, raftstore.ErrWrongVersion) },
 		`{"format":2,"node_id":"n1","version":9}`: func(err error) bool { return errors.Is(err, raftstore.ErrTooOld) },
 		"garbage": func(err error) bool { return errors.As(err, &damaged) && damaged.Path == meta },
 	} {

@@ -97,6 +97,7 @@ func newStore(cfg Config, m Machine) *Store {
 		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
 		exit: exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
+	s.conversion.due = make(chan struct{}, 1)
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
 	s.toLog = proposal.NewQueue(1, s.prepareEntry)
 	s.toLeader = proposal.NewQueue(maxForwarded, s.prepareCall)
@@ -115,6 +116,7 @@ func newStore(cfg Config, m Machine) *Store {
 		if err := s.membership.Adopt(c); err != nil {
 			s.stop(err)
 		}
+		s.conversion.wake()
 	}
 	return s
 }
@@ -186,6 +188,7 @@ func (s *Store) connectParts(listening time.Time) {
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
+		Formats:          s.ownFormats(),
 		MembersCommitted: s.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },
 		ConfirmLeader: func(ctx context.Context) error {
@@ -204,7 +207,8 @@ func (s *Store) connectParts(listening time.Time) {
 		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.serveArchive,
 		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
 		Recoveries: s.membership.ServeRecoveries, ForeignCall: s.membership.NoteForeignCall, ForeignAnswer: s.membership.AskForRecoveries,
-		Self: func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.membership.MemberUntil() },
+		DataFormat: s.dataFormat,
+		Self:       func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.membership.MemberUntil() },
 	})
 	s.applier.log = s.storage.Log
 }
@@ -269,6 +273,7 @@ func (s *Store) start() {
 	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.compact)
+	s.node.Background.Go(s.convertAfterSwitch)
 	s.node.Background.Go(s.watchSetAside)
 	s.node.Background.Go(s.tendDataDir)
 	s.node.Background.Go(s.verifyRegularly)

@@ -67,16 +67,20 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 	if c == nil || c.Version < s.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
+	if meta.DataFormat > c.Format() {
+		return fmt.Errorf("%w: the archive has data format %d, but the cluster has %d; restart all members with Config.DataFormat %[2]d first",
+			ErrWrongVersion, meta.DataFormat, c.Format())
+	}
 	state, release, err := s.prepare(archive, meta, c.Cluster)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return s.replaceState(ctx, term, state)
+	return s.replaceState(ctx, term, c.Format(), state)
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, term uint64, state io.WriterTo) error {
+func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore.
 	defer s.node.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
@@ -85,6 +89,10 @@ func (s *Store) replaceState(ctx context.Context, term uint64, state io.WriterTo
 	}
 	if err := parts.flush(); err != nil {
 		return err
+	}
+	// The snapshots that follow a switch wait for a restore only from its first part on, so they may have missed this state.
+	if s.applier.metadata.Load().Format() != dataFormat {
+		return errors.New("raftstore: the cluster switched its data format during the restore, and nothing was restored; try again")
 	}
 	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
 	if p := s.applier.parts.Load(); p == nil || len(p.entries) != parts.count {

@@ -54,7 +54,7 @@ func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
 // Admit is the only call that a node accepts before it is admitted.
 func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 	end := format.Position{Term: q.Term, Index: q.Index}
-	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version, Log: end})
+	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version, Log: end, DataFormat: q.DataFormat})
 	if errors.Is(err, ErrTooOld) && v.s.holds() { // it would wait forever, and only the leader's log would say why
 		v.s.fail(err)
 	}
@@ -127,6 +127,7 @@ func (s *Store) hello(to string) liveness.Hello {
 		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
 		h.Kinds = s.applier.typed.KindHashes()
 	}
+	h.Formats = s.membership.Formats()
 	h.Recoveries = len(s.membership.Recoveries()) > 0
 	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
 	return h

@@ -35,7 +35,7 @@ func (s *Store) describeFitness() *wire.Fitness {
 	duties := s.duties.current()
 	return &wire.Fitness{
 		Committed: s.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(s.settings, duties.settings),
-		Notes: s.notes.all(), Check: s.describeCheck(),
+		Notes: s.notes.all(), Check: s.describeCheck(), Converted: s.conversion.done.Load(),
 	}
 }
 

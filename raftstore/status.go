@@ -85,6 +85,11 @@ type Status struct {
 	// this version may be written. It starts at 1 and never decreases, unless a member runs
 	// a release from before clusters had ids: a node that has not heard from it yet reports 1.
 	MinVersion uint32
+	// DataFormat is the cluster's data format, 1 or 2; see Config.DataFormat. Only a Replicated can have 2.
+	DataFormat uint32
+	// DataFormatWaiting is what a switch to format 2 is waiting for: first for all members to ask for it, and then for each to
+	// take a snapshot. It is empty if no member asks for a switch, or if the switch is complete.
+	DataFormatWaiting string
 }
 
 // Status describes this node and what it knows about the others.
@@ -101,6 +106,8 @@ func (s *Store) Status() Status {
 		st.LastContact = s.node.Raft.LastContact()
 	}
 	st.MinVersion = s.membership.MinVersion()
+	st.DataFormat = s.dataFormat()
+	st.DataFormatWaiting = s.formatWaiting(st.DataFormat)
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
@@ -155,6 +162,9 @@ func (s *Store) member(srv raft.Server) Member {
 	m.LastContact, m.Version, m.ClockAhead = st.Contact, st.Hello.Version, st.ClockAhead(s.cfg.Clock())
 	m.Warning = st.Warning
 	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: s.node.ID, Addr: s.node.AddrOf(s.node.ID)}, !m.Voter && s.membership.ShouldVote(m.ID))
+	if err := s.membership.CheckFormatOf(m.ID); err != nil {
+		m.Healthy, m.Problem = false, err.Error()
+	}
 	if m.Healthy {
 		m.CannotLead = st.CannotLead()
 	}

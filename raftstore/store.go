@@ -53,6 +53,8 @@ type Store struct {
 	compared atomic.Pointer[comparedSettings]
 	exit     exit
 
+	conversion conversion // to data format 2
+
 	leaderLost      atomic.Pointer[time.Time] // nil while a leader is known
 	snapshotFailure atomic.Pointer[error]     // of the latest snapshot for an archive
 	diskErrors      telemetry.RecentMessages

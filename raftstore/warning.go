@@ -18,5 +18,8 @@ func (s *Store) warning() string {
 	if w := s.membership.Warning(); w != "" {
 		all = append(all, w)
 	}
+	if w := s.formatWarning(); w != "" {
+		all = append(all, w)
+	}
 	return strings.Join(all, "; also, ")
 }

@@ -23,6 +23,8 @@ const (
 	EntryEncrypted
 	EntryPart    // a part of a state to restore; see raftstore/restore.go
 	EntryRestore // replaces the state with the parts before it; its data, if any, is the cluster's version as a uvarint
+	// EntryMetadata2 replaces EntryMetadata in data format 2, so that releases up to 0.6.0 stop at it.
+	EntryMetadata2
 )
 
 // ChecksumLen is the length of the extensions of an entry with a checksum.

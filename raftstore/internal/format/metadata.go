@@ -33,12 +33,31 @@ type Metadata struct {
 	Voteless []string `json:"voteless,omitempty"`
 	// RecoveredAt is the index of the state from which the cluster was last recovered, or 0.
 	RecoveredAt uint64 `json:"recoveredAt,omitempty"`
+	// DataFormat is the format of a Replicated's commands and states; see typed/FORMAT.md. 0 means 1.
+	DataFormat uint32 `json:"dataFormat,omitempty"`
+	// SwitchedAt is the index of the entry that raised DataFormat, or 0 if the cluster was founded with it. Each node
+	// fills it in when it applies that entry, and Equal ignores it.
+	SwitchedAt uint64 `json:"switchedAt,omitempty"`
+}
+
+// The data formats.
+const (
+	Data1 uint32 = 1
+	Data2 uint32 = 2
+)
+
+// Format returns the data format, which is at least 1. c may be nil.
+func (c *Metadata) Format() uint32 {
+	if c == nil {
+		return Data1
+	}
+	return max(c.DataFormat, Data1)
 }
 
 // Equal reports whether all fields are equal.
 func (c *Metadata) Equal(o *Metadata) bool {
 	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && c.RecoveredAt == o.RecoveredAt &&
-		slices.Equal(c.Voteless, o.Voteless)
+		c.Format() == o.Format() && slices.Equal(c.Voteless, o.Voteless)
 }
 
 // WithVote returns the metadata with id as a voter, or as a non-voter.
@@ -64,6 +83,9 @@ func (c *Metadata) Entry() raft.Log {
 	if err != nil {
 		panic(err) // can't fail: strings and numbers
 	}
+	if c.Format() >= Data2 {
+		return raft.Log{Data: data, Extensions: []byte{EntryMetadata2}}
+	}
 	return raft.Log{Data: data, Extensions: []byte{EntryMetadata}}
 }
 
@@ -78,6 +100,9 @@ func DecodeMetadata(data []byte) (*Metadata, error) {
 	}
 	if c.Cluster == "" {
 		return nil, fmt.Errorf("%w: unreadable metadata: it names no cluster", errs.ErrBadSnapshot)
+	}
+	if c.DataFormat > Data2 {
+		return nil, fmt.Errorf("%w: the cluster has data format %d; upgrade this program", errs.ErrWrongVersion, c.DataFormat)
 	}
 	return c, nil
 }

@@ -18,6 +18,7 @@ import (
 // A snapshot is a stream: magic number and format, index, term; since format 2,
 // the length of the metadata and the metadata; the state as the machine wrote it;
 // and, since format 2, a checksum over metadata and state.
+// Format 3 has the same layout. It marks a state in data format 2, so that releases up to 0.6.0 refuse it.
 //
 // On disk, index and term are zero, so that equal states have equal bytes. The
 // store fills them in when it opens the snapshot, because only raft's SnapshotMeta says
@@ -40,6 +41,9 @@ func (h *SnapshotHeader) Encode() []byte {
 	b := append(streamMagic[:len(streamMagic):len(streamMagic)], 1)
 	if h.Metadata != nil {
 		b[7] = 2
+	}
+	if h.Metadata.Format() >= Data2 {
+		b[7] = 3
 	}
 	b = binary.BigEndian.AppendUint64(b, h.Index)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
@@ -64,7 +68,7 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 	if _, err := io.ReadFull(r, fixed[:]); err != nil {
 		return h, fmt.Errorf("%w: short header: %w", errs.ErrBadSnapshot, err)
 	}
-	if [7]byte(fixed[:7]) != streamMagic || fixed[7] == 0 || fixed[7] > 2 {
+	if [7]byte(fixed[:7]) != streamMagic || fixed[7] == 0 || fixed[7] > 3 {
 		return h, fmt.Errorf("%w: snapshot header % x", errs.ErrWrongVersion, fixed[:8])
 	}
 	h.Index, h.Term = binary.BigEndian.Uint64(fixed[8:]), binary.BigEndian.Uint64(fixed[16:])
@@ -216,13 +220,13 @@ func (c *SnapshotChecker) need() int {
 	return streamFixed + 4 + int(binary.BigEndian.Uint32(c.header[streamFixed:]))
 }
 
-// Version returns the version in the metadata of a complete stream, or 0 if it has none.
-func (c *SnapshotChecker) Version() uint32 {
+// Metadata returns the metadata of a complete stream, or the zero value if it has none.
+func (c *SnapshotChecker) Metadata() Metadata {
 	h, err := ReadSnapshotHeader(bytes.NewReader(c.header))
 	if err != nil || h.Metadata == nil {
-		return 0
+		return Metadata{}
 	}
-	return h.Metadata.Version
+	return *h.Metadata
 }
 
 // Check returns an error if what was written is incomplete or has the wrong checksum.

@@ -47,6 +47,15 @@ type Hello struct {
 	Replaying bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
 
 	Recoveries bool `json:"recoveries,omitempty"` // it knows of some; since release 0.7.0
+
+	Formats DataFormats `json:"formats,omitzero"` // of a Replicated; since release 0.7.0
+}
+
+// DataFormats is what a node says about data formats. It is zero if the node knows only format 1.
+type DataFormats struct {
+	Known  uint32 `json:"k,omitempty"` // the highest that it can read
+	Wanted uint32 `json:"w,omitempty"` // its Config.DataFormat
+	Used   uint32 `json:"u,omitempty"` // its cluster's, as far as it knows
 }
 
 const maxHello = 4096

@@ -203,8 +203,8 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	if err == nil && problem != "" {
 		m.node.Log.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
 	}
-	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData) {
-		m.node.Leadership.Wake() // it may have lost data, or run a different release
+	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData || h.Formats.Wanted > h.Formats.Used) {
+		m.node.Leadership.Wake() // it may have lost data, run a different release, or be the last that a switch waits for
 	}
 	replaced := err == nil && h.Incarnation != process && !h.Leads
 	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(st.peer.ID)

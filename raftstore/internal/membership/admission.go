@@ -61,6 +61,8 @@ type Admission struct {
 	Cluster string
 	Version uint32
 	Log     format.Position // the end of the leader's; zero from a founder, and from releases up to 0.5.0
+
+	DataFormat uint32
 }
 
 // CheckAdmitted returns nil if this node is admitted to a cluster, or else the reason why not.
@@ -110,6 +112,7 @@ func (m *Manager) Admit(a Admission) error {
 		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
 		info.Join()
 		info.AdmittedAt = a.Log
+		info.RaiseDataFormat(a.DataFormat)
 	})
 	if err != nil {
 		return err

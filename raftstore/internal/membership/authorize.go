@@ -30,6 +30,9 @@ func (m *Manager) Authorize(c network.Caller) error {
 	if c.Protocol < network.ProtocolVersion && own != "" {
 		return fmt.Errorf("%w: %s", errs.ErrTooOld, c.ID)
 	}
+	if err := m.CheckFormatOf(c.ID); err != nil {
+		return err
+	}
 	end := m.node.Position() // before the members, which then include all who had joined by there
 	members := m.node.Servers()
 	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })

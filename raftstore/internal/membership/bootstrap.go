@@ -56,9 +56,9 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 		if m.dir.Info().Status() == storage.Member {
 			return
 		}
-		version, err := m.probeFounders(ctx)
+		common, err := m.probeFounders(ctx)
 		if err == nil {
-			err = m.bootstrap(ctx, version)
+			err = m.bootstrap(ctx, common)
 		}
 		previous := m.bootstrapErr.Swap(&err)
 		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
@@ -81,9 +81,12 @@ func (m *Manager) awaitLeading(ctx context.Context) {
 	}
 }
 
-// probeFounders returns the lowest version among the nodes in the list. It fails unless all the others are empty too.
-func (m *Manager) probeFounders(ctx context.Context) (uint32, error) {
-	lowest := m.cfg.Version
+// commonGround is what a cluster is founded with.
+type commonGround struct{ version, dataFormat uint32 }
+
+// probeFounders returns what all nodes in the list support. It fails unless all the others are empty too.
+func (m *Manager) probeFounders(ctx context.Context) (commonGround, error) {
+	lowest := commonGround{m.cfg.Version, foundingFormat(m.cfg.Formats)}
 	for _, p := range m.cfg.Peers {
 		if p.ID == m.node.ID {
 			continue
@@ -91,36 +94,39 @@ func (m *Manager) probeFounders(ctx context.Context) (uint32, error) {
 		h, err := m.monitor.Probe(ctx, p)
 		switch {
 		case errors.Is(err, errs.ErrRefused):
-			return 0, fmt.Errorf("%s refuses this node, which may have to be joined to its cluster: %w", p.ID, err)
+			return lowest, fmt.Errorf("%s refuses this node, which may have to be joined to its cluster: %w", p.ID, err)
 		case err != nil:
-			return 0, fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
+			return lowest, fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
 		case !h.Empty:
-			return 0, fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
+			return lowest, fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
 		case h.Founder != m.node.ID:
-			return 0, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
+			return lowest, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
 		}
-		lowest = min(lowest, h.Version)
+		lowest.version = min(lowest.version, h.Version)
+		lowest.dataFormat = min(lowest.dataFormat, foundingFormat(h.Formats))
 	}
 	return lowest, m.checkNotCalled()
 }
 
 // beginFounding gives the node a cluster of its own, unless it has just been admitted to one.
-func (m *Manager) beginFounding(version uint32) error {
+func (m *Manager) beginFounding(common commonGround) error {
 	m.entering.Lock()
 	defer m.entering.Unlock()
 	if m.dir.Info().Status() == storage.Member {
 		return errors.New("this node has been admitted to a cluster")
 	}
 	return m.dir.Update(func(info *storage.NodeInfo) {
-		info.Founding, info.Version = true, version
+		info.Founding, info.Version = true, common.version
+		info.DataFormat = 0 // an earlier attempt may have had other founders
+		info.RaiseDataFormat(common.dataFormat)
 		if info.Cluster == "" {
 			info.Cluster = format.NewClusterID()
 		}
 	})
 }
 
-func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
-	if err := m.beginFounding(version); err != nil {
+func (m *Manager) bootstrap(ctx context.Context, common commonGround) error {
+	if err := m.beginFounding(common); err != nil {
 		return err
 	}
 	if m.node.Raft.LastIndex() == 0 {
@@ -142,7 +148,7 @@ func (m *Manager) bootstrap(ctx context.Context, version uint32) error {
 	for _, p := range m.cfg.Peers {
 		if p.ID != m.node.ID {
 			calls.Go(func() {
-				_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1})
+				_, _ = m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: m.dir.Info().Cluster, Version: 1, DataFormat: m.DataFormat()})
 			})
 		}
 	}
@@ -163,11 +169,11 @@ func firstMembers(founder string, peers []raftnode.Peer) (c raft.Configuration) 
 	return c
 }
 
-// AwaitFounders waits until enough founders of a new cluster have a vote.
+// AwaitFounders waits until enough founders of a new cluster have a vote, and its data format is in the log.
 func (m *Manager) AwaitFounders(ctx context.Context) bool {
 	for {
 		_, _, changed := m.node.Leadership.Watch()
-		if !m.Bootstrapping() {
+		if !m.Bootstrapping() && !m.switchWasLost() {
 			return true
 		}
 		select {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
@@ -19,15 +20,17 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 	if _, _, err := m.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	if p.ID != m.node.ID {
-		if err := m.checkJoiner(ctx, p); err != nil {
-			return err
-		}
+	joiner, err := m.checkJoiner(ctx, p)
+	if err != nil {
+		return err
 	}
 	if m.cfg.Metadata() == nil {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", errs.ErrTooOld)
 	}
-	err := m.changeMembers(ctx, func(ctx context.Context) error {
+	err = m.changeMembers(ctx, func(ctx context.Context) error {
+		if err := m.checkFormat(joiner); err != nil { // not earlier, or the cluster could switch in between
+			return err
+		}
 		if !voter {
 			if err := m.CheckMajorityWithout(ctx, p.ID); err != nil {
 				return err
@@ -93,28 +96,31 @@ func (m *Manager) awaitSuffrage(ctx context.Context, id string, voter bool) erro
 
 // checkJoiner asks the node itself whether it has the right id, the same timers
 // and no other cluster.
-func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) error {
+func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.Hello, error) {
+	if p.ID == m.node.ID {
+		return liveness.Hello{ID: p.ID, Formats: m.cfg.Formats}, nil
+	}
 	h, err := m.monitor.Probe(ctx, p)
 	if errors.Is(err, errs.ErrWrongCluster) {
-		return err
+		return h, err
 	}
 	if errors.Is(err, network.ErrNoAnswer) && !errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("%w: %s closed the connection, as earlier releases do; upgrade it", errs.ErrTooOld, p.ID)
+		return h, fmt.Errorf("%w: %s closed the connection, as earlier releases do; upgrade it", errs.ErrTooOld, p.ID)
 	}
 	if err != nil {
-		return fmt.Errorf("raftstore: %s does not answer as a node at %s: %w", p.ID, p.Addr, err)
+		return h, fmt.Errorf("raftstore: %s does not answer as a node at %s: %w", p.ID, p.Addr, err)
 	}
 	own := m.dir.Info().Cluster
 	switch {
 	case h.Protocol < network.ProtocolVersion || h.Version < m.MinVersion():
-		return fmt.Errorf("%w: %s runs an earlier release than this cluster", errs.ErrTooOld, p.ID)
+		return h, fmt.Errorf("%w: %s runs an earlier release than this cluster", errs.ErrTooOld, p.ID)
 	case h.Cluster != own && (h.Cluster != "" || !h.LostData):
-		return fmt.Errorf("%w: %s is already a member of a different cluster", errs.ErrWrongCluster, p.ID)
+		return h, fmt.Errorf("%w: %s is already a member of a different cluster", errs.ErrWrongCluster, p.ID)
 	}
 	if !h.Profile.Matches(m.cfg.Profile) {
-		return fmt.Errorf("%w: %s has %v, but the cluster has %v", errs.ErrTimersDiffer, p.ID, h.Profile, m.cfg.Profile)
+		return h, fmt.Errorf("%w: %s has %v, but the cluster has %v", errs.ErrTimersDiffer, p.ID, h.Profile, m.cfg.Profile)
 	}
-	return nil
+	return h, nil
 }
 
 // Remove takes another node out of the cluster. This node must be the leader.

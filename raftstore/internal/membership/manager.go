@@ -21,6 +21,7 @@ type Config struct {
 	Profile  liveness.Timers
 	Version  uint32
 	JoinHelp string
+	Formats  liveness.DataFormats // without Used
 	// NewAddress means that the system has chosen the port, so no other node knows it.
 	NewAddress bool
 	Listening  time.Time // since when the port has been open

@@ -64,7 +64,7 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 	again = c.Founders > 0
 	m.mux.HangUp(func(c network.Connection) bool {
 		_, member := m.node.Server(c.From)
-		return c.From != "" && !member
+		return c.From != "" && (!member || m.CheckFormatOf(c.From) != nil)
 	})
 	for _, srv := range m.node.Servers() {
 		if string(srv.ID) == m.node.ID {
@@ -98,10 +98,13 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 			m.demoting[p.ID] = err != nil
 			return err
 		})
+	case m.checkFormat(h) != nil:
+		return false, nil // its next hello wakes this node
 	case h.LostData:
 		delete(m.targets, p.ID)
 		end := m.node.Position()
-		_, err := m.peers.Call(ctx, p, "Admit", wire.Request{Cluster: c.Cluster, Version: c.Version, Term: end.Term, Index: end.Index})
+		q := wire.Request{Cluster: c.Cluster, Version: c.Version, DataFormat: c.DataFormat, Term: end.Term, Index: end.Index}
+		_, err := m.peers.Call(ctx, p, "Admit", q)
 		return true, err
 	case !should:
 		return false, nil
@@ -170,6 +173,9 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 	}
 	if all {
 		next.Version = max(next.Version, version)
+	}
+	if m.anyUsesFormat2() || (now != nil && m.allAskForFormat2()) {
+		next.DataFormat = format.Data2
 	}
 	// A majority is enough to lose nothing. But all nodes were up a moment ago, and
 	// if all of them vote, the cluster survives the loss of one from the first

@@ -36,7 +36,11 @@ func (m *Manager) Adopt(c *format.Metadata) error {
 		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, c.Version, m.cfg.Version)
 	}
 	// After a restart, the log may begin with metadata older than node.json.
-	if err := m.dir.Update(func(info *storage.NodeInfo) { info.Cluster, info.Version = c.Cluster, max(info.Version, c.Version) }); err != nil {
+	err := m.dir.Update(func(info *storage.NodeInfo) {
+		info.Cluster, info.Version = c.Cluster, max(info.Version, c.Version)
+		info.RaiseDataFormat(c.DataFormat)
+	})
+	if err != nil {
 		return err
 	}
 	m.node.Leadership.Wake()

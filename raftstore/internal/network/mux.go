@@ -32,6 +32,9 @@ const (
 	// ProtocolVersion is the version of the preamble. Releases that speak version 1 don't support metadata.
 	// They may connect, and are dialed with version 1, until the cluster has metadata.
 	ProtocolVersion = 2
+	// format2Protocol has the same preamble. raft dials with it in data format 2, so that releases up to 0.6.0 hang up
+	// instead of storing what they cannot read.
+	format2Protocol = 3
 	// HandshakeTimeout bounds the TLS handshake and the preamble.
 	HandshakeTimeout = 5 * time.Second
 	maxConns         = 1024 // far more than any reasonable cluster needs
@@ -89,6 +92,8 @@ type Handlers struct {
 	ForeignAnswer func(id string)
 	// Self returns this node's cluster id and log position.
 	Self func() (cluster string, log format.Position)
+	// DataFormat returns that of the cluster. Optional.
+	DataFormat func() uint32
 }
 
 // NewMux takes over the listener. Call Handle, and then Start.
@@ -190,6 +195,9 @@ const version1For = 5 * time.Second
 
 // Dial connects to addr for one purpose. target is the id of the node expected there.
 func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
+	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.Data2 {
+		return m.dialVersion(ctx, format2Protocol, kind, addr, target)
+	}
 	until, old := m.version1.Load(addr)
 	if !old || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)

@@ -45,7 +45,7 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return nil, 0, "", err
 	}
-	if m.serve[head[0]] == nil || head[1] < 1 || head[1] > ProtocolVersion {
+	if m.serve[head[0]] == nil || head[1] < 1 || head[1] > format2Protocol {
 		return nil, 0, "", fmt.Errorf("not a raftstore peer, or another protocol version (first bytes % x)", head)
 	}
 	from, err := readShort(conn)

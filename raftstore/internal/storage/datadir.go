@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	formatVersion = 2 // of a new directory; see also format3.go
+	formatVersion = 2 // of a new directory; see also format3.go and format4.go
 	metaFile      = "node.json"
 	lockFile      = "LOCK"
 	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
@@ -36,13 +36,15 @@ type NodeInfo struct {
 	Format int     `json:"format"`
 	NodeID string  `json:"node_id"`
 	Log    LogKind `json:"log,omitempty"`
-	// Unconverted means that the log and the votes are still in format 1, although Format is 3.
+	// Unconverted means that the log and the votes are still in format 1, although Format is higher.
 	Unconverted bool `json:"unconverted,omitempty"`
 	// Cluster is the id of the node's cluster. It is empty if the node doesn't
 	// belong to one yet, or if the cluster has no id yet.
 	Cluster string `json:"cluster,omitempty"`
 	// Version is the highest version seen in the cluster's metadata.
 	Version uint32 `json:"version,omitempty"`
+	// DataFormat is the data format that the cluster is known to have committed, or is being founded with. 0 means 1.
+	DataFormat uint32 `json:"data_format,omitempty"`
 	// LostData means that the node may have lost acknowledged data, or never had any.
 	// It stays out of the cluster until a leader admits it; see membership/admission.go.
 	LostData bool `json:"forgot,omitempty"`
@@ -244,8 +246,8 @@ func (d *Dir) checkMeta(id string) error {
 		return damage(filepath.Join(d.Path, metaFile), "the file", err)
 	}
 	d.meta = meta
-	if d.meta.Format < 1 || d.meta.Format > format3 {
-		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, format3)
+	if d.meta.Format < 1 || d.meta.Format > format4 {
+		return fmt.Errorf("%w: %s has format %d, this binary knows up to %d", errs.ErrWrongVersion, d.Path, d.meta.Format, format4)
 	}
 	if id != "" && d.meta.NodeID != id {
 		return fmt.Errorf("%w: %s holds the data of node %q, not %q; check the node id and the path",

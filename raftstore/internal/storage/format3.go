@@ -1,6 +1,10 @@
 package storage
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+)
 
 // format3 has the same files as format 2. Its only purpose is that earlier releases refuse it: the offline commands
 // of some of them ignore NodeInfo.Version, and would silently drop the data that they don't know.
@@ -19,11 +23,18 @@ func (d *Dir) UseFormat3Since(version uint32) error {
 
 // raiseFormat is part of every update, so that the version and the format change in the same write.
 func (d *Dir) raiseFormat(m *NodeInfo) {
-	if d.format3Since == 0 || m.Version < d.format3Since || m.Founding { // a founder may start over with a lower version
-		return
+	switch {
+	case m.Founding: // a founder may start over with a lower version or data format
+	case m.DataFormat >= format.Data2:
+		m.raiseTo(format4)
+	case d.format3Since > 0 && m.Version >= d.format3Since:
+		m.raiseTo(format3)
 	}
+}
+
+func (m *NodeInfo) raiseTo(dirFormat int) {
 	m.Unconverted = m.hasFormat1Files()
-	m.Format = format3
+	m.Format = max(m.Format, dirFormat)
 }
 
 // hasFormat1Files reports whether the log and the votes are in format 1. They are converted only when a node starts.
@@ -55,6 +66,9 @@ func (l versionedLog) StoreLogs(entries []*raft.Log) error {
 		if err := l.dir.prepareFor(version); err != nil {
 			return err
 		}
+	}
+	if err := l.dir.prepareForSwitch(entries); err != nil {
+		return err
 	}
 	return l.LogStore.StoreLogs(entries)
 }

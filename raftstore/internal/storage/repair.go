@@ -175,8 +175,8 @@ func (d *Dir) forgetData(id string) error {
 	err := d.Update(func(m *NodeInfo) {
 		was := *m
 		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
-		if was.Format == format3 {
-			m.Format = format3
+		if was.Format == format3 || was.Format == format4 {
+			m.Format, m.DataFormat = was.Format, was.DataFormat
 		}
 	})
 	if isFull(err) { // the node will miss its votes, and record the loss when it starts

@@ -153,7 +153,7 @@ func (s *snapshotSink) moveIntoPlace() (err error) {
 	if err := s.describe(); err != nil {
 		return err
 	}
-	if err := s.store.prepareFor(s.check.Version()); err != nil {
+	if err := s.store.prepareFor(s.check.Metadata()); err != nil {
 		return err
 	}
 	return os.Rename(s.tmp(), filepath.Join(s.store.dir, s.ID()))

@@ -48,9 +48,9 @@ type SnapshotStore struct {
 
 	// Unreadable receives an error when the latest snapshot is needed, but cannot be read.
 	Unreadable chan error
-	latest     atomic.Pointer[string]     // its id
-	spoiled    atomic.Pointer[string]     // the id of the last one that could not be read
-	prepareFor func(version uint32) error // see Dir.prepareFor
+	latest     atomic.Pointer[string]      // its id
+	spoiled    atomic.Pointer[string]      // the id of the last one that could not be read
+	prepareFor func(format.Metadata) error // see Dir.prepareForSnapshot
 
 	naming longlock.Mutex // a node can take a snapshot while it receives one
 	retain int
@@ -68,7 +68,7 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
 	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
-	s.prepareFor = d.prepareFor
+	s.prepareFor = d.prepareForSnapshot
 	s.Unreadable = make(chan error)
 	s.noteLatest()
 	return s, s.check()

@@ -23,6 +23,8 @@ type Request struct {
 	Duties   []string      // Able: what the callee would have to do as the leader
 	Embedded uint32        // Checksum: the command set of the embedded machine
 	Fitness  bool          // Position: reply with Fitness; Able: only renew what Position reports
+
+	DataFormat uint32 // Admit
 }
 
 // Reply is the answer to every call. Code is nonzero if the call failed.
@@ -56,6 +58,8 @@ type Fitness struct {
 	Settings  []Setting
 	Notes     map[string]string // by topic
 	Check     Check
+	// Converted is the index of the switch of data formats, once the node needs nothing from before it.
+	Converted uint64
 }
 
 // Check is the result of the program's own checks. It is zero if there are none, or if the node itself is at fault.
