@@ -26,6 +26,7 @@ type applier struct {
 	rebuilder *rebuilder         // nil without Config.BackgroundSnapshots
 	hooks     Hooks
 	applied   position
+	shown     atomic.Uint64 // applied plus the offset; see index_offset.go
 	// appliedTerm is the term of the applied entry. It is set after the index.
 	appliedTerm position
 	tally       tally
@@ -110,12 +111,14 @@ func (a *applier) Apply(l *raft.Log) any {
 			if was := a.metadata.Load(); was != nil && was.Format() < c.Format() {
 				c.SwitchedAt = l.Index
 			}
+			c.IndexOffset = a.metadata.Load().Offset()
 			a.adopt(c)
 		} else {
 			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, l.Index))
 		}
 	case format.EntryTick:
 		a.parts.Store(nil)
+		a.raiseOffset(l.Data)
 	case format.EntryPart:
 		a.collect(l)
 	case format.EntryRestore:
@@ -137,9 +140,14 @@ func (a *applier) progress() uint64 { return a.tally.commands.Load() + a.applied
 
 // advance records the entry that the state has reached.
 func (a *applier) advance(term, index uint64) {
+	offset := a.metadata.Load().Offset()
 	if a.typed != nil {
+		if a.typed.changes != nil && offset != a.shown.Load()-a.applied.get() {
+			a.typed.changes.Renumber(index, offset)
+		}
 		a.typed.Reached(index)
 	}
+	a.shown.Store(index + offset)
 	a.applied.set(index)
 	a.appliedTerm.set(term)
 	a.serveCaptures()

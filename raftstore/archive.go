@@ -56,11 +56,12 @@ type ArchiveContents struct {
 	OmittedBits uint64 `json:"omittedBits,omitempty"`
 }
 
-// setCluster copies what an archive says about its cluster. c may be nil.
+// setCluster copies what an archive says about its cluster, and adds the offset to Index. c may be nil.
 func (m *ArchiveMeta) setCluster(c *format.Metadata) {
 	if c != nil {
 		m.Cluster, m.Version = c.Cluster, c.Version
-		m.RestoredAt, m.DataFormat = c.RestoredAt, c.DataFormat
+		m.Index, m.RestoredAt = c.Shown(m.Index), c.Shown(c.RestoredAt)
+		m.DataFormat = c.DataFormat
 	}
 }
 

@@ -99,8 +99,8 @@ var (
 	// ErrInvalidKey: an idempotency key is malformed, or was used for a different command. Not executed.
 	ErrInvalidKey = errors.New("raftstore: invalid idempotency key")
 
-	// ErrTooFarBehind: the node no longer has the commands that Watch should yield next. Read the state
-	// again with ReadWithIndex.
+	// ErrTooFarBehind: the node no longer has the commands that Watch should yield next, or the index is
+	// from before a restore or a recovery. Read the state again with ReadWithIndex.
 	ErrTooFarBehind = feed.ErrTooFarBehind
 
 	// ErrUntrusted: the peer's certificate is not from our CA or doesn't name the

@@ -54,6 +54,9 @@ const recoveryTerms = 1_000_000
 // Nodes that were left out stop with ErrReplaced when they hear from the new cluster, unless theirs has kept serving
 // or was back at work first.
 //
+// The new cluster's indexes skip far ahead, so that Watch refuses those of the old one. Releases up to 0.6.0 don't
+// skip, so recover all nodes with the same release.
+//
 // All of the peers get a vote. If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
 	defer exportError(&err)
@@ -111,8 +114,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
-	r := recovery{applier: f, index: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1}
-	snapshots := o.Snapshots.OnlyLatest()
+	r := recovery{applier: f, last: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1, sameCluster: repeated}
+	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r}
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
@@ -126,8 +129,29 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 // recovery is the applier of a node that is being recovered. raft replays the log on it, and then takes one snapshot.
 type recovery struct {
 	*applier
-	index uint64 // of the last entry, which the applier may not see
-	alone bool   // no other node is recovered with it
+	last        uint64 // the index of the last entry, which the applier may not see
+	alone       bool   // no other node is recovered with it
+	sameCluster bool   // see recoveredWith
+}
+
+// index returns the index of the recovered state, once the log has been replayed. All survivors skip equally far, and
+// only once, because raft compares their states by their indexes.
+func (r recovery) index() uint64 {
+	if r.sameCluster {
+		return r.last
+	}
+	return r.last + format.Skip(cmp.Or(r.metadata.Load(), new(format.Metadata)).Cluster)
+}
+
+// recoverySnapshots gives the snapshot of a recovery its index.
+type recoverySnapshots struct {
+	raft.SnapshotStore
+	recovery recovery
+}
+
+func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, members raft.Configuration,
+	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	return s.SnapshotStore.Create(version, s.recovery.index(), term, members, membersIndex, trans)
 }
 
 // Snapshot lets a Recoverer change its state first. Nodes that are recovered together must arrive at the same state, however
@@ -135,7 +159,12 @@ type recovery struct {
 func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	m, ok := r.machine.(Recoverer)
 	c := r.metadata.Load()
-	repeated := !r.alone && c != nil && c.RecoveredAt == r.index
+	repeated := !r.alone && c != nil && c.RecoveredAt == r.last
+	if ok && c != nil {
+		next := *c
+		next.RecoveredAt = r.index()
+		r.metadata.Store(&next)
+	}
 	if !ok || repeated || r.whyHalted() != nil { // a halted applier also refuses the snapshot
 		return r.tidySnapshot()
 	}
@@ -145,11 +174,6 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	if err := m.Recover(now); err != nil {
 		return nil, err
-	}
-	if c != nil {
-		next := *c
-		next.RecoveredAt = r.index
-		r.metadata.Store(&next)
 	}
 	return r.tidySnapshot()
 }

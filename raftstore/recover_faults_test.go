@@ -93,10 +93,11 @@ func recoverACopy(t *testing.T, dir string, peers []raftstore.Peer, fault simdis
 	var state list
 	info, err := raftstore.Inspect(disk.Dir(), "")
 	wantError(t, "the export", errors.Join(err, raftstore.ExportSnapshot(disk.Dir(), "", "list", &state, io.Discard)), nil)
-	if len(peers) == 1 { // its id is random
+	if len(peers) == 1 { // its id and its index are random
 		old, err := raftstore.Inspect(dir, "")
 		wantError(t, "the original", err, nil)
 		info.Cluster = fmt.Sprint("new: ", info.Cluster != old.Cluster)
+		info.SnapshotIndex = min(info.SnapshotIndex, 1e12)
 	}
 	return fmt.Sprintf("%+v %s", info, state.all()), trap.Sprung() != ""
 }

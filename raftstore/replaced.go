@@ -17,7 +17,8 @@ func Revive(dataDir string) (replaced bool, err error) {
 	return storage.VoidRecoveries(dataDir)
 }
 
-// recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members.
+// recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members
+// and skipped indexes.
 func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
 		ID: rand.Text(), Node: old.NodeID, Of: old.Cluster, At: time.Now(), Members: make(map[string]string),
@@ -30,7 +31,7 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 		}
 		for _, attempt := range list {
 			if attempt.Of == r.Of && attempt.Node == r.Node && !attempt.Void {
-				r.Members = attempt.Members
+				r.Members, r.Log = attempt.Members, attempt.Log
 			}
 		}
 		r.Moved = countMoved(r.Members, peers) > 1

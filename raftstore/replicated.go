@@ -39,6 +39,8 @@ type replicated struct {
 	// It is 0 until the node has heard from a leader.
 	latest  position
 	serving atomic.Pointer[context.Context] // ends when the node closes or is removed
+
+	leaderCheck leaderCheck
 }
 
 // Replicate opens a node whose state is a value of type S, initially its zero value. apply executes a

@@ -69,6 +69,7 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 type replicatedMachine struct {
 	*typed.Machine
 	program    typed.Program
+	changes    *feed.Feed // nil offline and in a copy
 	afterApply func(Entry, func() error)
 	clock      LogClock
 	halt       func(error) // stops the node, which calls Apply no more
@@ -87,7 +88,7 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
-	m := &replicatedMachine{program: program, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}}
+	m := &replicatedMachine{program: program, changes: changes, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}}
 	m.halt = func(err error) { panic(err) }
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,

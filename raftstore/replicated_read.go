@@ -75,7 +75,7 @@ func (r *replicated) viewWithIndex(ctx context.Context, read func(state any)) (i
 		return 0, r.explain(ctx, ErrClosed)
 	}
 	err = r.machine.View(ctx, func(state any) {
-		index = r.AppliedIndex()
+		index = r.applier.shown.Load()
 		release()
 		read(state)
 	})

@@ -76,11 +76,11 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 		return err
 	}
 	defer release()
-	return s.replaceState(ctx, term, c.Format(), state)
+	return s.replaceState(ctx, term, c.Format(), state, s.offsetForRestore(meta))
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo) error {
+func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset []byte) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore.
 	defer s.node.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
@@ -105,7 +105,7 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 		return err
 	}
 	version := binary.AppendUvarint(nil, uint64(s.MinVersion()))
-	result, err := s.node.Commit(ctx, raft.Log{Data: version, Extensions: []byte{format.EntryRestore}})
+	result, err := s.node.Commit(ctx, raft.Log{Data: append(version, offset...), Extensions: []byte{format.EntryRestore}})
 	switch refused, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
@@ -265,6 +265,9 @@ func (a *applier) replace(l *raft.Log) error {
 		next := *c
 		next.RestoredAt = l.Index
 		a.metadata.Store(&next)
+	}
+	if _, n := binary.Uvarint(l.Data); n > 0 { // the version
+		a.raiseOffset(l.Data[n:])
 	}
 	a.restored.Add(1)
 	return nil

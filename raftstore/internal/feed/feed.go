@@ -58,6 +58,7 @@ func (e Entry) size() (n int) {
 // Feed is safe for concurrent use. The zero value is empty, and starts at the beginning of the log.
 type Feed struct {
 	mu              sync.Mutex
+	offset          uint64 // see Renumber
 	floor           uint64 // entries has all commands after this index
 	entries         []Entry
 	commands, bytes int
@@ -80,6 +81,7 @@ type watcher struct {
 func (f *Feed) Publish(e Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	e.Index += f.offset
 	f.entries, f.commands, f.bytes = append(f.entries, e), f.commands+len(e.Commands), f.bytes+e.size()
 	for len(f.entries) > 1 && (f.commands > MaxCommands || f.bytes > MaxBytes) {
 		oldest := f.entries[0]
@@ -108,6 +110,18 @@ func (f *Feed) deliver(s subject, e Entry) {
 func (f *Feed) SkipTo(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.skipTo(index + f.offset)
+}
+
+// Renumber is like SkipTo. Watchers see that index, and those of all later calls, with an offset added.
+func (f *Feed) Renumber(index, offset uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.offset = offset
+	f.skipTo(index + offset)
+}
+
+func (f *Feed) skipTo(index uint64) {
 	f.floor, f.entries, f.commands, f.bytes = index, nil, 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {

@@ -13,9 +13,10 @@ import (
 // are part of the log format. An entry without extensions is a command.
 const (
 	EntryCommand byte = iota // a command for the machine, or one of raft's own entries
-	// EntryTick is an empty entry that a new leader commits to learn that everything
+	// EntryTick is an entry that a new leader commits to learn that everything
 	// before it is applied. raft's own no-op and barrier entries won't do: they
 	// never reach the state machine, so they would leave gaps in its position.
+	// Its data, if any, is a new Metadata.IndexOffset as a uvarint. That of EntryRestore may end with one too.
 	EntryTick
 	EntryMetadata // see metadata.go
 	EntryShared   // several commands; see raftstore/propose_batch.go

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -57,6 +58,8 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 		return false, "it has lost data and stays out of the cluster until a leader admits it again"
 	case st.reported != "":
 		return false, st.reported
+	case st.behind >= format.MinSkip && time.Since(st.late) > SilentAfter:
+		return false, "it has yet to receive a snapshot"
 	case st.behind > 0 && time.Since(st.late) > SilentAfter:
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
 	case !st.Connects():

@@ -3,6 +3,8 @@ package liveness
 import (
 	"fmt"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // Pace tells whether a node keeps up with the log. Under load, no node has applied everything. So it is enough to apply,
@@ -34,7 +36,7 @@ func (p *Pace) Problem() string {
 	switch {
 	case p.keepsUp:
 		return ""
-	case p.lacks == 0:
+	case p.lacks == 0, p.lacks >= format.MinSkip: // skipped indexes are not entries
 		return "it has yet to catch up with the log"
 	}
 	return fmt.Sprintf("it has yet to catch up with the log, and to apply %d of its entries", p.lacks)

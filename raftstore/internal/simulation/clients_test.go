@@ -155,32 +155,3 @@ func (p *program) sendWithKey(h *sim.Host, d sim.Dice) {
 		h = sim.Pick(d, p.Hosts()...)
 	}
 }
-
-// watch follows a node for a while. It must see every command once, and in order.
-func (p *program) watch(h *sim.Host, d sim.Dice) {
-	p.call(h, "Watch", d.Between(100*time.Millisecond, 3*time.Second), func(ctx context.Context, process *sim.Process) error {
-		var at digest
-		check := p.history.beginRead(h.ID)
-		index, err := nodeOf(process).ReadWithIndex(ctx, func(s *state) { at = s.Digest })
-		if err != nil {
-			return err
-		}
-		check(at)
-		for change, err := range nodeOf(process).Watch(ctx, index) {
-			if errors.Is(err, raftstore.ErrTooFarBehind) { // a snapshot or an archive has replaced the state
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			for _, e := range change.Commands {
-				if e.Result.From != at {
-					p.Failf("a watcher on %s missed or repeated a command before %s", h, e.Command.ID)
-				}
-				p.history.answered(e.Command.ID, e.Result, e.Err)
-				at = e.Result.To
-			}
-		}
-		return errors.New("the watch ended without an error")
-	})
-}

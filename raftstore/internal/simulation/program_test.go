@@ -27,6 +27,7 @@ type program struct {
 	replayEnds sync.Map // see replayEnd
 
 	history  *history
+	cursors  cursors
 	tune     func(*raftstore.Config)
 	keyFile  string
 	commands atomic.Int64
