@@ -50,7 +50,7 @@ func TestNeitherADueScheduleNorARefusedSubmissionIsWork(t *testing.T) {
 	m := replica.Machine{State: fsm.New()}
 	command := func(n fsm.Number, message proto.Message) []byte {
 		body, _ := proto.Marshal(message)
-		data, _ := proto.Marshal(&fsmpb.Command{Number: uint32(n), RequestId: []byte("0123456789abcdef"), Body: body})
+		data, _ := proto.Marshal(&fsmpb.Command{Number: uint32(n), RequestId: []byte("0123456789abcdef"), TimeMs: 1, Body: body})
 		return data
 	}
 	if !m.IsHousekeeping(command(fsm.NumberAdvanceSchedule, nil)) {
