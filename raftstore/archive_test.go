@@ -108,7 +108,7 @@ func TestNoByteOfAPlainArchiveCanBeChangedOrCutOff(t *testing.T) {
 		changed := bytes.Clone(whole.Bytes())
 		changed[i] ^= 1
 		want := ErrBadSnapshot
-		if i < len(archiveMagic) {
+		if i <= len(archiveMagic) {
 			want = ErrWrongVersion
 		}
 		if _, err := ReadArchiveWithTrailer(bytes.NewReader(changed), io.Discard, "", "", trailer); !errors.Is(err, want) {

@@ -67,7 +67,12 @@ func (s *Store) convert(ctx context.Context) error {
 		return nil
 	}
 	if s.node.SnapshotIndex() < at {
-		if _, err := s.takeSnapshot(ctx); err != nil {
+		if !s.node.Gate.Enter() {
+			return ErrClosed
+		}
+		_, err := s.takeSnapshot(ctx)
+		s.node.Gate.Leave()
+		if err != nil {
 			return err
 		}
 		s.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", at)

@@ -27,6 +27,7 @@ type Flags struct {
 	httpAddr, tokenFile     string
 	tls                     raftstore.TLSConfig
 	keyFile                 string
+	dataFormat              uint32
 	insecure                bool
 	backupFlags, backups    backup.Options // as parsed, and as Config has resolved them
 
@@ -90,6 +91,7 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	cfg.NodeID = cmp.Or(f.nodeID, cfg.NodeID)
 	cfg.DataDir = cmp.Or(f.dataDir, cfg.DataDir)
 	cfg.EncryptionKeyFile = cmp.Or(f.keyFile, cfg.EncryptionKeyFile)
+	cfg.DataFormat = cmp.Or(f.dataFormat, cfg.DataFormat)
 	cfg.JoinHelp = cmp.Or(cfg.JoinHelp, "to rejoin, empty its -data-dir, and start it with -join instead of -peers")
 	if cfg.Registerer == nil {
 		cfg.Registerer = prometheus.NewRegistry()

@@ -31,6 +31,9 @@ type status struct {
 	Outside string `json:"outside,omitempty"`
 	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
 	Checked bool `json:"checked,omitempty"`
+	// These are as in raftstore.Status. Release 0.6.0 sends neither.
+	DataFormat        uint32 `json:"dataFormat,omitempty"`
+	DataFormatWaiting string `json:"dataFormatWaiting,omitempty"`
 }
 
 type member struct {
@@ -52,6 +55,7 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	out := status{
 		Node: st.NodeID, Cluster: st.Cluster, Role: st.Role, Leader: st.LeaderID,
 		Term: st.Term, Applied: st.Applied, MinVersion: st.MinVersion, Members: membersOf(st), Checked: true,
+		DataFormat: st.DataFormat, DataFormatWaiting: st.DataFormatWaiting,
 	}
 	if notReady != nil {
 		out.NotReady, out.Outside = cmp.Or(st.Waiting, notReady.Error()), st.Waiting

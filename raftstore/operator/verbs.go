@@ -24,6 +24,7 @@ var verbs = []verb{
 	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*session).remove},
 	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*session).transfer},
 	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
+	{"data-format", "", "Check that all members have switched to data format 2", 0, 0, (*session).dataFormat},
 	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
 	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
 	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*session).reinstate},

@@ -31,6 +31,11 @@ func TestReleasedLibraryWorksInARealMixedCluster(t *testing.T) {
 	}
 	t.Run("0.4.0", func(t *testing.T) { mixWithoutTimers(t, withoutTimers, current) })
 	t.Run("the last release", func(t *testing.T) { mixWithTimers(t, last, current) })
+	withoutFormats := last
+	if released.Last.Commit != lastWithoutFormats {
+		withoutFormats = build(lastWithoutFormats, source+"/editions.go")
+	}
+	t.Run("data formats", func(t *testing.T) { mixDataFormats(t, withoutFormats, current) })
 }
 
 // mixWithTimers upgrades and rolls back a cluster whose releases both have timers and keys.
@@ -134,16 +139,21 @@ type counter struct {
 
 func startCounters(t *testing.T, program string, version int, edition string) *counters {
 	t.Helper()
+	c := newCounters(t)
+	for i := range c.nodes {
+		c.start(i, program, version, edition)
+	}
+	c.count()
+	return c
+}
+
+func newCounters(t *testing.T) *counters {
 	c := &counters{t: t, dir: t.TempDir(), peers: port.Addr(t) + "," + port.Addr(t) + "," + port.Addr(t)}
 	t.Cleanup(func() {
 		if t.Failed() || c.log.Contains("differ") || c.log.Contains("instead of a copy") {
 			t.Errorf("want no failure and no warning of a difference; the nodes logged:\n%s", c.log.String())
 		}
 	})
-	for i := range c.nodes {
-		c.start(i, program, version, edition)
-	}
-	c.count()
 	return c
 }
 

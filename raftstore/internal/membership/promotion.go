@@ -142,6 +142,9 @@ func (m *maintainer) updateMetadata(ctx context.Context) error {
 	if !ok || now != nil && next.Equal(now) {
 		return nil
 	}
+	if now != nil && next.Format() > now.Format() {
+		m.node.Log.Info("raftstore: switching to data format 2")
+	}
 	_, err := m.node.Commit(ctx, next.Entry())
 	return err
 }

@@ -67,13 +67,33 @@ func isServed(conn net.Conn, preamble []byte) bool {
 	return len(answer) == 1 || bytes.HasSuffix(answer, []byte("!"))
 }
 
+func TestRaftDialsWithALaterVersionInDataFormat2(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, lan *simnet.Network) {
+		from, earlier := startMux(t, lan, "n1", nil), startMux(t, lan, "n2", nil)
+		earlier.handlers.Authorize = func(c Caller) error {
+			if c.Protocol > 2 {
+				return errs.ErrWrongVersion
+			}
+			return nil
+		}
+		for _, used := range []uint32{1, 2} {
+			from.handlers.DataFormat = func() uint32 { return used }
+			for _, kind := range []byte{KindRaft, KindRPC} {
+				if _, err := from.Dial(t.Context(), kind, earlier.Addr, "n2"); (err != nil) != (used == 2 && kind == KindRaft) {
+					t.Errorf("kind %c in format %d: got the error %v", kind, used, err)
+				}
+			}
+		}
+	})
+}
+
 func TestOnlyAValidPreambleForThisNodeIsServed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, lan *simnet.Network) {
 		m := startMux(t, lan, "n1", nil)
 		for name, preamble := range map[string][]byte{
 			"valid":           preambleOf(2, "n2", "n1", "c"),
 			"version 0":       preambleOf(0, "n2", "n1", "c"),
-			"a later version": preambleOf(3, "n2", "n1", "c"),
+			"a later version": preambleOf(4, "n2", "n1", "c"),
 			"an invalid id":   preambleOf(2, "n\n2", "n1", "c"),
 			"a long id":       preambleOf(2, strings.Repeat("n", 64), "n1", "c"),
 			"another node":    preambleOf(2, "n2", "n3", "c"),

@@ -32,6 +32,8 @@ type program struct {
 	keyFile  string
 	commands atomic.Int64
 	restores atomic.Int64 // grows when a restore begins and when it ends
+
+	dataFormat atomic.Uint32 // for Config.DataFormat
 }
 
 // withDefaults returns a program whose nodes have the default settings.
@@ -42,6 +44,9 @@ func withDefaults(w *sim.World) sim.Program {
 // withAnySettings returns a program with settings that the seed chooses. The timers are always the default ones.
 func withAnySettings(w *sim.World) sim.Program {
 	p := withDefaults(w).(*program)
+	if w.Dice("data format").OneIn(2) {
+		p.dataFormat.Store(1)
+	}
 	d := w.Dice("settings")
 	if d.OneIn(4) {
 		return p
@@ -70,6 +75,7 @@ func withAnySettings(w *sim.World) sim.Program {
 
 func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
 	cfg.Version = 2 // for the timers
+	cfg.DataFormat = p.dataFormat.Load()
 	p.tune(&cfg)
 	cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(p.replayEnd(process.Host))) }
 	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *state, c command) (transition, error) {
@@ -116,6 +122,7 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
 		{Name: "restore", Procedure: true, Inject: p.restore},
 		{Name: "mistaken-recovery", Procedure: true, Alone: true, Inject: p.mistakenRecovery},
+		{Name: "data-format", Procedure: true, Inject: p.switchDataFormat},
 		{Name: "flood", Inject: p.flood},
 	}
 }

@@ -32,10 +32,11 @@ type DeadlineLog struct {
 	missed   func()
 	failed   func(err error) // called before the error goes to raft
 
-	slot   chan struct{} // held during a write
-	jobs   chan *logWrite
-	erase  logRange // the last failed append; owned by whoever holds slot
-	closed chan struct{}
+	slot    chan struct{} // held during a write
+	jobs    chan *logWrite
+	closing chan struct{}
+	erase   logRange // the last failed append; owned by whoever holds slot
+	closed  chan struct{}
 
 	// lastError is why the latest append failed, or nil if it succeeded.
 	lastError atomic.Pointer[error]
@@ -75,7 +76,7 @@ func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 	d := &DeadlineLog{
 		LogStore: inner, kind: cfg.LogStore, hook: cfg.Hook, deadline: cfg.DiskDeadline, adaptive: cfg.AdaptiveDeadline,
 		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
-		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closed: make(chan struct{}),
+		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closing: make(chan struct{}), closed: make(chan struct{}),
 	}
 	go d.run()
 	return d
@@ -172,10 +173,13 @@ func (d *DeadlineLog) deleteRange(first, last uint64) error {
 		done:  make(chan error, 1),
 	}
 	d.slot <- struct{}{} // appends that are already waiting go first
-	d.jobs <- j
-	err := <-j.done
-	<-d.slot
-	return err
+	defer func() { <-d.slot }()
+	select {
+	case d.jobs <- j:
+		return <-j.done
+	case <-d.closed: // a shutdown waits without a limit only for raft, which is not the only caller
+		return errs.ErrClosed
+	}
 }
 
 // GetLog hides the entries of failed appends.
@@ -255,7 +259,13 @@ func (d *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
 // run executes the writes one at a time.
 func (d *DeadlineLog) run() {
 	defer close(d.closed)
-	for j := range d.jobs {
+	for {
+		var j *logWrite
+		select {
+		case j = <-d.jobs:
+		case <-d.closing:
+			return
+		}
 		err := d.eraseFailed(j)
 		ran := err == nil
 		if ran {
@@ -296,7 +306,7 @@ func (d *DeadlineLog) eraseFailed(next *logWrite) error {
 // close stops the writer after raft has shut down. It waits at most limit for a
 // hanging write, and returns false if the write goes on.
 func (d *DeadlineLog) close(limit time.Duration) bool {
-	close(d.jobs)
+	close(d.closing)
 	select {
 	case <-d.closed:
 		return true

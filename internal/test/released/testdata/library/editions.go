@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"errors"
+	"log"
+	"os"
 	"strings"
 	"time"
 
@@ -19,10 +22,42 @@ func init() {
 		})
 		serve(cfg, (*Counter).apply, answerMore)
 	}
+	for name, run := range offline {
+		editions[name] = func(cfg raftstore.Config) {
+			if err := run(cfg, raftstore.MachineFor(cfg, (*Counter).apply)); err != nil {
+				log.Fatal(err)
+			}
+		}
+	}
 	editions["timers"] = func(cfg raftstore.Config) {
 		cfg.BackgroundSnapshots = true
 		serve(cfg, (*timedCounter).apply, answerMore)
 	}
+}
+
+// offline has the editions that work on a stopped node, and then exit.
+var offline = map[string]func(raftstore.Config, raftstore.Machine) error{
+	"export": func(cfg raftstore.Config, m raftstore.Machine) error {
+		var archive bytes.Buffer
+		if err := raftstore.ExportSnapshot(cfg.DataDir, "", "", m, &archive); err != nil {
+			return err
+		}
+		return os.WriteFile("archive", archive.Bytes(), 0o600)
+	},
+	"import": func(_ raftstore.Config, m raftstore.Machine) error {
+		archive, err := os.ReadFile("archive")
+		if err != nil {
+			return err
+		}
+		var state bytes.Buffer
+		if _, err := raftstore.ReadArchive(bytes.NewReader(archive), &state, "", ""); err != nil {
+			return err
+		}
+		return m.Restore(&state)
+	},
+	"recover": func(cfg raftstore.Config, m raftstore.Machine) error {
+		return raftstore.RecoverPeers(cfg.DataDir, "", m, cfg.Peers)
+	},
 }
 
 type timedCounter struct {

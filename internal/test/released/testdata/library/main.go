@@ -75,6 +75,8 @@ func answer[S any](node *raftstore.Replicated[S, command, int], verb string) (re
 	case "read":
 		err = node.Read(ctx, func(s *S) { result = any(s).(interface{ sum() int }).sum() })
 		return result, err
+	case "stored":
+		return node.Status().LastIndex, nil
 	case "save":
 		return "saved", node.SaveSnapshot(ctx, io.Discard)
 	case "burst": // followers forward these together, if the leader allows it

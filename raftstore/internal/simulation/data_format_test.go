@@ -1,0 +1,65 @@
+package simulation
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+)
+
+// switchDataFormat restarts each node with Config.DataFormat 2, the victim last. All must then complete the switch.
+func (p *program) switchDataFormat(s sim.Strike) {
+	p.dataFormat.Store(2)
+	for _, h := range append(p.Others(s.Victim), s.Victim) {
+		p.Sleep(min(s.Lasts, time.Second))
+		p.Stop(sim.Shutdown, h)()
+	}
+	p.Until(5*time.Minute, "the switch of data formats", func() error {
+		for _, h := range p.Hosts() {
+			process := h.Process()
+			if process == nil {
+				return sim.ErrDown
+			}
+			if st := process.Store.Status(); st.DataFormat != 2 || st.DataFormatWaiting != "" {
+				return fmt.Errorf("%s has format %d: %s", h, st.DataFormat, st.DataFormatWaiting)
+			}
+		}
+		return nil
+	})
+}
+
+func inFormat1(w *sim.World) sim.Program {
+	p := withDefaults(w).(*program)
+	p.dataFormat.Store(1)
+	return p
+}
+
+func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
+	for _, moment := range []string{"switching to data format 2", "write snapshot", "switched to data format 2"} {
+		for seed, fault := range []string{"kill", "power", "full-disk", "new-disk"} {
+			t.Run(fault+" at "+moment, func(t *testing.T) {
+				sim.Run(t, uint64(seed), sim.Usual, inFormat1, func(w *sim.World) {
+					w.Settle()
+					var procedure sync.WaitGroup
+					procedure.Go(func() { w.Inject("data-format", w.Follower(), 300*time.Millisecond) })
+					ctx, cancel := w.Within(10 * time.Second)
+					defer cancel()
+					if h := w.Await(ctx, moment, nil); h != nil {
+						w.Inject(fault, h, time.Second)
+					} else {
+						w.Failf("the moment never came")
+					}
+					procedure.Wait()
+					w.Settle()
+					for _, h := range w.Hosts() {
+						if p := h.Process(); p != nil && p.Store.Status().SnapshotAt == 0 {
+							w.Failf("%s has no snapshot", h)
+						}
+					}
+				})
+			})
+		}
+	}
+}
