@@ -160,6 +160,9 @@ type Config struct {
 	// Replicated with BackgroundSnapshots.
 	// For a large state, it grows to 20 times the duration of a call. Default 1 minute; negative means never.
 	VerifyInterval time.Duration
+	// VerifyMarshaled makes Store.Verify and package storetest also compare types with their own JSON or text methods, such as
+	// decimals. Set it on all nodes of a Replicated, and only if those methods always write equal values alike.
+	VerifyMarshaled bool
 	// CommitTimeout is how soon followers learn that the latest entries are
 	// committed if no new ones follow. Default 10 ms.
 	CommitTimeout time.Duration

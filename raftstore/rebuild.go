@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
 // With Config.BackgroundSnapshots, a node leaves its live state alone. It builds a second copy from the previous
@@ -102,14 +104,14 @@ func (b *rebuilder) compare(second *replicatedMachine, index uint64, agrees func
 }
 
 // checksum is like snapshot, but the Snapshot writes only a checksum of the state.
-func (b *rebuilder) checksum(ctx context.Context) Snapshot {
-	if sum, small := b.s.applier.typed.Checksum(quickChecksum); small {
+func (b *rebuilder) checksum(ctx context.Context, scope fingerprint.Scope) Snapshot {
+	if sum, small := b.s.applier.typed.Checksum(scope, quickChecksum); small {
 		return checksumSnapshot(sum)
 	}
 	index := b.s.AppliedIndex()
 	return laterSnapshot(func(w io.Writer) (int64, error) {
 		var sum uint64
-		if err := b.withCopy(ctx, index, func(second *replicatedMachine) { sum, _ = second.Checksum(math.MaxInt) }); err != nil {
+		if err := b.withCopy(ctx, index, func(second *replicatedMachine) { sum, _ = second.Checksum(scope, math.MaxInt) }); err != nil {
 			return 0, err
 		}
 		return checksumSnapshot(sum).WriteTo(w)

@@ -85,6 +85,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	}
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
+	warnOfMapKeys(own.Logger, program)
 	r := &replicated{writer: rand.Text(), opened: time.Now(), window: proposal.NewWindow()}
 	r.latest.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(own, program, &r.feed)
@@ -110,7 +111,7 @@ func checkTypes(p typed.Program, conversions []Conversion) error {
 	}
 	for _, t := range types {
 		if field := roundtrip.Unexported(t); field != "" {
-			return fmt.Errorf("raftstore: %s would be lost, because JSON omits it: export the field, or tag it `json:\"-\"` if it is only a cache", field)
+			return unexportedError(t, field)
 		}
 	}
 	for i, c := range conversions {

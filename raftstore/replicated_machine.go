@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -93,6 +94,7 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
+		VerifyMarshaled: cfg.VerifyMarshaled,
 	}
 	for _, c := range cfg.Conversions {
 		inner.Conversions = append(inner.Conversions, c.typed)
@@ -152,8 +154,12 @@ func (m *replicatedMachine) Snapshot() (Snapshot, error) {
 }
 
 func (m *replicatedMachine) DeterministicSnapshot() (Snapshot, error) {
-	sum, _ := m.Checksum(math.MaxInt)
-	return checksumSnapshot(sum), nil
+	return m.checksum(fingerprint.Scope{}), nil
+}
+
+func (m *replicatedMachine) checksum(scope fingerprint.Scope) Snapshot {
+	sum, _ := m.Checksum(scope, math.MaxInt)
+	return checksumSnapshot(sum)
 }
 
 func checksumSnapshot(sum uint64) Snapshot {

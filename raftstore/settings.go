@@ -15,7 +15,7 @@ import (
 func settingsOf(c Config) []wire.Setting {
 	all := map[string]string{
 		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
-		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName,
+		"MaxCommandBytes": fmt.Sprint(c.MaxCommandBytes), "MachineName": c.MachineName, "VerifyMarshaled": fmt.Sprint(c.VerifyMarshaled),
 	}
 	maps.Copy(all, c.Settings)
 	return hashSettings("", all)

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
@@ -25,6 +26,9 @@ import (
 type Verification struct {
 	Index   uint64 // the log index at which the states were compared
 	Members []MemberChecksum
+	// SkippedFields names the stored fields of a Replicated that the checksums leave out, such as "Orders[].Total".
+	// To compare them too, set Config.VerifyMarshaled.
+	SkippedFields []string `json:",omitempty"`
 }
 
 // MemberChecksum is one member's part in a Verification.
@@ -58,7 +62,7 @@ var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement 
 // commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
 // or have another Config.Version are skipped.
 //
-// For a Replicated, it compares the program's own value, except for types with their own JSON methods, and does
+// For a Replicated, it compares the program's own value, except for caches and Verification.SkippedFields. It does
 // hold up commands while it reads that value once.
 //
 // A difference is not an error, and stops no node. It is in the result, and all nodes report it in
@@ -114,6 +118,11 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.releaseVersion(), Embedded: s.ownEmbeddedVersion(), Routine: routine}
+	if opaque := s.opaqueFields(); s.cfg.VerifyMarshaled {
+		q.Marshaled = len(opaque) > 0
+	} else {
+		v.SkippedFields = opaque
+	}
 	for i, srv := range members {
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
@@ -161,6 +170,8 @@ func (s *Store) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request
 		return nil, errCatchingUp
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrOutcomeUnknown), errors.Is(err, ErrClosed):
 		return nil, errors.New("it does not respond")
+	case err == nil && r.Marshaled != q.Marshaled:
+		return nil, errors.New("its release of the library lacks Config.VerifyMarshaled")
 	}
 	return r.Data, err
 }
@@ -173,6 +184,7 @@ var (
 // Checksum returns the checksum of the state at an index, or nothing if this node has passed it.
 func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
+		r.Marshaled = q.Marshaled
 		r.Data, err = v.s.checksum(ctx, q)
 		return err
 	})
@@ -185,9 +197,12 @@ func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 	}
 	ctx, cancel := s.node.Gate.WhileOpen(ctx)
 	defer cancel()
+	scope := fingerprint.Scope{Marshaled: q.Marshaled}
 	take := machine.DeterministicSnapshot
 	if b := s.applier.rebuilder; b != nil && q.Routine {
-		take = func() (Snapshot, error) { return b.checksum(ctx), nil }
+		take = func() (Snapshot, error) { return b.checksum(ctx, scope), nil }
+	} else if m := s.applier.typed; m != nil {
+		take = func() (Snapshot, error) { return m.checksum(scope), nil }
 	}
 	reaching, cancel := context.WithTimeout(ctx, reachLimit)
 	defer cancel()

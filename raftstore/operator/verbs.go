@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -179,6 +180,10 @@ func (s *session) verify(set *flag.FlagSet) action {
 		}
 		if err := s.show(*asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, v) }); err != nil {
 			return err
+		}
+		if len(v.SkippedFields) > 0 && !*asJSON {
+			fmt.Fprintf(s.messages, "These fields were not compared, because the program doesn't set Config.VerifyMarshaled: %s\n",
+				printable(strings.Join(v.SkippedFields, ", ")))
 		}
 		differs, err := nodeadmin.CheckVerification(v, repairAdvice)
 		if err != nil && !differs {

@@ -31,6 +31,17 @@ type Options struct {
 	// a snapshot, and runs Config.Setup. The node stays up, so Node.Inside and watchers remain valid. If apply or Setup
 	// panics there, the test fails instead of crashing.
 	RestartFromSnapshots bool
+
+	// CheckErrors fails the test if apply changes the state of a raftstore.Replicated and then returns an error.
+	// Creating an empty map or slice is no change, and neither is filling a cache.
+	CheckErrors bool
+	// CheckCaches fails the test if a field tagged `json:"-"` holds something else after a command than after a restart. That
+	// finds an index that Config.Setup doesn't rebuild, or that apply doesn't keep up to date, even if only queries use it.
+	// The order of lists, empty entries and whatever queries have added don't count. The first node to execute a command
+	// reloads its state before and after it, as with RestartFromSnapshots.
+	CheckCaches bool
+	// IgnoreCaches has the names of the fields that CheckCaches skips, such as a cache that apply builds on demand.
+	IgnoreCaches []string
 }
 
 // Process is what a node runs between start and stop.

@@ -30,7 +30,11 @@
 // apply function, more or fewer conversions or another Config.Version are not compared.
 // A state of more than about 4,000 values is
 // compared less often the larger it is, and at the end of the test. To turn the comparison off,
-// set Hooks.Inspect to nil. [Options].RestartFromSnapshots extends it to caches.
+// set Hooks.Inspect to nil. [Options].RestartFromSnapshots extends it to the caches that apply uses, and
+// raftstore.Config.VerifyMarshaled to types with their own methods.
+//
+// [Options].CheckErrors finds changes that apply makes before it returns an error. [Options].CheckCaches finds
+// indexes that a restart would lose. Both need Hooks.Inspect.
 //
 // Nothing sleeps for a fixed time. All methods wait for a condition, and fail the
 // test with the name of that condition if it isn't met within [Patience]. Like

@@ -46,7 +46,8 @@ type history struct {
 // compare describes how a value differs from the first one for its subject. It returns "" if they are equal, or if
 // the value has more than limit parts.
 func (h *history) compare(s subject, where string, value any, limit int) string {
-	sum, ok := fingerprint.SumUpTo(value, limit)
+	scope := s.release.Scope()
+	sum, ok := scope.SumUpTo(value, limit)
 	if !ok {
 		return ""
 	}
@@ -54,9 +55,9 @@ func (h *history) compare(s subject, where string, value any, limit int) string 
 	defer h.mu.Unlock()
 	first, ok := h.records[s]
 	if !ok {
-		h.add(s, record{where, sum, fingerprint.OutlineOf(value)})
+		h.add(s, record{where, sum, scope.OutlineOf(value)})
 	} else if first.sum != sum {
-		if d := fingerprint.Diff(first.outline, fingerprint.OutlineOf(value)); d != nil {
+		if d := fingerprint.Diff(first.outline, scope.OutlineOf(value)); d != nil {
 			return fmt.Sprintf("%s%s is %s on %s, but %s on %s", s.name, d.Path, d.A, first.where, d.B, where)
 		}
 	}

@@ -34,6 +34,8 @@ type inspector struct {
 	fail    func(message string)
 	advice  string // for differences after apply
 	reloads bool
+	opts    *Options
+	claim   func(node string, index uint64) bool // reports whether the node is the first to reach the index
 
 	mu   sync.Mutex
 	last execution // zero during apply
@@ -48,8 +50,9 @@ type execution struct {
 
 func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	in := &inspector{node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) }}
-	if c.opts.RestartFromSnapshots {
-		in.reloads = number%2 == 0 || c.opts.Nodes == 1
+	in.opts, in.claim = &c.opts, c.check.claim
+	in.reloads = c.opts.RestartFromSnapshots && (number%2 == 0 || c.opts.Nodes == 1)
+	if c.opts.RestartFromSnapshots || c.opts.CheckCaches {
 		in.advice += "; also, " + cacheAdvice
 	}
 	return in
@@ -64,19 +67,28 @@ func (in *inspector) inspect(opaque any) {
 	} else if last.state == e.state {
 		in.checkUnchanged(last, limitAt(last.index))
 	}
-	if in.reloads {
+	if in.reloads || in.opts.CheckCaches {
 		defer func() {
 			if why := recover(); why != nil {
 				in.report(e, fmt.Sprintf("%s panicked: %v", in.node, why), cacheAdvice+"\n"+string(debug.Stack()))
 			}
 		}()
 	}
-	result, err := call.Apply()
+	checksCaches := in.opts.CheckCaches && in.claim(in.node, e.index) && resetCaches(&e, call)
+	apply := call.Apply
+	if in.opts.CheckErrors && in.claim(in.node, e.index) {
+		apply = func() (any, error) { return in.applyAndCheckError(e, call) }
+	}
+	result, err := apply()
 	limit := limitAt(e.index)
 	in.report(e, in.history.compare(subject{e.step, "state"}, in.node, e.state, limit), in.advice)
 	in.compareResult(e, result, err)
-	if in.reloads {
-		e.state = in.reload(e, call, limit)
+	if in.reloads || checksCaches {
+		restarted := in.reload(e, call, limit)
+		if checksCaches {
+			in.compareCaches(e, restarted)
+		}
+		e.state = restarted
 	}
 	in.swap(e)
 }
@@ -116,7 +128,7 @@ func (in *inspector) end() {
 func (in *inspector) checkUnchanged(e execution, limit int) {
 	if difference := in.history.compare(subject{e.step, "state"}, in.node+" later", e.state, limit); difference != "" {
 		advice := readAdvice
-		if _, compared := fingerprint.SumUpTo(e.state, limitAt(e.index)); !compared {
+		if _, compared := e.release.Scope().SumUpTo(e.state, limitAt(e.index)); !compared {
 			advice = in.advice
 		}
 		in.report(e, difference, advice)
@@ -135,8 +147,13 @@ func (in *inspector) report(e execution, problem, advice string) {
 	if problem == "" {
 		return
 	}
-	if _, small := fingerprint.SumUpTo(e.state, smallState); !small {
+	if _, small := e.release.Scope().SumUpTo(e.state, smallState); !small {
 		problem += " (a state of this size is not compared after every command, so an earlier one may be the cause)"
 	}
+	in.blame(e, problem, advice)
+}
+
+// blame fails the test because of a command.
+func (in *inspector) blame(e execution, problem, advice string) {
 	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.CommandIn(e.data), e.index, problem, advice))
 }

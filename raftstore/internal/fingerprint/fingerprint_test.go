@@ -92,6 +92,13 @@ func TestADifferenceChangesTheSumAndIsNamed(t *testing.T) {
 	}
 }
 
+func TestAUUIDInAPathIsShownAsText(t *testing.T) {
+	d := Diff(OutlineOf(map[uuid.UUID]int{uuid.Max: 1}), Outline{})
+	if want := `["` + uuid.Max.String() + `"]`; d == nil || d.Path != want {
+		t.Errorf("got %v, want a difference at %s", d, want)
+	}
+}
+
 func TestSumUpToGivesUpOnCyclesAndLargeValues(t *testing.T) {
 	cycle := &sample{}
 	cycle.Any = []any{cycle, cycle}

@@ -11,53 +11,68 @@ import (
 
 // Outline is a copy of what Sum sees in a value, to tell later where another value differs.
 type Outline struct {
-	step  string // the path from its parent, such as .Name or [3]
-	text  string // empty if it has parts
-	parts []Outline
+	step      string // the path from its parent, such as .Name or [3]
+	text      string // empty if it has parts
+	parts     []Outline
+	marshaled *marshaled // nil unless the text is JSON
 }
 
 // maxText is how much of a string an Outline keeps, and about how much of a value a Difference shows.
 const maxText = 80
 
 // OutlineOf returns the outline of a value, which must have no cycle. SumUpTo gives up on those.
-func OutlineOf(v any) Outline { return outline("", reflect.ValueOf(v)) }
+func OutlineOf(v any) Outline { return Scope{}.OutlineOf(v) }
 
-func outline(step string, v reflect.Value) Outline {
+// OutlineOf is like the function of that name, for this scope.
+func (s Scope) OutlineOf(v any) Outline { return s.outline("", reflect.ValueOf(v)) }
+
+func (s Scope) outline(step string, v reflect.Value) Outline {
 	if !v.IsValid() {
 		return Outline{step: step}
 	}
 	o := Outline{step: step}
 	switch info, kind := infoOf(v.Type()), v.Kind(); {
+	case s.Marshaled && IsOpaque(v.Type()):
+		return marshaledOutline(step, v)
+	case info.class == message:
+		o.text = quote(fmt.Sprint(v.Interface()))
 	case info.class == opaque:
 		o.text = "_"
 	case info.class == encoded:
-		return outline(step, decoded(v))
+		return s.outline(step, decoded(v))
 	case info.class == instant:
 		t, _ := reflect.TypeAssert[time.Time](v)
 		o.text = t.UTC().Format(time.RFC3339Nano)
 	case info.class == text:
 		o.text = quote(textOf(v))
 	case kind == reflect.Pointer || kind == reflect.Interface:
-		return outline(step, v.Elem())
+		return s.outline(step, v.Elem())
 	case kind == reflect.Struct:
 		for _, f := range info.fields {
-			o.parts = append(o.parts, outline(f.step, v.Field(f.index)))
+			o.parts = append(o.parts, s.outline(f.step, v.Field(f.index)))
 		}
 	case kind == reflect.Map:
 		for key, value := range v.Seq2() {
-			o.parts = append(o.parts, outline("["+outline("", key).String()+"]", value))
+			o.parts = append(o.parts, s.outline(s.keyStep(key), value))
 		}
 		slices.SortFunc(o.parts, func(a, b Outline) int { return cmp.Compare(a.step, b.step) })
 	case kind == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():
 		o.text = quote(string(v.Bytes()))
 	case kind == reflect.Slice || kind == reflect.Array:
 		for i := range v.Len() {
-			o.parts = append(o.parts, outline(fmt.Sprintf("[%d]", i), v.Index(i)))
+			o.parts = append(o.parts, s.outline(fmt.Sprintf("[%d]", i), v.Index(i)))
 		}
 	default:
 		o.text = scalar(v)
 	}
 	return o
+}
+
+func (s Scope) keyStep(key reflect.Value) string {
+	if isUUID(key.Type()) {
+		return "[" + quote(textOf(key)) + "]"
+	}
+	return "[" + s.outline("", key).String() + "]"
 }
 
 // scalar formats a value without calling its methods.
@@ -115,7 +130,7 @@ type Difference struct{ Path, A, B string }
 // Diff returns the first difference between two outlines, or nil. Map keys with their own text methods all look alike,
 // so for such types, call it only if the sums differ.
 func Diff(a, b Outline) *Difference {
-	if a.text != b.text {
+	if a.text != b.text && !decodeAlike(a.marshaled, b.marshaled) {
 		return &Difference{a.step, a.String(), b.String()}
 	}
 	has := func(o Outline, step string) bool {

@@ -1,7 +1,7 @@
 // Package fingerprint tells whether the states or results of a program are the same on several nodes.
 //
 // It ignores what may differ between correct nodes: the order of maps, nil versus empty, time zones, fields tagged
-// `json:"-"`, and the content of types with their own JSON methods. Fields that are zero do not count either, so
+// `json:"-"`, and the content of types with their own JSON methods (see Scope). Fields that are zero do not count either, so
 // adding one changes nothing. Nodes exchange these sums, so their computation must not change.
 package fingerprint
 
@@ -21,8 +21,11 @@ func Sum(v any) uint64 {
 }
 
 // SumUpTo is like Sum, but gives up if v consists of more than limit values.
-func SumUpTo(v any, limit int) (sum uint64, ok bool) {
-	w := walk{left: limit}
+func SumUpTo(v any, limit int) (sum uint64, ok bool) { return Scope{}.SumUpTo(v, limit) }
+
+// SumUpTo is like the function of that name, for this scope.
+func (s Scope) SumUpTo(v any, limit int) (sum uint64, ok bool) {
+	w := walk{scope: s, left: limit}
 	sum = w.value(reflect.ValueOf(v))
 	return sum, w.left >= 0
 }
@@ -43,9 +46,14 @@ const (
 	maxDepth = 30_000
 	// bytesPerValue is how much text takes as long to hash as one other value.
 	bytesPerValue = 256
+	// marshalCost is how many values take as long as a call of json.Marshal, and how many bytes it writes in the time of one more.
+	marshalCost = 8
 )
 
-type walk struct{ left, depth int }
+type walk struct {
+	scope       Scope
+	left, depth int
+}
 
 func (w *walk) value(v reflect.Value) (sum uint64) {
 	if w.left--; w.depth > maxDepth {
@@ -68,7 +76,12 @@ func (w *walk) value(v reflect.Value) (sum uint64) {
 		}
 	case encoded:
 		sum = w.value(decoded(v))
+	case message:
+		sum = w.marshaled(v)
 	case opaque:
+		if w.scope.Marshaled && IsOpaque(v.Type()) {
+			sum = w.marshaled(v)
+		}
 	}
 	if w.depth--; w.left < 0 {
 		return 0
@@ -108,6 +121,12 @@ func (w *walk) text(s string) uint64 {
 		return 0
 	}
 	return xxhash.Sum64String(s)
+}
+
+func (w *walk) marshaled(v reflect.Value) uint64 {
+	text := jsonOf(v)
+	w.left -= marshalCost + len(text)/marshalCost
+	return w.text(text)
 }
 
 // fits gives up early if n values would exceed the limit.

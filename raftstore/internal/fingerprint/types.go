@@ -22,8 +22,12 @@ const (
 	instant              // time.Time
 	text                 // by their text, which is known to be canonical
 	encoded              // by what they decode to; see Encoded
-	opaque               // not at all
+	message              // by their JSON, which package protovalue makes canonical
+	opaque               // not at all, or by their JSON; see Scope
 )
+
+// library is the import path of raftstore.
+var library = strings.TrimSuffix(reflect.TypeFor[class]().PkgPath(), "/internal/fingerprint")
 
 // Encoded is embedded by raftstore.Command, which holds its arguments as JSON. They are compared in their decoded form,
 // because equal arguments may be encoded differently.
@@ -47,8 +51,9 @@ func decoded(v reflect.Value) reflect.Value {
 }
 
 type typeInfo struct {
-	class  class
-	fields []field // those that JSON stores
+	class    class
+	fields   []field // those that JSON stores
+	zeroJSON func() string
 }
 
 type field struct {
@@ -63,7 +68,7 @@ func infoOf(t reflect.Type) *typeInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*typeInfo)
 	}
-	info := &typeInfo{class: classOf(t)}
+	info := &typeInfo{class: classOf(t), zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) })}
 	if t.Kind() == reflect.Struct {
 		for f := range t.Fields() {
 			if tag := f.Tag.Get("json"); tag != "-" && (f.IsExported() || isInlined(f)) {
@@ -90,6 +95,8 @@ func classOf(t reflect.Type) class {
 		return instant
 	case t.Kind() == reflect.Struct && t.Implements(reflect.TypeFor[command]()):
 		return encoded
+	case t.PkgPath() == library+"/protovalue" && implements[json.Marshaler](t):
+		return message
 	case t == reflect.TypeFor[big.Float](): // its text depends on its precision, which is not stored
 		return opaque
 	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):
@@ -102,6 +109,16 @@ func classOf(t reflect.Type) class {
 		return opaque
 	}
 	return plain
+}
+
+// isUUID reports whether a type is compared by its bytes, but is better shown as text.
+func isUUID(t reflect.Type) bool {
+	return t.Kind() == reflect.Array && infoOf(t).class == plain && implements[encoding.TextMarshaler](t)
+}
+
+// IsProtobuf reports whether t is a generated message. A struct that only embeds one is not.
+func IsProtobuf(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.Field(0).Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
 }
 
 func implements[I any](t reflect.Type) bool {

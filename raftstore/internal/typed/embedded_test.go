@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
 // notebook is an embedded machine that notes what happens to it. Each of its commands sets a timer of a tally.
@@ -59,7 +60,7 @@ func TestAnEmbeddedMachineIsPartOfTheState(t *testing.T) {
 		if _, used := m.EmbeddedVersions(); used != 2 {
 			t.Errorf("command set %d is in use, want 2", used)
 		}
-		sum, _ := m.Checksum(math.MaxInt)
+		sum, _ := m.Checksum(fingerprint.Scope{}, math.MaxInt)
 		checksums[sum] = true
 	}
 	if len(checksums) != 2 {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -17,6 +18,8 @@ type Call struct {
 	Entry   []byte    // the encoded command
 	Now     time.Time // its log time, if it has one
 	State   any       // a pointer
+	// RemoveTimer removes the timer that has fired, if any, so that Apply changes only what the program does. It is optional.
+	RemoveTimer func()
 	// Apply makes the call. If it panics, and that is recovered, the command fails.
 	Apply func() (result any, err error)
 	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
@@ -30,7 +33,11 @@ type Release struct {
 	commands    string // their shape, which covers all kinds
 	apply       uintptr
 	conversions int
+	marshaled   bool
 }
+
+// Scope returns what the release wants to have compared between nodes.
+func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled: r.marshaled} }
 
 // CommandIn returns the JSON of the command in an entry that has been applied.
 func CommandIn(entry []byte) []byte {
@@ -52,8 +59,13 @@ func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, ti
 	answer := refusal(errors.New("apply panicked"))
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(Call{
-		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions)},
+		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
 		Index:   index, Entry: entry, Now: now.Log, State: m.value, Reload: m.reload,
+		RemoveTimer: func() {
+			if timer != nil {
+				m.program.Timers(m.value).remove(timer.name)
+			}
+		},
 		Apply: func() (result any, err error) {
 			answer, result, err = m.run(index, entry, command, now, timer)
 			return reflect.ValueOf(result).Elem().Interface(), err

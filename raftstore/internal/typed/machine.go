@@ -53,6 +53,8 @@ type Config struct {
 	ErrorOf func(Answer) error
 	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
 	Inspect func(call any)
+	// VerifyMarshaled is passed on to Inspect.
+	VerifyMarshaled bool
 	// TimerFailed gets the errors that apply returns for timers, unless it is nil.
 	TimerFailed func(name, err string)
 	// Offline means that the machine comes from raftstore.MachineFor.

@@ -126,10 +126,10 @@ func (m *Machine) lend(ctx context.Context, weight int64, use func(state any)) e
 }
 
 // Checksum returns a checksum of the program's state, unless that consists of more than limit values.
-func (m *Machine) Checksum(limit int) (sum uint64, ok bool) {
+func (m *Machine) Checksum(scope fingerprint.Scope, limit int) (sum uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	sum, ok = fingerprint.SumUpTo(m.value, limit)
+	sum, ok = scope.SumUpTo(m.value, limit)
 	if ok && m.InUse(featureEmbedded) {
 		sum = fingerprint.Combine(sum, xxhash.Sum64(m.embeddedSnapshot()))
 	}

@@ -24,6 +24,8 @@ type Request struct {
 	Embedded uint32        // Checksum: the command set of the embedded machine
 	Fitness  bool          // Position: reply with Fitness; Able: only renew what Position reports
 
+	Marshaled bool // Checksum: include the types with their own JSON or text methods
+
 	DataFormat uint32 // Admit
 }
 
@@ -39,6 +41,8 @@ type Reply struct {
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
 	ClockMs    int64  // Position: Unix time by the callee's clock; 0 in earlier releases
 	Duties     int    // Able: how many duties the answer covers; 0 in earlier releases
+
+	Marshaled bool // Checksum: as in the request; false up to release 0.6.0
 
 	// Position, since release 0.6.0: see package election.
 	Stage    int           // the callee's part in an election

@@ -1,0 +1,71 @@
+package fingerprint
+
+import (
+	"encoding/json"
+	"reflect"
+)
+
+// Scope says how much of a value counts. The zero value is what all releases compare.
+type Scope struct {
+	// Marshaled adds the opaque types, by their JSON. That need not be the same for equal values.
+	Marshaled bool
+}
+
+// IsOpaque reports whether a type holds stored data that only counts with Scope.Marshaled.
+func IsOpaque(t reflect.Type) bool {
+	return infoOf(t).class == opaque && t.Size() > 0 && t.Kind() != reflect.Interface
+}
+
+// jsonOf returns the JSON of a value, or "" if that is empty or the same as for its type's zero value.
+func jsonOf(v reflect.Value) string {
+	if v.IsZero() {
+		return ""
+	}
+	switch text := marshal(v); text {
+	case "null", "[]", "{}", infoOf(v.Type()).zeroJSON():
+		return ""
+	default:
+		return text
+	}
+}
+
+// marshal returns "" if it fails. A snapshot reports that.
+func marshal(v reflect.Value) string {
+	defer func() { _ = recover() }() // the method may not expect a zero value
+	data, _ := json.Marshal(addressable(v).Addr().Interface())
+	return string(data)
+}
+
+// addressable returns v, or a copy of it that has an address.
+func addressable(v reflect.Value) reflect.Value {
+	if v.CanAddr() {
+		return v
+	}
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	return copied
+}
+
+// marshaled is the value of an opaque type in an Outline.
+type marshaled struct {
+	typ  reflect.Type
+	json string
+}
+
+func marshaledOutline(step string, v reflect.Value) Outline {
+	text := jsonOf(v)
+	o := Outline{step: step, text: text, marshaled: &marshaled{v.Type(), text}}
+	if len(text) > maxText {
+		o.text = quote(text)
+	}
+	return o
+}
+
+// decodeAlike reports whether two values differ only in how they were written, like a set in two orders.
+func decodeAlike(a, b *marshaled) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	x, y := reflect.New(a.typ).Interface(), reflect.New(b.typ).Interface()
+	return json.Unmarshal([]byte(a.json), x) == nil && json.Unmarshal([]byte(b.json), y) == nil && reflect.DeepEqual(x, y)
+}

@@ -1,0 +1,111 @@
+// Package protovalue stores generated protobuf messages in the states, commands and results of raftstore.Replicate.
+// Declare a Message[*pb.Order] where you would have a *pb.Order:
+//
+//	order := s.Orders[id].Decode()
+//	order.Paid = true
+//	s.Orders[id] = protovalue.Encode(order)
+//
+// Equal messages get the same encoding in every build, so idempotency keys and raftstore.Store.Verify can rely on it.
+// Fields are stored by number, so they can be renamed. Those that a release doesn't know are kept.
+package protovalue
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// Message is an immutable copy of a message. M is a pointer to a type that protoc-gen-go has generated.
+// The zero value holds nil, which is not the same as an empty message. Use == to compare two values.
+type Message[M proto.Message] struct {
+	wire    string // see canonical.go
+	present bool
+	invalid *invalid `json:"-"`
+}
+
+// invalid is a message that cannot be encoded. A state keeps it until the program corrects it.
+type invalid struct {
+	message proto.Message
+	why     error
+}
+
+// Encode returns a copy of a message. If that cannot be stored, for example because a string is not valid UTF-8, raftstore
+// reports ErrDataLoss for the command or the snapshot that contains it.
+func Encode[M proto.Message](message M) Message[M] {
+	if any(message) == nil || !message.ProtoReflect().IsValid() {
+		return Message[M]{}
+	}
+	var m Message[M]
+	wire, err := proto.MarshalOptions{AllowPartial: true}.Marshal(message)
+	if err == nil {
+		err = m.set(wire)
+	}
+	if err != nil {
+		m.invalid = &invalid{proto.Clone(message), err}
+	}
+	return m
+}
+
+// Decode returns a new copy of the message, or nil for the zero value. To keep a change to that copy, Encode it again.
+func (m Message[M]) Decode() M {
+	var message M
+	switch {
+	case m.invalid != nil:
+		message = proto.Clone(m.invalid.message).(M)
+	case m.present:
+		message = message.ProtoReflect().Type().New().Interface().(M)
+		_ = decoding.Unmarshal([]byte(m.wire), message) // set has checked it
+	}
+	return message
+}
+
+// String formats the message for people. The text may vary between builds, so don't use it in apply.
+func (m Message[M]) String() string { return fmt.Sprint(m.Decode()) }
+
+// MarshalJSON returns null, or an object whose member "protobuf" has the message's wire format in base64.
+func (m Message[M]) MarshalJSON() ([]byte, error) {
+	switch {
+	case m.invalid != nil:
+		return nil, m.invalid.why
+	case !m.present:
+		return []byte("null"), nil
+	}
+	return append(base64.StdEncoding.AppendEncode([]byte(`{"protobuf":"`), []byte(m.wire)), `"}`...), nil
+}
+
+// UnmarshalJSON reads what MarshalJSON has written. It fails if a field of M cannot hold the value with its number.
+func (m *Message[M]) UnmarshalJSON(data []byte) error {
+	if string(data) == "null" {
+		*m = Message[M]{}
+		return nil
+	}
+	var stored struct{ Protobuf []byte }
+	if json.Unmarshal(data, &stored) != nil || stored.Protobuf == nil {
+		return fmt.Errorf("protovalue: the value for a %v was not written by a protovalue.Message", reflect.TypeFor[M]())
+	}
+	return m.set(stored.Protobuf)
+}
+
+// set also encodes stored messages again. Their writer could not sort the inside of the fields that it didn't know.
+func (m *Message[M]) set(wire []byte) error {
+	t, err := generatedType(reflect.TypeFor[M]())
+	if err == nil {
+		wire, err = canonical(t, wire, 0)
+	}
+	if err != nil {
+		return fmt.Errorf("protovalue: %w", err)
+	}
+	*m = Message[M]{wire: string(wire), present: true}
+	return nil
+}
+
+func generatedType(t reflect.Type) (protoreflect.MessageType, error) {
+	if t.Kind() != reflect.Pointer || t.Elem().PkgPath() == "google.golang.org/protobuf/types/dynamicpb" {
+		return nil, fmt.Errorf("%v is not a generated message type; for messages of several types, use a oneof or *anypb.Any", t)
+	}
+	return reflect.Zero(t).Interface().(proto.Message).ProtoReflect().Type(), nil
+}
