@@ -248,8 +248,9 @@ func TestARecoveryDoesNotUndoASwitchOfDataFormats(t *testing.T) {
 		}
 		c.restart(0, survivors[:2]...)
 		c.want(1, "")
+		c.add(survivors[0], 2) // the third node must execute this too, although it is in format 1
 		c.restart(0, ahead)
-		c.add(ahead, 2)
+		c.add(ahead, 3)
 		c.want(2, "")
 		c.Same()
 	})
