@@ -42,7 +42,11 @@ func (c *cursor) seek(key document) bool {
 	return false
 }
 
-func (c *cursor) name() (name string) {
+func (c *cursor) name() string {
+	if key := bytes.TrimSpace(c.key); bytes.IndexByte(key, '\\') < 0 {
+		return string(key[1 : len(key)-1])
+	}
+	var name string
 	_ = json.Unmarshal(c.key, &name) // it is valid
 	return name
 }

@@ -15,11 +15,10 @@ import (
 // findLoss re-encodes the value that v points to, and compares the result with the stored document
 // that it was decoded from. exact reports whether the two are the same.
 func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err error) {
-	buffer := Buffer{last: make([]byte, 0, len(stored)+len(stored)/3)} // with room for new fields
-	if err := encode(&buffer, v); err != nil {
-		return false, locate(v.Elem(), err)
+	again, err := encodeAgain(v, len(stored))
+	if err != nil {
+		return false, err
 	}
-	again := document(buffer.Take())
 	binary := func(f field) bool { return f.binary && !f.hidden }
 	if notes.Shape != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
 		if err := usageOf(v).misread(notes); err != nil {
@@ -34,6 +33,15 @@ func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err er
 	}
 	s := search{notes: notes, converted: map[member]bool{}}
 	return false, s.documents(v.Type(), "", stored, again)
+}
+
+// encodeAgain encodes a value that was decoded from a document of that size.
+func encodeAgain(v reflect.Value, size int) (document, error) {
+	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields
+	if err := encode(&buffer, v); err != nil {
+		return nil, locate(v.Elem(), err)
+	}
+	return buffer.Take(), nil
 }
 
 // documents is like compare, but parses large documents one part at a time.
@@ -67,6 +75,7 @@ func (s *search) fields(t reflect.Type, stored document, again map[string]docume
 
 // keepsParts reports whether each part of a stored map or slice is still there, in order and without a loss.
 func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
+	defer s.enter("0")() // any part
 	for before, now := stored.parts(), again.parts(); before.next(); {
 		if !now.seek(before.key) || s.documents(element, "", before.value, now.value) != nil {
 			return false
@@ -77,8 +86,9 @@ func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
 
 // search looks for a stored value that was lost in decoding.
 type search struct {
-	notes Notes
-	at    path
+	notes    Notes    // in format 1
+	zeroTest ZeroTest // in format 2
+	at       path
 	// decoder is the innermost enclosing type that decodes itself, and input is the JSON it was given.
 	decoder   reflect.Type
 	input     any
@@ -233,6 +243,12 @@ func lookup(t reflect.Type, key string) (field, bool) {
 }
 
 func (s *search) isZero(name string, stored any) bool {
+	if s.zeroTest != nil {
+		data, _ := json.Marshal(stored) // it was parsed from JSON
+		if zero, known := s.zeroTest(s.at, data); known {
+			return zero
+		}
+	}
 	switch {
 	case stored == nil || slices.Contains(s.notes.Zero, name):
 		return true

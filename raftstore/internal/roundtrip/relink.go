@@ -187,6 +187,10 @@ func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && !infoOf(t).custom() && reflect.ValueOf(n).CanConvert(t) {
 		return reflect.ValueOf(n).Convert(t), true
 	}
+	return unmarshalKey(t, text)
+}
+
+func unmarshalKey(t reflect.Type, text string) (reflect.Value, bool) {
 	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
 	data, err := json.Marshal(map[string]bool{text: true})
 	if err != nil || json.Unmarshal(data, m.Interface()) != nil {

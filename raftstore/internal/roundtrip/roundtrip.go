@@ -86,6 +86,12 @@ func (c Codec) WithWarning(warn func(field string)) Codec {
 // Shape returns what the codec writes to Notes.Shape.
 func (c Codec) Shape() string { return c.shape }
 
+// Described returns a codec whose shape is the id of a description. Its notes leave out what that tells the reader.
+func (c Codec) Described(id string) Codec {
+	c.shape, c.noNotes = id, true
+	return c
+}
+
 // Covering returns a codec whose shape also changes with a description of the types that its values hold in encoded form.
 func (c Codec) Covering(types string) Codec {
 	c.shape = shapeFrom(c.shape, types)

@@ -6,11 +6,13 @@ import (
 
 // Commands reads and writes the commands of a program and their results. Both are passed as pointers.
 type Commands interface {
-	// Shape identifies the types of this release; see roundtrip.Notes.
+	// Shape identifies the types of this release in format 1; see roundtrip.Notes.
 	Shape() string
 	// Encode fails if the command would lose something.
-	Encode(command any) ([]byte, roundtrip.Notes, error)
+	Encode(command any) ([]byte, error)
 
+	// notes returns what format 1 stores with a command.
+	notes(command any) roundtrip.Notes
 	// decodeOwn decodes a command of this release's shape quickly. If it fails, read decides.
 	decodeOwn(data []byte) (command any, ok bool)
 	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
@@ -21,8 +23,10 @@ type Commands interface {
 	hadShape(shape string) bool
 	// argument returns the value within a command that gets the time, and that has topics.
 	argument(command any) any
-	// answer encodes what apply has returned, and also returns the value within it that has topics.
-	answer(command, result any) (a Answer, value any)
+	// resultsOf returns the format of a command's result.
+	resultsOf(command any) *resultFormat
+	// result returns the value within what apply has returned that has this format.
+	result(command, returned any) (value any, ok bool)
 	decodeResult(command any, a Answer, into any) error
 }
 
@@ -32,18 +36,14 @@ type uniform struct {
 	results *resultFormat
 }
 
-func (u uniform) Encode(command any) ([]byte, roundtrip.Notes, error) {
-	data, err := u.EncodeMessage(command)
-	if err != nil {
-		return data, roundtrip.Notes{}, err
-	}
-	return data, u.Notes(command), nil
-}
+func (u uniform) Encode(command any) ([]byte, error) { return u.EncodeMessage(command) }
+
+func (u uniform) notes(command any) roundtrip.Notes { return u.Notes(command) }
 
 func (u uniform) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(data) }
 
 func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
-	if notes.Shape == u.Shape() {
+	if notes.Shape == u.Shape() || u.catalog.isOwn(notes.Shape) {
 		if command, ok := u.DecodeMember(data); ok || data == nil {
 			return command, nil
 		}
@@ -53,10 +53,10 @@ func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
 
 func (u uniform) canonical(command any) ([]byte, error) { return u.EncodeMessage(command) }
 
-func (u uniform) hadShape(shape string) bool { return u.HadShape(shape) }
-
 func (uniform) argument(command any) any { return command }
 
-func (u uniform) answer(_, result any) (Answer, any) { return u.results.answer(result), result }
+func (u uniform) resultsOf(any) *resultFormat { return u.results }
+
+func (uniform) result(_, returned any) (any, bool) { return returned, true }
 
 func (u uniform) decodeResult(_ any, a Answer, into any) error { return u.results.decode(a, into) }

@@ -2,13 +2,12 @@ package typed
 
 import (
 	"encoding/json"
-	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // This file defines the JSON that the nodes of a Replicated store and exchange. Fields may be added, but none
-// may change its meaning, because these formats have no version number.
+// may change its meaning. FORMAT.md describes the two data formats.
 
 // EntryHead is an entry without its command. It is the same for all attempts at a command, except for the
 // time.
@@ -46,50 +45,8 @@ type logEntry struct {
 	body []byte
 }
 
-// rawEntry is an entry whose command may have been encoded from another release's type.
-type rawEntry struct {
-	EntryHead
-	Command json.RawMessage `json:"command"`
-	Zero    []string        `json:"zero"`
-	Set     []string        `json:"set"`
-	Binary  []string        `json:"binary"`
-}
-
-func (e *rawEntry) notes() roundtrip.Notes {
-	return roundtrip.Notes{Shape: e.Shape, Zero: e.Zero, Set: e.Set, Binary: e.Binary}
-}
-
-// EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
-func EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	return appendEntry(make([]byte, 0, entryOverhead+len(command)), h, notes, command)
-}
-
 // entryOverhead is the usual size of an entry without its command.
 const entryOverhead = 144
-
-func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	b = append(append(b, `{"shape":"`...), notes.Shape...)
-	b = append(append(b, `","writer":"`...), h.Writer...)
-	b = strconv.AppendUint(append(b, `","number":`...), h.Number, 10)
-	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
-	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
-	return append(appendBody(b, notes, command), '}')
-}
-
-func appendBody(b []byte, notes roundtrip.Notes, command []byte) []byte {
-	b = appendNames(b, `,"zero":`, notes.Zero)
-	b = appendNames(b, `,"set":`, notes.Set)
-	b = appendNames(b, `,"binary":`, notes.Binary)
-	return append(append(b, `,"command":`...), command...)
-}
-
-func appendNames(b []byte, member string, names []string) []byte {
-	if len(names) == 0 {
-		return b
-	}
-	list, _ := json.Marshal(names) // can't fail: strings
-	return append(append(b, member...), list...)
-}
 
 // bookkeeping is the part of the state that is not the program's.
 type bookkeeping struct {
@@ -103,6 +60,8 @@ type bookkeeping struct {
 	HintsByShape map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
 	// EmbeddedVersion is the highest one of any entry.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
+	// Announced has the ids of the descriptions that batches may leave out, oldest first.
+	Announced []string `json:"announced,omitempty"`
 }
 
 // writer holds the results of commands that the writer may still retry.
@@ -119,4 +78,8 @@ type snapshot struct {
 	bookkeeping
 	Embedded []byte          `json:"embedded,omitempty"`
 	Notes    roundtrip.Notes `json:"notes,omitzero"`
+
+	// These are set in format 2. Release 0.6.0 takes Fence2 for TimeMs, and so fails.
+	Types  map[string]json.RawMessage `json:"types,omitempty"` // descriptions, by id
+	Fence2 string                     `json:"TIME,omitempty"`
 }

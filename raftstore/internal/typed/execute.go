@@ -90,7 +90,12 @@ func (m *Machine) answer(command, result any, err error) (answer Answer, value a
 	if err != nil {
 		return refusal(err), nil
 	}
-	return m.Commands.answer(command, result)
+	value, ok := m.Commands.result(command, result)
+	if !ok {
+		lost := "apply has returned a result of another type than that of the command's kind"
+		return Answer{Lost: lost, Error: &lost}, result
+	}
+	return m.Commands.resultsOf(command).answer(value, m.described.Load()), value
 }
 
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.

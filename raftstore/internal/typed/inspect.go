@@ -42,6 +42,7 @@ func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled:
 // CommandIn returns the JSON of the command in an entry that has been applied.
 func CommandIn(entry []byte) []byte {
 	var e struct{ Command, Entry json.RawMessage }
+	entry = Unbatch(entry)[0]
 	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
 	switch {
 	case e.Entry != nil:
@@ -79,7 +80,7 @@ func (m *Machine) reload() (any, error) {
 		return nil, err
 	}
 	var b roundtrip.Buffer
-	notes, err := m.states.WriteState(&b, m.value)
+	notes, err := m.stateCodec().WriteState(&b, m.value)
 	if err != nil {
 		return nil, err
 	}

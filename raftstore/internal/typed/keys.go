@@ -3,12 +3,9 @@ package typed
 import (
 	"bytes"
 	"encoding/json"
-	"reflect"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
 // Key is a caller's idempotency key. The limits travel with it, so that all nodes apply the same ones.
@@ -18,18 +15,6 @@ type Key struct {
 	Shape       string `json:"shape"`   // of the command
 	RetentionMs int64  `json:"retention"`
 	MaxKeys     int    `json:"max"`
-}
-
-var keyCodec = roundtrip.NewCodec(reflect.TypeFor[Key](), 0)
-
-// EncodeEntry returns the entry for a command with this key.
-func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	k.Command = xxhash.Sum64(command)
-	key, _ := keyCodec.EncodeMessage(&k) // can't fail: valid strings and numbers
-	b := make([]byte, 0, len(envelopePrefix)+len(key)+entryOverhead+len(command)+16)
-	b = append(append(b, envelopePrefix+`"key":`...), key...)
-	b = appendEntry(append(b, `,"entry":`...), h, notes, command)
-	return append(b, '}')
 }
 
 // withKey returns the answer for an entry with a key, and calls execute if the key is new.
@@ -70,6 +55,8 @@ func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
 // isSameCommand reports whether an entry repeats the command that a key was used for, and whether that can be told.
 func (m *Machine) isSameCommand(used *usedKey, c logEntry) (same, known bool) {
 	switch {
+	case used.Shape != c.key.Shape && used.Body != nil && schema.IsID(used.Shape): // equal JSON may have had another meaning
+		return m.equalsStored(used, c.Command)
 	case used.Command == c.key.Command:
 		return true, true
 	case used.Shape == c.key.Shape:

@@ -31,15 +31,13 @@ const (
 	argsMember = `,"args":`
 )
 
-func newByKind(program Program, cfg Config) *byKind {
-	b := &byKind{whole: newFormat(program.Command, "command", cfg), kinds: map[string]*kindFormat{}}
+func newByKind(program Program, cfg Config, types *catalog) *byKind {
+	b := &byKind{whole: newFormat(program.Command, rootCommand, "", cfg, types), kinds: map[string]*kindFormat{}}
 	var shapes []string
 	for _, k := range program.Kinds {
-		own := cfg
-		own.Conversions = slices.DeleteFunc(slices.Clone(cfg.Conversions), func(c Conversion) bool {
-			return c.Kinds != nil && !slices.Contains(c.Kinds, k.Name)
-		})
-		f := &kindFormat{Kind: k, args: newFormat(k.Args, "command "+k.Name, own), results: newResultFormat(k.Result, own)}
+		f := &kindFormat{
+			Kind: k, args: newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types), results: newResultFormat(k.Result, k.Name, cfg, types),
+		}
 		b.kinds[k.Name] = f
 		shapes = append(shapes, k.Name+":"+f.args.Shape())
 	}
@@ -64,24 +62,29 @@ func (b *byKind) formatOf(c *Command) (*kindFormat, error) {
 	return f, c.loss
 }
 
-func (b *byKind) Encode(command any) ([]byte, roundtrip.Notes, error) {
+func (b *byKind) Encode(command any) ([]byte, error) {
 	c := contentOf(command)
 	if _, err := b.formatOf(c); err != nil {
-		return nil, roundtrip.Notes{}, err
+		return nil, err
 	}
-	data := make([]byte, 0, len(c.StoredKind)+len(c.StoredArgs)+32)
-	data = append(append(data, kindMember+`"`...), c.StoredKind...)
-	data = append(append(data, `"`+argsMember...), c.StoredArgs...)
-	return append(data, '}'), c.notes(b.Shape()), nil
+	return joinKind(c.StoredKind, c.StoredArgs), nil
 }
+
+func (b *byKind) notes(command any) roundtrip.Notes { return contentOf(command).notes(b.Shape()) }
 
 func (b *byKind) canonical(command any) ([]byte, error) {
 	c := contentOf(command)
-	data, _, err := b.Encode(b.wrap(c.kind.NewCommand(c.arguments())))
-	return data, err
+	return b.Encode(b.wrap(c.kind.NewCommand(c.arguments())))
 }
 
-// cutKind splits what Encode has written.
+func joinKind(name string, args []byte) []byte {
+	data := make([]byte, 0, len(name)+len(args)+32)
+	data = append(append(data, kindMember+`"`...), name...)
+	data = append(append(data, `"`+argsMember...), args...)
+	return append(data, '}')
+}
+
+// cutKind splits what joinKind has written.
 func cutKind(data []byte) (name string, args []byte, ok bool) {
 	s := scanner{rest: data}
 	name = s.text(kindMember)
@@ -159,18 +162,21 @@ func (b *byKind) adopt(command any, shape string, own bool) (err error) {
 
 func (*byKind) argument(command any) any { return contentOf(command).arguments() }
 
-func (b *byKind) answer(command, result any) (Answer, any) {
+func (b *byKind) resultsOf(command any) *resultFormat {
+	return b.kinds[contentOf(command).StoredKind].results
+}
+
+func (b *byKind) result(command, returned any) (any, bool) {
 	f := b.kinds[contentOf(command).StoredKind]
-	value := reflect.ValueOf(*result.(*any))
+	value := reflect.ValueOf(*returned.(*any))
 	if f == nil || value.IsValid() && !value.Type().AssignableTo(f.Result) {
-		lost := "apply has returned a result of another type than that of the command's kind"
-		return Answer{Lost: lost, Error: &lost}, result
+		return nil, false
 	}
 	typed := reflect.New(f.Result)
 	if value.IsValid() {
 		typed.Elem().Set(value)
 	}
-	return f.results.answer(typed.Interface()), typed.Interface()
+	return typed.Interface(), true
 }
 
 func (b *byKind) decodeResult(command any, a Answer, into any) error {
@@ -190,7 +196,7 @@ func (m *Machine) adoptTimers(state any, shape string) error {
 		return nil
 	}
 	return m.program.Timers(state).update(func(name string, command any) error {
-		if err := b.adopt(command, shape, shape == m.states.Shape()); err != nil {
+		if err := b.adopt(command, shape, m.isOwnState(shape)); err != nil {
 			return fmt.Errorf("the timer %q: %w", name, err)
 		}
 		return nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 // seconds to compile. Instead, states, commands and results are pointers to values of the Program's types.
 type Machine struct {
 	program  Program
+	types    *catalog
 	states   *format
 	Commands Commands
 	cfg      Config
@@ -36,6 +36,7 @@ type Machine struct {
 	alarm     alarm
 	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
 
+	described     atomic.Bool   // the cluster has format 2; never reset
 	embeddedInUse atomic.Uint32 // bookkeeping.EmbeddedVersion
 }
 
@@ -70,14 +71,15 @@ type Clock interface {
 
 // NewMachine returns an empty machine.
 func NewMachine(cfg Config, program Program) *Machine {
+	types := newCatalog(program, cfg)
 	m := &Machine{
-		program: program, cfg: cfg, states: newFormat(program.State, "state", cfg),
+		program: program, cfg: cfg, types: types, states: newFormat(program.State, rootState, "", cfg, types),
 		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
 	if len(program.Kinds) == 0 {
-		m.Commands = uniform{newFormat(program.Command, "command", cfg), newResultFormat(program.Result, cfg)}
+		m.Commands = uniform{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
 	} else {
-		m.Commands = newByKind(program, cfg)
+		m.Commands = newByKind(program, cfg, types)
 	}
 	if len(program.Kinds) > 0 && program.Timers != nil {
 		m.states.Codec = m.states.Covering(m.Commands.Shape())
@@ -94,6 +96,7 @@ func (m *Machine) Empty(clock Clock) *Machine {
 		program.Embedded = program.Embedded.Empty()
 	}
 	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, program)
+	second.types = m.types
 	second.states = m.states
 	second.Commands = m.Commands
 	return second
@@ -123,6 +126,13 @@ func (m *Machine) install(value any, b bookkeeping) {
 
 // Accept returns an error for a command that Apply would fail to read.
 func (m *Machine) Accept(data []byte) error {
+	if IsBatch(data) {
+		if id, _ := typesOf(data); string(id) == m.types.commands.ID || m.LacksTypes(data) { // Apply then asks for the description
+			return nil
+		}
+	} else if m.described.Load() && isFormat1Command(data) { // likewise
+		return nil
+	}
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.Shape())) {
 		return nil
 	}
@@ -134,15 +144,22 @@ func (m *Machine) Accept(data []byte) error {
 
 var errNotACommand = errors.New("this is not a command of the program, or one that JSON cannot represent")
 
-// decode returns an entry's command, errs.ErrDataLoss or errNotACommand.
+// decode returns an entry's command, errs.ErrDataLoss or errNotACommand. Of a batch, it returns the first.
 func (m *Machine) decode(data []byte) (logEntry, error) {
+	if b, ok := parseBatch(data); ok {
+		entries, err := m.decodeBatch(nil, &b)
+		if err != nil {
+			return logEntry{}, err
+		}
+		return entries[0], nil
+	}
 	if c, ok := m.scanEntry(data); ok {
 		return c, nil
 	}
 	return m.parse(data)
 }
 
-// parse is like decode, but slower. It reads every entry that any release has written.
+// parse is like decode, but slower. It reads every JSON entry that any release has written.
 func (m *Machine) parse(data []byte) (c logEntry, err error) {
 	if isEnvelope(data) {
 		var e envelope
@@ -165,35 +182,28 @@ func (m *Machine) parse(data []byte) (c logEntry, err error) {
 	return m.parseCommand(data, false)
 }
 
-func (m *Machine) parseCommand(data []byte, hasKey bool) (c logEntry, err error) {
-	var raw rawEntry
-	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
-		return c, errNotACommand
-	}
-	command, err := m.Commands.read(raw.Command, raw.notes())
-	switch {
-	case errors.Is(err, errs.ErrDataLoss):
-		return c, err
-	case err != nil:
-		return c, errNotACommand
-	}
-	c = logEntry{EntryHead: raw.EntryHead, Command: command}
-	if hasKey {
-		c.body = appendBody(nil, raw.notes(), raw.Command)
-	}
-	return c, nil
-}
-
 // Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
 func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, err error) {
+	if b, ok := parseBatch(data); ok {
+		return m.applyBatch(index, data, &b)
+	}
+	if string(data) == SwitchEntry {
+		m.described.Store(true)
+		return nil, false, nil
+	}
 	var answer Answer
+	if m.described.Load() && isFormat1Command(data) {
+		answer = undescribed
+		answer.Index = index
+		return answer.encode(), false, nil
+	}
 	switch c, err := m.decode(data); {
 	case errors.Is(err, errs.ErrDataLoss):
 		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
 	case err != nil:
 		answer = refusal(err)
-	case c.Init && m.cfg.Offline && m.program.Init == nil:
-		return nil, false, fmt.Errorf("log entry %d is from a program with Config.Setup or Config.Init; pass its Config to MachineFor", index)
+	case m.checkInit(index, c.stamp) != nil:
+		return nil, false, m.checkInit(index, c.stamp)
 	case c.embedded != nil:
 		return m.applyEmbedded(index, c)
 	default:
@@ -201,6 +211,13 @@ func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, 
 		answer.Index = index
 	}
 	return answer.encode(), isCommand, nil
+}
+
+func (m *Machine) checkInit(index uint64, s stamp) error {
+	if s.Init && m.cfg.Offline && m.program.Init == nil {
+		return fmt.Errorf("log entry %d is from a program with Config.Setup or Config.Init; pass its Config to MachineFor", index)
+	}
+	return nil
 }
 
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
@@ -238,30 +255,25 @@ func (m *Machine) begin(index uint64, s stamp) Times {
 
 // NeedsTime reports whether the leader adds the log time to an entry.
 func (m *Machine) NeedsTime(data []byte) bool {
-	return m.program.LogTime || isEnvelope(data)
+	return m.program.LogTime || isEnvelope(data) || (IsBatch(data) && data[1]&flagKeys != 0)
 }
 
 // Stamp adds a stamp to an entry. timers says whether all members have them.
 func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte {
-	if len(data) < len(`{"":0}`) || data[len(data)-1] != '}' {
-		return data
-	}
-	if data = data[:len(data)-1]; timers {
-		data = append(data, `,"timers":true`...)
-	}
-	if m.program.Init != nil {
-		data = append(data, `,"init":true`...)
-	}
-	if bytes.HasPrefix(data, []byte(embeddedPrefix)) {
-		data = strconv.AppendUint(append(data, `,"commandSet":`...), uint64(embeddedVersion), 10)
-	}
+	s := stamp{Timers: timers, Init: m.program.Init != nil, EmbeddedVersion: embeddedVersion}
 	if m.program.WallTime {
-		data = strconv.AppendInt(append(data, `,"wall":`...), m.cfg.WallClock().UnixMilli(), 10)
+		s.WallMs = m.cfg.WallClock().UnixMilli()
 	}
 	if m.NeedsTime(data) {
-		data = strconv.AppendInt(append(data, `,"time":`...), m.cfg.Clock.Now().UnixMilli(), 10)
+		s.TimeMs = m.cfg.Clock.Now().UnixMilli()
 	}
-	return append(data, '}')
+	switch {
+	case IsBatch(data):
+		s.put(data)
+	case len(data) >= len(`{"":0}`) && data[len(data)-1] == '}':
+		data = s.appendTo(data)
+	}
+	return data
 }
 
 // advance moves the log time forward to an entry's timestamp, and returns the time for its command.

@@ -5,27 +5,31 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
 // resultFormat reads and writes the results of a program, or of one kind of its commands.
 type resultFormat struct {
 	*format
-	hints json.RawMessage // for Answer.Hints
+	types *schema.Schema
+	hints json.RawMessage // for Answer.Hints in format 1
 }
 
-func newResultFormat(t reflect.Type, cfg Config) *resultFormat {
-	f := &resultFormat{format: newFormat(t, "result", cfg)}
+func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *resultFormat {
+	f := &resultFormat{format: newFormat(t, rootResult, kind, cfg, types), types: cfg.describe(map[string]reflect.Type{rootResult: t})}
 	if hints := f.Hints(); len(hints) > 0 {
 		f.hints, _ = json.Marshal(hints) // can't fail: strings
 	}
 	return f
 }
 
-// answer encodes the result that a pointer refers to.
-func (f *resultFormat) answer(result any) Answer {
+// answer encodes the result that a pointer refers to. described selects format 2.
+func (f *resultFormat) answer(result any, described bool) Answer {
 	data, err := f.EncodeMessage(result)
 	a := Answer{Shape: f.Shape(), Hints: f.hints, Result: data}
+	if described {
+		a.Shape, a.Hints = f.types.ID, f.types.JSON
+	}
 	if err != nil {
 		a.Lost = ValidText(err.Error())
 	}
@@ -38,34 +42,33 @@ func (f *resultFormat) answer(result any) Answer {
 // decode decodes a result of any release into a zero value. Unlike a command or a state, a result may lose a value,
 // because no node builds on it. But it must not arrive as zero in a field that had a value under another name.
 func (f *resultFormat) decode(a Answer, into any) error {
-	if a.Shape != f.Shape() {
-		if converted, ok := f.convert(a.Result); ok {
-			reflect.ValueOf(into).Elem().Set(reflect.ValueOf(converted).Elem())
+	if a.own || a.Shape == f.types.ID || a.Shape == f.Shape() {
+		if f.DecodeSimple(a.Result, into) {
 			return nil
 		}
-		var writer roundtrip.Hints
-		if a.Shape != "" {
-			writer = roundtrip.Hints{}
-			_ = json.Unmarshal(a.Hints, &writer) // it is empty or valid
-		}
-		if err := f.CheckRenamed(a.Result, writer); err != nil {
-			return fmt.Errorf("it is from another release of the program, and %w. "+
-				"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)
-		}
+		return json.Unmarshal(a.Result, into)
 	}
-	if f.DecodeSimple(a.Result, into) {
-		return nil
+	result, err := f.readOther(a)
+	if err != nil {
+		return fmt.Errorf("it is from another release of the program, and %w. "+
+			"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)
 	}
-	return json.Unmarshal(a.Result, into)
+	reflect.ValueOf(into).Elem().Set(reflect.ValueOf(result).Elem())
+	return nil
 }
 
-// convert reads a result without a loss, if the program has conversions for its type.
-func (f *resultFormat) convert(data []byte) (result any, ok bool) {
-	if len(f.conversions) == 0 || !json.Valid(data) {
-		return nil, false
+func (f *resultFormat) readOther(a Answer) (any, error) {
+	if !schema.IsID(a.Shape) {
+		return f.guessResult(a)
 	}
-	result, err := f.readWhole(data, roundtrip.Notes{})
-	return result, err == nil
+	if err := f.catalog.learn(a.Shape, a.Hints); err != nil {
+		return nil, err
+	}
+	stored, err := f.storedType(a.Shape, a.Result)
+	if err != nil {
+		return nil, err
+	}
+	return f.reader().ReadResult(stored, a.Result)
 }
 
 // DecodeResult decodes the result of a command into a zero value of the program's result type.

@@ -28,7 +28,7 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	}
 	w := &countingWriter{to: to}
 	s := snapshot{bookkeeping: m.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
-	err := s.write(w, m.opening(), func() (roundtrip.Notes, error) { return m.states.WriteState(w, m.value) })
+	err := m.write(w, s, m.value)
 	if roundtrip.IsLoss(err) {
 		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
 	}
@@ -49,6 +49,9 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 // Restore replaces the state with a snapshot.
 func (m *Machine) Restore(from io.Reader) error {
 	stored, value, err := m.load(from)
+	if err == nil {
+		err = m.types.learnFrom(stored)
+	}
 	if err == nil && stored.Embedded != nil {
 		err = m.checkEmbedded(stored.EmbeddedVersion)
 	}
@@ -68,6 +71,9 @@ func (m *Machine) Restore(from io.Reader) error {
 		if err := m.program.Embedded.Restore(stored.Embedded); err != nil {
 			return err
 		}
+	}
+	if stored.Types != nil {
+		m.described.Store(true)
 	}
 	m.install(value, stored.bookkeeping)
 	return nil
@@ -96,7 +102,10 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	if err != nil || stored.Value == nil || stored.Writers == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
 	}
-	if stored.Embedded != nil {
+	if stored.Types != nil && !m.described.Load() {
+		return nil, errors.New("it has data format 2; set Config.DataFormat to 2 on all nodes first")
+	}
+	if err = m.types.learnFrom(stored); err == nil && stored.Embedded != nil {
 		err = m.checkEmbedded(stored.EmbeddedVersion)
 	}
 	if err == nil && m.program.Embedded != nil {
@@ -106,11 +115,12 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 		return nil, err
 	}
 	if sameCluster {
-		if _, err := m.readState(stored.Value, stored.Notes); err != nil {
+		value, err := m.readState(stored.Value, stored.Notes)
+		if err != nil {
 			return nil, err
 		}
 		stored.TimeMs = max(stored.TimeMs, nowMs)
-		return m.encode(stored)
+		return m.encode(stored, value)
 	}
 	value, err := m.states.readWhole(stored.Value, stored.Notes)
 	if err == nil {
@@ -121,12 +131,16 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if stored.Notes.Shape != m.states.Shape() && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
+	if !m.isOwnState(stored.Notes.Shape) && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
 		return nil, errors.New("it is from another program or release, and would only empty the state")
 	}
 	// These hold indexes of another log.
 	stored.Writers, stored.Lost = make(map[string]*writer), 0
-	return m.encode(stored)
+	return m.encode(stored, value)
+}
+
+func (m *Machine) isOwnState(shape string) bool {
+	return shape == m.states.Shape() || shape == m.types.state.ID
 }
 
 // Recover implements raftstore.Recoverer.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
 // A snapshot is a JSON object. The state comes first and is handled on its own, because encoding/json would copy it
@@ -24,8 +25,25 @@ const plainOpening = `{"value":`
 
 var anyOpening = regexp.MustCompile(`^\{("shape":"[0-9a-f]+",)?"value":`)
 
-// opening returns what precedes a state of this release's shape.
-func (m *Machine) opening() string { return `{"shape":"` + m.states.Shape() + `","value":` }
+// openingFor returns what precedes a state of that shape.
+func openingFor(shape string) string { return `{"shape":"` + shape + `","value":` }
+
+// stateCodec returns the codec that writes the state in the cluster's format.
+func (m *Machine) stateCodec() roundtrip.Codec {
+	if m.described.Load() {
+		return m.states.Described(m.types.state.ID)
+	}
+	return m.states.Codec
+}
+
+// write writes a snapshot with a state of this release's type.
+func (m *Machine) write(w io.Writer, s snapshot, state any) error {
+	codec := m.stateCodec()
+	if schema.IsID(codec.Shape()) {
+		m.types.describe(&s)
+	}
+	return s.write(w, openingFor(codec.Shape()), func() (roundtrip.Notes, error) { return codec.WriteState(w, state) })
+}
 
 // write calls writeValue for the state.
 func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtrip.Notes, error)) (err error) {
@@ -43,13 +61,17 @@ func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtri
 	return err
 }
 
-// encode is the inverse of readSnapshot.
-func (m *Machine) encode(s snapshot) ([]byte, error) {
-	opening := plainOpening
-	if s.Notes.Shape == m.states.Shape() {
-		opening = m.opening()
-	}
+// encode is the inverse of readSnapshot, except that it uses the cluster's format. state is the decoded s.Value.
+func (m *Machine) encode(s snapshot, state any) ([]byte, error) {
 	var b roundtrip.Buffer
+	if s.Types == nil && m.described.Load() {
+		err := m.write(&b, s, state)
+		return b.Take(), err
+	}
+	opening := plainOpening
+	if m.isOwnState(s.Notes.Shape) {
+		opening = openingFor(s.Notes.Shape)
+	}
 	err := s.write(&b, opening, func() (roundtrip.Notes, error) {
 		_, err := b.Write(s.Value)
 		return s.Notes, err
@@ -60,12 +82,15 @@ func (m *Machine) encode(s snapshot) ([]byte, error) {
 // load reads a snapshot. It returns the decoded state if it could read that as a stream, and otherwise sets s.Value.
 func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
 	in := bufio.NewReaderSize(from, 64<<10)
-	opening := m.opening()
+	opening := openingFor(m.types.state.ID)
 	start, err := in.Peek(len(opening))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return s, nil, err
 	}
-	if string(start) != opening || !m.states.Streams() {
+	if string(start) != opening {
+		opening = openingFor(m.states.Shape()) // which is shorter
+	}
+	if !bytes.HasPrefix(start, []byte(opening)) || !m.states.Streams() {
 		s, err = readSnapshot(in)
 		return s, nil, err
 	}

@@ -1,0 +1,189 @@
+package roundtrip
+
+import (
+	"reflect"
+	"slices"
+)
+
+// Relinker restores the notes of a state while parts of it are converted to other types.
+type Relinker struct {
+	// Root is the place of the whole state.
+	Root *Place
+
+	links []*pendingLink
+	empty map[string]Empty
+}
+
+type pendingLink struct {
+	Link
+	done bool
+}
+
+// Place is a part of a state to which links lead. nil stands for any other.
+type Place struct {
+	depth    int
+	children map[string]*Place
+	ends     []linkEnd // here or further inside
+}
+
+// linkEnd is the At or the To of a link.
+type linkEnd struct {
+	link *pendingLink
+	path *path
+}
+
+// NewRelinker does not change the notes.
+func NewRelinker(n Notes) *Relinker {
+	r := &Relinker{Root: new(Place), empty: n.Empty}
+	for _, l := range n.Links {
+		pending := &pendingLink{Link: l}
+		r.links = append(r.links, pending)
+		r.Root.add(linkEnd{pending, &pending.At})
+		r.Root.add(linkEnd{pending, &pending.To})
+	}
+	return r
+}
+
+func (p *Place) add(end linkEnd) {
+	for _, step := range *end.path {
+		if p.children == nil {
+			p.children = map[string]*Place{}
+		}
+		if p.children[step] == nil {
+			p.children[step] = &Place{depth: p.depth + 1}
+		}
+		p = p.children[step]
+		p.ends = append(p.ends, end)
+	}
+}
+
+// In returns the place that these fields, keys or indexes lead to. Embedded structs count as fields.
+func (p *Place) In(steps ...string) *Place {
+	for _, step := range steps {
+		if p != nil {
+			p = p.children[step]
+		}
+	}
+	return p
+}
+
+// BehindPointer returns the place of a pointer's target, if that is a reference too.
+func (p *Place) BehindPointer() *Place { return p.In(dereference) }
+
+func (p *Place) pendingEnds() []linkEnd {
+	if p == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.ends), func(e linkEnd) bool { return e.link.done })
+}
+
+// Forget drops the links of a zero value that the reader has no place for.
+func (p *Place) Forget() {
+	for _, e := range p.pendingEnds() {
+		e.link.done = e.link.done || e.path == &e.link.At
+	}
+}
+
+// MoveTo is for the entry of a map whose key has been converted.
+func (p *Place) MoveTo(key reflect.Value) {
+	for _, e := range p.pendingEnds() {
+		*e.path = slices.Clone(*e.path)
+		(*e.path)[p.depth-1] = keyText(key)
+	}
+}
+
+// split returns the links within a place, with paths that start there, and the ends of those that cross its border.
+// Sharing the value as a whole is neither.
+func (p *Place) split() (within []Link, crossing []linkEnd) {
+	inner := map[*pendingLink]int{}
+	ends := p.pendingEnds()
+	for _, e := range ends {
+		if len(*e.path) > p.depth || e.link.Zone != "" || e.link.Bytes != nil {
+			inner[e.link]++
+		}
+	}
+	for _, e := range ends { // they are in the order of the links
+		l := e.link
+		hasOneEnd := l.Resize || l.Zone != "" || l.Bytes != nil
+		switch {
+		case l.done, inner[l] == 0:
+		case hasOneEnd:
+			within = append(within, Link{At: l.At[p.depth:], Capacity: l.Capacity, Resize: l.Resize, Zone: l.Zone, Bytes: l.Bytes})
+			l.done = true
+		case inner[l] == 2:
+			l.At, l.To = l.At[p.depth:], l.To[p.depth:]
+			within, l.done = append(within, l.Link), true
+		case len(*e.path) > p.depth:
+			crossing = append(crossing, e)
+		}
+	}
+	return within, crossing
+}
+
+// Convert completes the part of the state at a place, and converts it. It takes and returns pointers.
+func (r *Relinker) Convert(p *Place, old reflect.Value, convert func(any) any) (reflect.Value, error) {
+	within, crossing := p.split()
+	if err := relink(old, within); err != nil {
+		return old, err
+	}
+	walkEmpty(old, r.empty, func(_ string, v reflect.Value) bool { return makeEmpty(v) })
+	converted := reflect.ValueOf(convert(old.Interface()))
+	if len(crossing) == 0 {
+		return converted, nil
+	}
+	places := map[reference]path{}
+	findReferences(converted.Elem(), nil, places)
+	for _, e := range crossing {
+		moved, ok := follow(old.Elem(), (*e.path)[p.depth:], places)
+		if !ok {
+			return old, lossAt((*e.path)[p.depth:], "is part of what %v shares with %v, which the conversion to %v does not keep: "+
+				"convert a type that contains both instead", e.link.At, e.link.To, converted.Type().Elem())
+		}
+		*e.path = slices.Concat((*e.path)[:p.depth], moved)
+	}
+	return converted, nil
+}
+
+// findReferences notes the first path to each pointer, map and slice in a value.
+func findReferences(v reflect.Value, at path, places map[reference]path) {
+	if v = concrete(v); isReference(v.Kind()) {
+		if _, seen := places[referenceOf(v)]; seen || v.IsNil() {
+			return
+		}
+		places[referenceOf(v)] = slices.Clone(at)
+	}
+	switch {
+	case !v.IsValid():
+	case v.Kind() == reflect.Pointer && isReference(v.Elem().Kind()):
+		findReferences(v.Elem(), append(at, dereference), places)
+	default:
+		for step, part := range parts(addressable(reflect.Indirect(v))) {
+			findReferences(part, append(at, step), places)
+		}
+	}
+}
+
+// follow translates a path in an old value, by the last reference on it that the conversion has kept.
+func follow(old reflect.Value, to path, places map[reference]path) (moved path, ok bool) {
+	for n := len(to); n >= 0 && !ok; n-- {
+		_ = visit(old, to[:n], func(v reflect.Value) error { // a place that is gone is not kept either
+			if v = concrete(v); isReference(v.Kind()) {
+				moved, ok = places[referenceOf(v)]
+				moved = slices.Concat(moved, to[n:])
+			}
+			return nil
+		})
+	}
+	return moved, ok
+}
+
+// Finish restores the rest, in the state that a pointer refers to.
+func (r *Relinker) Finish(state any) error {
+	rest := Notes{Empty: r.empty}
+	for _, l := range r.links {
+		if !l.done {
+			rest.Links = append(rest.Links, l.Link)
+		}
+	}
+	return rest.Restore(state)
+}

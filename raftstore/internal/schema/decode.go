@@ -1,0 +1,240 @@
+package schema
+
+import (
+	"bytes"
+	"encoding/json"
+	"iter"
+	"reflect"
+	"strconv"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// decoder follows a plan through one document. Its methods decode into zero values.
+type decoder struct {
+	links    *roundtrip.Relinker
+	suspects []map[*Member]string // of the candidates around the current value
+	lenient  bool                 // see ReadResult
+	unset    *Member              // a field that was not stored; only noted if lenient
+}
+
+// value is a part of a document.
+type value struct {
+	data  []byte // nil if the writer has omitted it, because it was zero
+	place *roundtrip.Place
+	isSet bool // it is behind a pointer, so even zero is a value
+}
+
+func (v value) isZero(t *Type) bool { return !v.isSet && t.isZero(v.data) }
+
+func (d *decoder) root(c *choice, n *candidate, data []byte, notes roundtrip.Notes) (any, error) {
+	d.links = roundtrip.NewRelinker(notes)
+	into := reflect.New(n.own.goType)
+	err := d.candidate(c, n, value{data: bytes.TrimSpace(data), place: d.links.Root}, into.Elem())
+	if err == nil {
+		err = d.links.Finish(into.Interface())
+	}
+	if err != nil || n.conversion == nil {
+		return into.Interface(), err
+	}
+	return n.conversion.Convert(into.Interface()), nil
+}
+
+func (d *decoder) choice(c *choice, v value, into reflect.Value) error {
+	n := c.best()
+	if n.conversion == nil {
+		return d.candidate(c, n, v, into)
+	}
+	wantsNil := n.own.Kind == kindPointer && into.Kind() != reflect.Pointer
+	if c.stored.Kind == kindPointer && isNull(v.data) && !wantsNil {
+		return nil
+	}
+	old := reflect.New(n.own.goType)
+	if err := d.candidate(c, n, v, old.Elem()); err != nil {
+		return err
+	}
+	converted, err := d.links.Convert(v.place, old, n.conversion.Convert)
+	if err == nil {
+		into.Set(converted.Elem())
+	}
+	return err
+}
+
+func (d *decoder) candidate(c *choice, n *candidate, v value, into reflect.Value) error {
+	if err := c.objection(n, v); err != nil {
+		return err
+	}
+	if len(n.suspects) > 0 {
+		d.suspects = append(d.suspects, n.suspects)
+		defer func() { d.suspects = d.suspects[:len(d.suspects)-1] }()
+	}
+	return d.pair(n.pair, v, into)
+}
+
+func (c *choice) objection(n *candidate, v value) error {
+	switch {
+	case c.doubt != nil && c.doubt.refuses && !c.stored.isNothing(v.data):
+		return roundtrip.Loss("%s", c.doubt.why)
+	case n.suspects[nil] != "" && !c.stored.isNothing(v.data):
+		return roundtrip.Loss("%s", n.suspects[nil])
+	}
+	return nil
+}
+
+// isNothing reports whether a value is nil or empty. Other zero values have a meaning, which a conversion may change.
+func (t *Type) isNothing(data []byte) bool {
+	return string(data) == "null" || (t.isReference() && t.isZero(data))
+}
+
+func (d *decoder) pair(p *pair, v value, into reflect.Value) error {
+	switch {
+	case p.how == asDropped, v.data == nil && (p.direct || p.stored.isReference() || p.how <= asChecked):
+		return nil
+	case p.how == asIs, p.direct && !d.lenient:
+		if err := json.Unmarshal(v.data, into.Addr().Interface()); err != nil {
+			return roundtrip.Loss("cannot be decoded: %v", err)
+		}
+		return nil
+	case p.how == asPointer:
+		return d.pointer(p, v, into)
+	case p.how == asStruct:
+		return d.object(p, v, into)
+	case p.how == asList:
+		return d.list(p, v, into)
+	case p.how == asMap:
+		return d.entries(p, v, into)
+	}
+	return d.whole(p, v, into)
+}
+
+// whole decodes a value whose parts the plan cannot follow.
+func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
+	if p.how == asUnrelated {
+		err = roundtrip.Loss("has a value of the type %v, which does not fit the type %v", p.stored, p.own)
+	} else if err = d.checkSuspects(p, v); err != nil {
+		return err
+	} else {
+		err = roundtrip.DecodeChecked(v.data, into.Addr(), p.stored.isZeroAt)
+	}
+	switch {
+	case p.changed && v.isZero(p.stored):
+		v.place.Forget()
+		if err != nil {
+			into.SetZero()
+		}
+		return nil
+	case d.lenient && p.how == asChecked && v.data[0] == '{':
+		p.walk(nil, func(_ *choice, inner *pair) { d.noteUnset(inner) })
+		into.SetZero()
+		if err == nil || len(p.stored.Members) > 0 { // otherwise, it cannot tell whether a field is left unset
+			return json.Unmarshal(v.data, into.Addr().Interface())
+		}
+	}
+	return err
+}
+
+func (d *decoder) noteUnset(p *pair) {
+	if d.lenient && len(p.missing) > 0 {
+		d.unset = p.missing[0]
+	}
+}
+
+func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
+	if isNull(v.data) && (v.data != nil || !p.converts) {
+		v.place.Forget()
+		return nil
+	}
+	if p.stored.Kind == kindPointer {
+		v.isSet = true
+		if p.stored.Elem.isReference() {
+			v.place = v.place.BehindPointer()
+		}
+	}
+	if p.own.Kind == kindPointer && p.behindPointer().how == asUnrelated {
+		into = reflect.New(into.Type().Elem()).Elem() // a zero value of another type does not set the pointer
+	} else if p.own.Kind == kindPointer {
+		into.Set(reflect.New(into.Type().Elem()))
+		into = into.Elem()
+	}
+	return d.choice(p.elem, v, into)
+}
+
+func (d *decoder) list(p *pair, v value, into reflect.Value) error {
+	if string(v.data) == "null" {
+		return nil
+	}
+	if into.Kind() == reflect.Slice {
+		into.Set(reflect.MakeSlice(into.Type(), 0, 0))
+	}
+	i := 0
+	for step, data := range elements(p.stored, v.data) {
+		if into.Kind() == reflect.Slice {
+			into.Grow(1) // as encoding/json does, because apply can observe the capacity
+			into.SetLen(i + 1)
+		}
+		var err error
+		if part := (value{data: data, place: v.place.In(step)}); i < into.Len() {
+			err = d.choice(p.elem, part, into.Index(i))
+		} else if !part.isZero(p.stored.Elem.Type) {
+			err = roundtrip.Loss("is beyond the end of the type %v", p.own)
+		}
+		if err != nil {
+			return roundtrip.Within(step, err)
+		}
+		i++
+	}
+	return nil
+}
+
+// elements also yields those of an array that was omitted.
+func elements(t *Type, data []byte) iter.Seq2[string, []byte] {
+	if data != nil {
+		return roundtrip.Parts(data)
+	}
+	return func(yield func(string, []byte) bool) {
+		for i := range t.Length {
+			if !yield(strconv.Itoa(i), nil) {
+				return
+			}
+		}
+	}
+}
+
+func (d *decoder) entries(p *pair, v value, into reflect.Value) error {
+	if isNull(v.data) {
+		return nil
+	}
+	into.Set(reflect.MakeMap(into.Type()))
+	elem := reflect.New(into.Type().Elem()).Elem()
+	for text, data := range roundtrip.Parts(v.data) {
+		elem.SetZero()
+		part := value{data: data, place: v.place.In(text)}
+		key, err := p.key.decodeKey(text)
+		if err == nil {
+			err = d.choice(p.elem, part, elem)
+		}
+		if err == nil && into.MapIndex(key).IsValid() {
+			err = roundtrip.Loss("would get the same key as another entry")
+		}
+		if err != nil {
+			return roundtrip.Within(text, err)
+		}
+		into.SetMapIndex(key, elem)
+		part.place.MoveTo(key)
+	}
+	return nil
+}
+
+func (c *choice) decodeKey(text string) (reflect.Value, error) {
+	n := c.best()
+	key, ok := roundtrip.DecodeKey(n.own.goType, text)
+	if !ok {
+		return key, roundtrip.Loss("has a key that does not fit the type %v", n.own)
+	}
+	if err := c.objection(n, value{}); err != nil || n.conversion == nil {
+		return key, err
+	}
+	old := reflect.New(key.Type())
+	old.Elem().Set(key)
+	return reflect.ValueOf(n.conversion.Convert(old.Interface())).Elem(), nil
+}

@@ -1,0 +1,177 @@
+// Package schema describes the types that a program stores, and reads what another release has written by its description.
+// DESIGN.md has the rules.
+package schema
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// Schema is a description. Its JSON is stored, so no field may change its meaning.
+type Schema struct {
+	Version uint32           `json:"version"` // of the program
+	Roots   map[string]*Ref  `json:"roots"`
+	Types   map[string]*Type `json:"types"`
+
+	ID   string          `json:"-"`
+	JSON json.RawMessage `json:"-"`
+}
+
+// Type is a Go type as JSON sees it.
+type Type struct {
+	Name     string    `json:"name,omitempty"` // without its package and its type arguments
+	Kind     kind      `json:"kind"`
+	Length   int       `json:"length,omitempty"` // of an array
+	Key      *Ref      `json:"key,omitempty"`
+	Elem     *Ref      `json:"elem,omitempty"`
+	Members  []*Member `json:"members,omitempty"`
+	Embedded []*Member `json:"embedded,omitempty"` // the structs whose members are promoted, outer ones first
+	// Hidden has the unexported fields that lead to structs with members. Only a type's own methods can store those.
+	Hidden []*Member `json:"hidden,omitempty"`
+
+	Encodes  bool            `json:"encodes,omitempty"` // with its own method
+	Decodes  bool            `json:"decodes,omitempty"`
+	Zero     json.RawMessage `json:"zero,omitempty"` // what that method writes for the zero value, unless it fails
+	Converts []origin        `json:"converts,omitempty"`
+
+	label  string       // its key in Schema.Types
+	goType reflect.Type // nil if it was parsed
+}
+
+// kind is one of these, or the name of Go's kind, such as int32.
+type kind string
+
+const (
+	kindAny     kind = "interface"
+	kindArray   kind = "array"
+	kindBytes   kind = "bytes"
+	kindDropped kind = "dropped"
+	kindMap     kind = "map"
+	kindNumber  kind = "number" // json.Number
+	kindPointer kind = "ptr"
+	kindSlice   kind = "slice"
+	kindStruct  kind = "struct"
+)
+
+// Member is a field of a struct.
+type Member struct {
+	Name     string   `json:"name"`
+	Type     *Ref     `json:"type"`
+	Via      []string `json:"via,omitempty"`      // the embedded structs that lead to it
+	Optional bool     `json:"optional,omitempty"` // one of those is a pointer
+	Quoted   bool     `json:"quoted,omitempty"`   // it has the tag option "string"
+
+	position int // in Type.Members
+	index    []int
+	tagged   bool
+}
+
+// Ref is a type, which JSON has by its label.
+type Ref struct{ *Type }
+
+// MarshalText implements encoding.TextMarshaler.
+func (r *Ref) MarshalText() ([]byte, error) { return []byte(r.label), nil }
+
+// UnmarshalText leaves it to Parse to find the type.
+func (r *Ref) UnmarshalText(label []byte) error {
+	r.Type = &Type{label: string(label)}
+	return nil
+}
+
+func (t *Type) String() string { return t.label }
+
+const idBytes = 12
+
+// IsID tells the id of a description from a shape of data format 1, which is shorter.
+func IsID(shape string) bool { return len(shape) == 2*idBytes }
+
+func hashOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:idBytes])
+}
+
+// Parse reads the JSON of a description.
+func Parse(data []byte) (*Schema, error) {
+	var compact bytes.Buffer
+	s := new(Schema)
+	if err := cmp.Or(json.Compact(&compact, data), json.Unmarshal(data, s)); err != nil {
+		return nil, fmt.Errorf("a description of types is damaged: %w", err)
+	}
+	s.JSON, s.ID = compact.Bytes(), hashOf(compact.Bytes())
+	refs := slices.Collect(maps.Values(s.Roots))
+	for label, t := range s.Types {
+		if t == nil || slices.Contains(t.fields(), nil) {
+			return nil, errIncomplete
+		}
+		t.numberMembers()
+		t.label, refs = label, append(refs, t.parts()...)
+	}
+	for _, r := range refs {
+		if r == nil || s.Types[r.label] == nil {
+			return nil, errIncomplete
+		}
+		r.Type = s.Types[r.label]
+	}
+	return s, nil
+}
+
+var errIncomplete = errors.New("a description of types is incomplete")
+
+func (t *Type) numberMembers() {
+	for i, m := range t.Members {
+		m.position = i
+	}
+}
+
+func (t *Type) fields() []*Member { return slices.Concat(t.Members, t.Embedded, t.Hidden) }
+
+// parts returns the types directly within t.
+func (t *Type) parts() (all []*Ref) {
+	switch t.Kind {
+	case kindMap:
+		all = []*Ref{t.Key, t.Elem}
+	case kindPointer, kindSlice, kindArray:
+		all = []*Ref{t.Elem}
+	}
+	for _, m := range t.fields() {
+		all = append(all, m.Type)
+	}
+	return all
+}
+
+// isOpaque reports whether the description cannot tell what JSON the type writes or accepts.
+func (t *Type) isOpaque() bool { return t.Encodes || t.Decodes || t.Kind == kindAny }
+
+// isScalar includes the opaque types that show no parts, such as time.Time.
+func (t *Type) isScalar() bool {
+	return t.Elem == nil && (t.Kind != kindStruct || (t.isOpaque() && len(t.Members) == 0))
+}
+
+func (t *Type) isList() bool { return t.Kind == kindSlice || t.Kind == kindArray }
+
+func (t *Type) isReference() bool {
+	return slices.Contains([]kind{kindPointer, kindMap, kindSlice, kindBytes, kindAny}, t.Kind)
+}
+
+// target returns what a pointer refers to, or else t.
+func (t *Type) target() *Type {
+	if t.Kind == kindPointer {
+		return t.Elem.Type
+	}
+	return t
+}
+
+func named(members []*Member, name string) *Member {
+	if i := slices.IndexFunc(members, func(m *Member) bool { return m.Name == name }); i >= 0 {
+		return members[i]
+	}
+	return nil
+}
