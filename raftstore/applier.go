@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -112,6 +113,7 @@ func (a *applier) Apply(l *raft.Log) any {
 				c.SwitchedAt = l.Index
 			}
 			c.IndexOffset = a.metadata.Load().Offset()
+			a.passFormat(l, c)
 			a.adopt(c)
 		} else {
 			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, l.Index))
@@ -160,11 +162,21 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 	}
 	e := Entry{Index: l.Index, Term: l.Term, Data: data}
 	if a.hooks.BeforeApply != nil {
-		a.hooks.BeforeApply(e)
+		a.beforeApply(e)
 	}
 	a.tally.commands.Add(1)
 	a.noteWork(e)
 	return a.machine.Apply(e)
+}
+
+func (a *applier) beforeApply(e Entry) {
+	commands := [][]byte{e.Data}
+	if a.typed != nil {
+		commands = typed.Unbatch(e.Data)
+	}
+	for _, e.Data = range commands {
+		a.hooks.BeforeApply(e)
+	}
 }
 
 func (a *applier) shared(l *raft.Log) [][]byte {
@@ -178,6 +190,13 @@ func (a *applier) shared(l *raft.Log) [][]byte {
 		results, rest = append(results, a.command(l, command)), more
 	}
 	return results
+}
+
+// passFormat tells a Replicated of format 2. It goes through Apply, because an offline command may have wrapped the machine.
+func (a *applier) passFormat(l *raft.Log, c *format.Metadata) {
+	if c.DataFormat >= 2 {
+		a.machine.Apply(Entry{Index: l.Index, Term: l.Term, Data: []byte(typed.SwitchEntry)})
+	}
 }
 
 func (a *applier) adopt(c *format.Metadata) {

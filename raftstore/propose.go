@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // Propose appends data to the log and returns the leader's result of Apply, once
@@ -73,7 +74,11 @@ func (s *Store) propose(ctx context.Context, group [][]byte, forward bool) (resu
 const maxStorable = maxFrame - 1024
 
 func (s *Store) checkSize(command []byte) error {
-	if limit := min(s.cfg.MaxCommandBytes, maxStorable); len(command) > limit {
+	limit := s.cfg.MaxCommandBytes
+	if s.applier.typed != nil && len(command) > limit {
+		limit += len(command) - typed.SizeOf(command)
+	}
+	if limit = min(limit, maxStorable); len(command) > limit {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(command), limit)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
@@ -107,6 +108,11 @@ func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte,
 		return nil, s.node.NotLeader()
 	}
 	if m := s.applier.typed; m != nil {
+		if slices.ContainsFunc(group, m.LacksTypes) { // a new leader may have yet to apply their description
+			if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
+				return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
+			}
+		}
 		for _, command := range group {
 			if err := m.Accept(command); err != nil {
 				return nil, refuse(group, err)

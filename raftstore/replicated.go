@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,13 +27,14 @@ type Replicated[S, C, R any] struct {
 // replicated is all of a Replicated that can do without type parameters, and so is compiled only once.
 type replicated struct {
 	*Store
-	machine *replicatedMachine
-	writer  string // identifies this Replicated in the log
-	opened  time.Time
-	numbers typed.Numbers
-	window  *proposal.Window
-	backlog backlog
-	feed    feed.Feed
+	machine   *replicatedMachine
+	writer    string // identifies this Replicated in the log
+	opened    time.Time
+	numbers   typed.Numbers
+	window    *proposal.Window
+	backlog   backlog
+	announcer announcer
+	feed      feed.Feed
 	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
 	// It is 0 until the node has heard from a leader.
 	latest  position
@@ -77,7 +77,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 
 func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (*replicated, error) {
 	program, err := completeProgram(cfg, program, timers)
-	if err = cmp.Or(checkTypes(program, cfg.Conversions), err); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if program.Timers != nil && cfg.Version < firstFeatureVersion {
@@ -87,6 +87,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	own.Logger = own.Logger.With("node", cfg.NodeID)
 	warnOfMapKeys(own.Logger, program)
 	r := &replicated{writer: rand.Text(), opened: time.Now(), window: proposal.NewWindow()}
+	r.announcer.turns = make(chan struct{}, maxAnnouncing)
 	r.latest.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(own, program, &r.feed)
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
@@ -104,20 +105,10 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	return r, nil
 }
 
-func checkTypes(p typed.Program, conversions []Conversion) error {
-	types := []reflect.Type{p.State, p.Command, p.Result}
-	for _, k := range p.Kinds {
-		types = append(types, k.Args, k.Result)
-	}
-	for _, t := range types {
+func checkTypes(p typed.Program) error {
+	for _, t := range p.Types() {
 		if field := roundtrip.Unexported(t); field != "" {
 			return unexportedError(t, field)
-		}
-	}
-	for i, c := range conversions {
-		if !c.legacy.isSet() && !slices.Contains(types, c.typed.To) {
-			return fmt.Errorf("raftstore: Conversions[%d] returns %v, but must return the state type %v or the command type %v, "+
-				"or the type of a result or of a kind's arguments", i, c.typed.To, p.State, p.Command)
 		}
 	}
 	return nil

@@ -117,42 +117,6 @@ func findKinds(p *typed.Program) error {
 	return err
 }
 
-// checkKindConversions returns an error if a conversion could be applied to a kind that it is not meant for.
-func checkKindConversions(p typed.Program, conversions []Conversion) error {
-	conversionsTo := map[reflect.Type]int{}
-	for _, c := range conversions {
-		conversionsTo[c.typed.To]++
-	}
-	for i, c := range conversions {
-		var withArgs, withResult []string
-		for _, k := range p.Kinds {
-			if k.Args == c.typed.To {
-				withArgs = append(withArgs, k.Name)
-			}
-			if k.Result == c.typed.To {
-				withResult = append(withResult, k.Name)
-			}
-		}
-		for _, name := range c.typed.Kinds {
-			if !slices.Contains(withArgs, name) && !slices.Contains(withResult, name) {
-				return fmt.Errorf("raftstore: Conversions[%d] is for the kind %q, but there is none that takes or returns %v", i, name, c.typed.To)
-			}
-		}
-		if len(c.typed.Kinds) > 0 {
-			continue
-		}
-		sharing := withArgs
-		if conversionsTo[c.typed.To] > 1 {
-			sharing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(withArgs, withResult))))
-		}
-		if len(sharing) > 1 || c.typed.Kinds != nil {
-			return fmt.Errorf("raftstore: Conversions[%d] returns %v, which the kinds %q share; name those that it is for with ForKinds",
-				i, c.typed.To, sharing)
-		}
-	}
-	return nil
-}
-
 // checkCommandsIn returns an error if a program keeps a Command where it would not be converted after an upgrade.
 func checkCommandsIn(p typed.Program) error {
 	types := []reflect.Type{p.State, p.Result}

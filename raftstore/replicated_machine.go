@@ -22,8 +22,10 @@ import (
 // MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
 // as Replicate. It reads only the Conversions, Setup, Init and Embedded of cfg.
 func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
-	program, _ := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]()) // Replicate reports the error
-	return newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
+	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
+	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
+	m.mistake = err
+	return m
 }
 
 // Setup is the type of Config.Setup; see SetupWith. The zero value does nothing.
@@ -63,7 +65,8 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 	if p.Timers, timersErr = findTimers(p.State, timers); p.Timers != nil && !p.LogTime {
 		timersErr = fmt.Errorf("raftstore: the state has Timers, so %v must embed raftstore.Timed", p.Command)
 	}
-	return p, cmp.Or(commandErr, timersErr, setupErr, checkCommandsIn(p), checkKindConversions(p, cfg.Conversions))
+	_, conversionErr := conversionsFor(p, cfg.Conversions)
+	return p, cmp.Or(checkTypes(p), commandErr, timersErr, setupErr, checkCommandsIn(p), conversionErr)
 }
 
 // replicatedMachine is the Machine of a Replicated.
@@ -71,6 +74,7 @@ type replicatedMachine struct {
 	*typed.Machine
 	program    typed.Program
 	changes    *feed.Feed // nil offline and in a copy
+	mistake    error      // only set offline
 	afterApply func(Entry, func() error)
 	clock      LogClock
 	halt       func(error) // stops the node, which calls Apply no more
@@ -86,6 +90,7 @@ var _ interface {
 	RestorePreparer
 	Recoverer
 	Deterministic
+	typed.Checked
 } = (*replicatedMachine)(nil)
 
 func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
@@ -96,12 +101,12 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
 		VerifyMarshaled: cfg.VerifyMarshaled,
 	}
-	for _, c := range cfg.Conversions {
-		inner.Conversions = append(inner.Conversions, c.typed)
-	}
+	inner.Conversions, _ = conversionsFor(program, cfg.Conversions) // completeProgram reports the error
 	m.Machine = typed.NewMachine(inner, program)
 	return m
 }
+
+func (m *replicatedMachine) Mistake() error { return m.mistake }
 
 // attach tells the machine which node it runs on.
 func (m *replicatedMachine) attach(s *Store) {
@@ -137,7 +142,9 @@ func (m *replicatedMachine) Apply(e Entry) []byte {
 		m.halt(err)
 	}
 	if isCommand && m.afterApply != nil {
-		m.afterApply(e, func() error { _, err := m.Machine.Snapshot(); return err })
+		for _, e.Data = range typed.Unbatch(e.Data) {
+			m.afterApply(e, func() error { _, err := m.Machine.Snapshot(); return err })
+		}
 	}
 	return answer
 }

@@ -157,26 +157,26 @@ func (r *replicated) encode(head typed.EntryHead, command any, q *request) (entr
 	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
 		return nil, q.refusedKinds[c.Kind()]
 	}
-	data, notes, err := r.machine.Commands.Encode(command)
+	data, err := r.machine.Commands.Encode(command)
 	if err != nil {
 		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
 	}
-	if q.key != nil {
-		entry = q.key.EncodeEntry(head, notes, data)
+	if r.sendsBatches() {
+		entry = r.machine.EncodeBatch(head, q.key, data)
 	} else {
-		entry = typed.EncodeEntry(head, notes, data)
+		entry = r.machine.EncodeFormat1(head, q.key, command, data)
 	}
 	// propose checks this too, but the whole chunk would then be sent one by one.
 	if err := r.checkSize(entry); err != nil {
 		return nil, err
 	}
-	if typed.IsTooDeep(entry) {
+	if typed.IsTooDeep(data, q.key) {
 		return nil, fmt.Errorf("%w: the command is nested too deeply to be read again", ErrDataLoss)
 	}
 	return entry, nil
 }
 
-// send settles at least the first entry of a chunk, unless it returns an error.
+// send settles at least the first entry of a chunk, unless it returns an error or has to describe its types first.
 func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 	var answers [][]byte
 	var last error
@@ -192,6 +192,9 @@ func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 		a, err := r.decodeAnswer(ctx, data)
 		if err != nil {
 			p.fail(r.explain(ctx, err))
+		} else if a.Undescribed { // so are the later ones, and an earlier attempt may still have been executed
+			r.announcer.repeat()
+			return nil
 		} else if a.Forgotten && c.uncertain == 0 && p.renewed != p.next {
 			p.renewed = p.next
 			return errRenew // the later entries cannot prove it either, so none of them was executed
@@ -205,11 +208,16 @@ func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 
 // attempt proposes the entries of a chunk, or only the first if they cannot travel together.
 func (r *replicated) attempt(ctx context.Context, c *chunk) ([][]byte, error) {
+	if !typed.IsBatch(c.entries[0]) && r.sendsBatches() {
+		for i, entry := range c.entries {
+			c.entries[i] = r.machine.AsBatch(entry)
+		}
+	}
 	group := c.entries
 	if c.oneByOne {
 		group = group[:1]
 	}
-	answers, err := r.propose(ctx, group, true)
+	answers, err := r.proposeDescribed(ctx, group)
 	switch {
 	case errors.Is(err, errs.ErrOneByOne):
 		c.oneByOne = true

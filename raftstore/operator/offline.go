@@ -98,11 +98,11 @@ func describe(entry *raft.Log) (all []typed.Description) {
 	}
 	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		all = append(all, typed.Describe(entry.Data))
+		all = append(all, typed.Describe(entry.Data)...)
 	case format.EntryShared:
 		commands, _ := proposal.Split(entry.Data) // its checksum was verified
 		for _, command := range commands {
-			all = append(all, typed.Describe(command))
+			all = append(all, typed.Describe(command)...)
 		}
 	case format.EntryRestore:
 		all = append(all, typed.Description{Type: "restore"})

@@ -8,6 +8,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
+// Checked is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
+type Checked interface {
+	// Mistake returns why raftstore.Replicate would refuse the program, or nil.
+	Mistake() error
+	DescribeAll(version uint32) *schema.Schema
+	CheckUpgrade(earlier *schema.Schema) []schema.Finding
+}
+
 // DescribeAll returns the description of all that the program stores.
 func (m *Machine) DescribeAll(version uint32) *schema.Schema {
 	return schema.Describe(version, m.program.roots(), m.cfg.Conversions)

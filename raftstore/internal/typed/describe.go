@@ -21,8 +21,15 @@ type Description struct {
 	Data     []byte          `json:"data,omitempty"` // a command that is not the program's JSON
 }
 
-// Describe describes an entry, which may also be one of another kind of machine.
-func Describe(data []byte) Description {
+// Describe describes the commands in an entry, which may also be one of another kind of machine.
+func Describe(data []byte) (all []Description) {
+	for _, entry := range Unbatch(data) {
+		all = append(all, describeOne(entry))
+	}
+	return all
+}
+
+func describeOne(data []byte) Description {
 	var e envelope
 	var raw rawEntry
 	entry := data

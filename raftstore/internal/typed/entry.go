@@ -83,3 +83,11 @@ type snapshot struct {
 	Types  map[string]json.RawMessage `json:"types,omitempty"` // descriptions, by id
 	Fence2 string                     `json:"TIME,omitempty"`
 }
+
+// IsTooDeep reports whether a command is nested too deeply to be read inside its JSON envelope. key may be nil.
+func IsTooDeep(command []byte, key *Key) bool {
+	if key != nil {
+		return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-2)
+	}
+	return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-1)
+}

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -124,4 +125,19 @@ func isFormat1Command(data []byte) bool {
 		return bytes.HasPrefix(rest, []byte(`"key":`))
 	}
 	return bytes.HasPrefix(data, []byte(`{"shape":"`))
+}
+
+// AsBatch takes what EncodeFormat1 or EncodeBatch has returned.
+func (m *Machine) AsBatch(entry []byte) []byte {
+	if IsBatch(entry) {
+		return entry
+	}
+	var outer struct {
+		rawEntry
+		Key   *Key
+		Entry *rawEntry
+	}
+	_ = json.Unmarshal(entry, &outer) // this machine has written it
+	raw := cmp.Or(outer.Entry, &outer.rawEntry)
+	return m.EncodeBatch(raw.EntryHead, outer.Key, raw.Command)
 }

@@ -34,15 +34,12 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	}
 	s.upTo(`,"command":`)
 	s.expect(`,"command":`)
-	if s.failed || c.Writer == "" || IsTooDeep(data) {
+	if s.failed || c.Writer == "" || roundtrip.NestedDeeper(data, roundtrip.MaxDepth) {
 		return c, false
 	}
 	c.Command, ok = m.Commands.decodeOwn(s.rest)
 	return c, ok
 }
-
-// IsTooDeep reports whether an entry is nested too deeply to be read.
-func IsTooDeep(entry []byte) bool { return roundtrip.NestedDeeper(entry, roundtrip.MaxDepth) }
 
 // scanner consumes an entry from both ends.
 type scanner struct {

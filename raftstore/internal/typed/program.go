@@ -23,6 +23,15 @@ type Program struct {
 	applyID uintptr // the address of the program's own function
 }
 
+// Types returns the types of the state, and of all commands and results.
+func (p Program) Types() []reflect.Type {
+	types := []reflect.Type{p.State, p.Command, p.Result}
+	for _, k := range p.Kinds {
+		types = append(types, k.Args, k.Result)
+	}
+	return types
+}
+
 // Times are the times of a log entry. Each is zero if the leader has not added it.
 type Times struct{ Log, Wall time.Time }
 

@@ -1,0 +1,148 @@
+package storetest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Rollback says whether the previous release of a program could read what the current one writes.
+type Rollback struct {
+	// Possible is false if the previous release would refuse ordinary data, as after most conversions.
+	Possible bool `json:"possible"`
+	// Limits says what prevents a rollback, or what would, such as a value in a new field.
+	Limits []string `json:"limits,omitempty"`
+}
+
+func (r Rollback) String() string {
+	switch limits := "\n\t" + strings.Join(r.Limits, "\n\t"); {
+	case !r.Possible:
+		return "a rollback is not possible, so stop all nodes and upgrade them together:" + limits
+	case len(r.Limits) > 0:
+		return "a rollback is possible, within these limits:" + limits
+	}
+	return "a rollback is possible"
+}
+
+// CheckTypes fails if the program could not read the data of one of its earlier releases. It names each field and the remedy.
+// Pass it the Config and the apply function that the program passes to raftstore.Replicate:
+//
+//	func TestTypes(t *testing.T) { storetest.CheckTypes(t, "testdata/types.json", config(), kinds.Apply) }
+//
+// The file has a description of each release's types. If the check passes, and the types, conversions or Config.Version have changed,
+// CheckTypes adds a release to it. Commit that file. Delete a release from it if it was never deployed, or once no node or
+// backup has its data.
+//
+// The result is about the release before the current one. It is also logged, and noted in the file.
+func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func(*S, C) (R, error)) Rollback {
+	t.Helper()
+	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), raftstore.MachineFor(cfg, apply).(typed.Checked))
+	if err != nil {
+		t.Fatal(err)
+	} else if t, ok := t.(interface{ Log(...any) }); ok {
+		t.Log(rollback)
+	}
+	return rollback
+}
+
+// release is an element of the list in the file.
+type release struct {
+	Number      int             `json:"release"`
+	Rollback    Rollback        `json:"rollback"`
+	Description json.RawMessage `json:"description"`
+
+	types *schema.Schema
+}
+
+func checkTypes(file string, version uint32, program typed.Checked) (Rollback, error) {
+	releases, err := readReleases(file)
+	if err = cmp.Or(program.Mistake(), err); err != nil {
+		return Rollback{}, err
+	}
+	types := program.DescribeAll(version)
+	current := release{Number: 1, Rollback: Rollback{Possible: true}, Description: types.JSON}
+	recorded := len(releases) > 0 && releases[len(releases)-1].types.ID == types.ID
+	if recorded {
+		releases = releases[:len(releases)-1]
+	}
+	if problems := upgradeProblems(program, version, releases); len(problems) > 0 {
+		return Rollback{}, fmt.Errorf("the program could not read the data of its earlier releases:\n\t%s\n"+
+			"If no node or backup has the data of such a release, delete it from %s", strings.Join(problems, "\n\t"), file)
+	}
+	if n := len(releases); n > 0 {
+		current.Number, current.Rollback = releases[n-1].Number+1, rollbackTo(releases[n-1].types, types)
+	}
+	if recorded {
+		return current.Rollback, nil
+	}
+	return current.Rollback, writeReleases(file, append(releases, current))
+}
+
+// upgradeProblems names each problem once, with the latest release that has it.
+func upgradeProblems(program typed.Checked, version uint32, releases []release) (problems []string) {
+	seen := map[string]bool{}
+	for _, r := range slices.Backward(releases) {
+		findings := program.CheckUpgrade(r.types)
+		if r.types.Version > version {
+			findings = append(findings, schema.Finding{Path: "Config.Version", Problem: fmt.Sprint("was ", r.types.Version), Remedy: "never lower it"})
+		}
+		for _, f := range findings {
+			text := strings.TrimSuffix(f.Path+" "+f.Problem+"; "+f.Remedy, "; ")
+			if !seen[text] {
+				seen[text], problems = true, append(problems, fmt.Sprintf("release %d: %s", r.Number, text))
+			}
+		}
+	}
+	return problems
+}
+
+func rollbackTo(earlier, current *schema.Schema) Rollback {
+	r := Rollback{Possible: true}
+	for _, f := range typed.CheckRollback(current, earlier) {
+		limit := fmt.Sprintf("only while %s is unused, because for the previous release it %s", f.Path, f.Problem)
+		if f.Always {
+			r.Possible, limit = false, f.Path+" "+f.Problem
+		}
+		r.Limits = append(r.Limits, limit)
+	}
+	if r.Possible && current.Version > earlier.Version {
+		r.Limits = append(r.Limits, "only until the last node is upgraded, because Config.Version is higher")
+	}
+	return r
+}
+
+func readReleases(file string) (releases []release, err error) {
+	data, err := textfile.Read(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(data), &releases)
+	}
+	for i := 0; i < len(releases) && err == nil; i++ {
+		releases[i].types, err = schema.Parse(releases[i].Description)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the types in %s: %w; restore that file from version control", file, err)
+	}
+	return releases, nil
+}
+
+func writeReleases(file string, releases []release) error {
+	data, _ := json.MarshalIndent(releases, "", "\t") // can't fail: its parts are valid
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, append(data, '\n'), 0o644)); err != nil {
+		return fmt.Errorf("the types have changed, but cannot be recorded: %w; run this test where it may write, and commit the file", err)
+	}
+	return nil
+}
