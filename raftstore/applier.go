@@ -194,7 +194,7 @@ func (a *applier) shared(l *raft.Log) [][]byte {
 
 // passFormat tells a Replicated of format 2. It goes through Apply, because an offline command may have wrapped the machine.
 func (a *applier) passFormat(l *raft.Log, c *format.Metadata) {
-	if c.DataFormat >= 2 {
+	if c.DataFormat >= format.Data2 {
 		a.machine.Apply(Entry{Index: l.Index, Term: l.Term, Data: []byte(typed.SwitchEntry)})
 	}
 }

@@ -75,7 +75,7 @@ const maxStorable = maxFrame - 1024
 
 func (s *Store) checkSize(command []byte) error {
 	limit := s.cfg.MaxCommandBytes
-	if s.applier.typed != nil && len(command) > limit {
+	if typed.IsBatch(command) && s.applier.typed != nil {
 		limit += len(command) - typed.SizeOf(command)
 	}
 	if limit = min(limit, maxStorable); len(command) > limit {

@@ -3,7 +3,10 @@ package raftstore
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -17,7 +20,9 @@ type announcer struct {
 	turns    chan struct{} // holds a value for each attempt with the description
 }
 
-func (r *replicated) sendsBatches() bool { return r.announcer.switched.Load() || r.dataFormat() >= 2 }
+func (r *replicated) sendsBatches() bool {
+	return r.announcer.switched.Load() || r.dataFormat() >= format.Data2
+}
 
 // proposeDescribed proposes a group of entries, with the description if the log may lack it.
 func (r *replicated) proposeDescribed(ctx context.Context, group [][]byte) ([][]byte, error) {
@@ -43,7 +48,8 @@ func (r *replicated) proposeDescribed(ctx context.Context, group [][]byte) ([][]
 }
 
 // repeat is for an answer that asks for the description.
-func (a *announcer) repeat() {
+func (a *announcer) repeat(ctx context.Context) {
 	a.switched.Store(true)
 	a.done.Store(false)
+	retry.Sleep(ctx, 5*time.Millisecond) // the leader may have yet to switch
 }

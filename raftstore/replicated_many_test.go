@@ -249,6 +249,7 @@ func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
 		const callers, fitting = 80, 64
 		c := journalCluster(t, 1)
 		leader := c.Leader()
+		do(t, leader.Inside(), line{}) // until its types are in the log, a node sends only a few commands at once
 		c.Applied()
 		leader.Disk.Hang()
 		large := line{Text: strings.Repeat("x", 1<<20-5000)}
@@ -275,7 +276,7 @@ func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
 		running.Wait()
 		leader.Disk.Heal()
 		c.Until("the entries in flight to be applied", func() bool { return leader.Store().UnderWay() == 0 })
-		if executed := len(readJournal(t, leader.Inside())); executed != 2 || unknown.Load() != 2 {
+		if executed := len(readJournal(t, leader.Inside())) - 1; executed != 2 || unknown.Load() != 2 {
 			t.Errorf("%d commands were executed and %d had an unknown outcome, want only the two in flight", executed, unknown.Load())
 		}
 	})

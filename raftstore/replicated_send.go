@@ -193,7 +193,7 @@ func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
 		if err != nil {
 			p.fail(r.explain(ctx, err))
 		} else if a.Undescribed { // so are the later ones, and an earlier attempt may still have been executed
-			r.announcer.repeat()
+			r.announcer.repeat(ctx)
 			return nil
 		} else if a.Forgotten && c.uncertain == 0 && p.renewed != p.next {
 			p.renewed = p.next

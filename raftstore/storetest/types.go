@@ -128,7 +128,7 @@ func readReleases(file string) (releases []release, err error) {
 		return nil, nil
 	}
 	if err == nil {
-		err = json.Unmarshal([]byte(data), &releases)
+		err = json.Unmarshal(data, &releases)
 	}
 	for i := 0; i < len(releases) && err == nil; i++ {
 		releases[i].types, err = schema.Parse(releases[i].Description)

@@ -2,7 +2,6 @@ package roundtrip
 
 import (
 	"bytes"
-	"cmp"
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
@@ -114,33 +113,6 @@ func (c Codec) unmarshal(data []byte, shape string) (any, error) {
 func (c Codec) Decode(data []byte, notes Notes) (any, error) {
 	v, _, err := c.DecodeExact(data, notes)
 	return v, err
-}
-
-// DecodeExact is like Decode. It also reports whether the document appears to have been written from
-// exactly this type: it has no extra or missing members.
-func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err error) {
-	data = bytes.TrimSpace(data)
-	v, err = c.unmarshal(data, notes.Shape)
-	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
-	case mismatch && notes.Shape == "": // readers that predate notes also reject this document
-		_, lost := findLoss(reflect.ValueOf(v), data, notes)
-		err = cmp.Or(lost, err)
-	case mismatch, err == nil && notes.Shape != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
-		exact, err = findLoss(reflect.ValueOf(v), data, notes)
-	}
-	if err == nil {
-		err = notes.Restore(v)
-	}
-	if err != nil {
-		return v, false, err
-	}
-	return v, exact || notes.Shape == c.shape, nil
-}
-
-// MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
-func (c Codec) MayBeExact(data []byte, notes Notes) bool {
-	data = bytes.TrimSpace(data)
-	return notes.Shape == c.shape || len(data) > 0 && mayWrite(c.typ, data)
 }
 
 // Restore gives a decoded value what JSON could not express.

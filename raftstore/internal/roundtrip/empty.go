@@ -131,3 +131,21 @@ func (w *emptyWalk) walkFields(v reflect.Value) (changed bool) {
 	}
 	return changed
 }
+
+// cycleGuard keeps a walk through a value from going in circles.
+type cycleGuard struct {
+	visited map[reference]bool // only below types with their own encoding, which may have cycles
+	custom  int                // the number of such types that enclose the current value
+}
+
+func (g *cycleGuard) firstVisit(v reflect.Value) bool {
+	if g.custom == 0 || v.Kind() == reflect.Interface {
+		return true
+	}
+	if g.visited == nil {
+		g.visited = make(map[reference]bool)
+	}
+	before := len(g.visited)
+	g.visited[referenceOf(v)] = true
+	return len(g.visited) > before
+}

@@ -12,29 +12,6 @@ import (
 	"strings"
 )
 
-// findLoss re-encodes the value that v points to, and compares the result with the stored document
-// that it was decoded from. exact reports whether the two are the same.
-func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err error) {
-	again, err := encodeAgain(v, len(stored))
-	if err != nil {
-		return false, err
-	}
-	binary := func(f field) bool { return f.binary && !f.hidden }
-	if notes.Shape != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
-		if err := usageOf(v).misread(notes); err != nil {
-			return false, err
-		}
-	}
-	if again.extends(stored) && len(again) > len(stored) {
-		return false, nil
-	}
-	if again.equals(stored) {
-		return true, nil
-	}
-	s := search{notes: notes, converted: map[member]bool{}}
-	return false, s.documents(v.Type(), "", stored, again)
-}
-
 // encodeAgain encodes a value that was decoded from a document of that size.
 func encodeAgain(v reflect.Value, size int) (document, error) {
 	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields

@@ -123,7 +123,7 @@ func (p *Place) split() (within []Link, crossing []linkEnd) {
 // Convert completes the part of the state at a place, and converts it. It takes and returns pointers.
 func (r *Relinker) Convert(p *Place, old reflect.Value, convert func(any) any) (reflect.Value, error) {
 	within, crossing := p.split()
-	if err := relink(old, within); err != nil {
+	if err := relink(old, withoutLostZeros(old, within)); err != nil {
 		return old, err
 	}
 	walkEmpty(old, r.empty, func(_ string, v reflect.Value) bool { return makeEmpty(v) })
@@ -185,5 +185,13 @@ func (r *Relinker) Finish(state any) error {
 			rest.Links = append(rest.Links, l.Link)
 		}
 	}
+	rest.Links = withoutLostZeros(reflect.ValueOf(state), rest.Links)
 	return rest.Restore(state)
+}
+
+// withoutLostZeros drops the links that only empty a field which the reader lacks. Forget cannot reach inside a type's own methods.
+func withoutLostZeros(root reflect.Value, links []Link) []Link {
+	return slices.DeleteFunc(links, func(l Link) bool {
+		return l.Bytes != nil && len(l.Bytes) == 0 && visit(root.Elem(), l.At, func(reflect.Value) error { return nil }) != nil
+	})
 }

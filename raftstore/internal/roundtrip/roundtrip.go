@@ -1,7 +1,8 @@
 // Package roundtrip stores Go values with encoding/json, and detects what JSON would lose.
 //
-// Where a value might not survive, a writer decodes what it has encoded and compares the two. A reader,
-// whose types may be those of another release, encodes what it has decoded and compares the two documents.
+// Where a value might not survive, a writer decodes what it has encoded and compares the two. A reader whose types
+// are those of another release goes by their description; see package schema. Where that cannot tell, it encodes what it has decoded
+// and compares the two documents. The files format1*.go are for data without a description, and are frozen.
 // What a document alone cannot tell the reader is in its Notes. The document itself is exactly what
 // encoding/json writes, so a reader that ignores the notes can still use it.
 //
@@ -90,24 +91,6 @@ func (c Codec) Shape() string { return c.shape }
 func (c Codec) Described(id string) Codec {
 	c.shape, c.noNotes = id, true
 	return c
-}
-
-// Covering returns a codec whose shape also changes with a description of the types that its values hold in encoded form.
-func (c Codec) Covering(types string) Codec {
-	c.shape = shapeFrom(c.shape, types)
-	return c
-}
-
-// HadShape reports whether the codec's type has that shape in this version, or in one of the 10,000 before it.
-func (c Codec) HadShape(shape string) bool {
-	const searched = 10_000
-	description := descriptionOf(c.typ)
-	for back := range min(c.version, searched) + 1 {
-		if shapeFrom(c.version-back, description) == shape {
-			return true
-		}
-	}
-	return false
 }
 
 // Notes returns the notes for a message.

@@ -3,9 +3,6 @@ package roundtrip
 import (
 	"encoding"
 	"encoding/json"
-	"fmt"
-	"hash/fnv"
-	"io"
 	"net/url"
 	"reflect"
 	"slices"
@@ -250,43 +247,6 @@ func isReference(k reflect.Kind) bool {
 	return k == reflect.Pointer || k == reflect.Map || k == reflect.Slice || k == reflect.Interface
 }
 
-// shapeOf returns a hash that changes if the type might read a document differently. The version
-// stands in for what reflection cannot see: the code of the type's methods.
-func shapeOf(t reflect.Type, version uint32) string { return shapeFrom(version, descriptionOf(t)) }
-
-func shapeFrom(prefix any, description string) string {
-	h := fnv.New64a()
-	fmt.Fprintf(h, "%v%s", prefix, description)
-	return fmt.Sprintf("%012x", h.Sum64()>>16)
-}
-
-func descriptionOf(t reflect.Type) string {
-	var b strings.Builder
-	describe(&b, t, map[reflect.Type]int{})
-	return b.String()
-}
-
-func describe(w io.Writer, t reflect.Type, seen map[reflect.Type]int) {
-	if n, ok := seen[t]; ok {
-		fmt.Fprintf(w, "#%d;", n)
-		return
-	}
-	seen[t] = len(seen)
-	info := infoOf(t)
-	fmt.Fprintf(w, "%v %v %v(", t, t.Kind(), info.decodes)
-	switch t.Kind() {
-	case reflect.Map:
-		describe(w, t.Key(), seen)
-		describe(w, t.Elem(), seen)
-	case reflect.Array:
-		fmt.Fprint(w, t.Len())
-		describe(w, t.Elem(), seen)
-	case reflect.Pointer, reflect.Slice:
-		describe(w, t.Elem(), seen)
-	}
-	for _, f := range info.fields {
-		fmt.Fprintf(w, "%s %v %q", f.name, f.inline, t.Field(f.index).Tag)
-		describe(w, f.typ, seen)
-	}
-	fmt.Fprint(w, ")")
+func mayHaveFields(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct || t.Kind() == reflect.Array || isReference(t.Kind())
 }

@@ -72,7 +72,8 @@ func (m *Machine) decodeBatch(all []logEntry, b *batch) ([]logEntry, error) {
 // applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
 func (m *Machine) applyBatch(index uint64, data []byte, b *batch) (out []byte, executed bool, err error) {
 	out = beginAnswers(index)
-	if len(b.description) == 0 && !slices.Contains(m.Announced, b.Shape) {
+	// After a recovery, the writer may know of a switch that the new leader has yet to repeat.
+	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.Announced, b.Shape)) {
 		for range b.commands {
 			out = appendAnswer(out, undescribed, false)
 		}

@@ -27,7 +27,8 @@ func machineFor[C any]() *Machine {
 // entriesFor returns the entries that a node may write for a command.
 func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string) {
 	t.Helper()
-	data, notes, err := m.Commands.Encode(command)
+	notes := m.Commands.notes(command)
+	data, err := m.Commands.Encode(command)
 	if err != nil {
 		t.Fatal(err)
 	}

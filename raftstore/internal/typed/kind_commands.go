@@ -153,8 +153,10 @@ func (b *byKind) readWithoutKind(data []byte, notes roundtrip.Notes) (any, error
 func (b *byKind) adopt(command any, shape string, own bool) (err error) {
 	c := contentOf(command)
 	if f := b.kinds[c.StoredKind]; f != nil && (own || c.kind != nil) { // a conversion of the state may have created it
-		c.kind = f.Kind
-		return nil
+		if _, ok := f.args.DecodeMessage(c.StoredArgs); ok || c.kind != nil { // the methods of a type may have changed
+			c.kind = f.Kind
+			return nil
+		}
 	}
 	*c, err = b.readArgs(c.StoredKind, c.StoredArgs, c.notes(shape))
 	return err

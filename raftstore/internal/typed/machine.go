@@ -36,7 +36,7 @@ type Machine struct {
 	alarm     alarm
 	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
 
-	described     atomic.Bool   // the cluster has format 2; never reset
+	described     atomic.Bool   // the cluster has format 2
 	embeddedInUse atomic.Uint32 // bookkeeping.EmbeddedVersion
 }
 

@@ -72,9 +72,7 @@ func (m *Machine) Restore(from io.Reader) error {
 			return err
 		}
 	}
-	if stored.Types != nil {
-		m.described.Store(true)
-	}
+	m.described.Store(stored.Types != nil)
 	m.install(value, stored.bookkeeping)
 	return nil
 }

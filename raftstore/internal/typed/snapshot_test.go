@@ -46,7 +46,7 @@ func snapshotOfShelf(t *testing.T) (*shelf, []byte) {
 
 func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 	want, data := snapshotOfShelf(t)
-	opening := []byte(newShelves().opening())
+	opening := []byte(openingFor(newShelves().states.Shape()))
 	for name, snapshot := range map[string][]byte{
 		"as written":      data,
 		"as by 0.5.0":     bytes.Replace(data, opening, []byte(plainOpening), 1),

@@ -13,12 +13,6 @@ type usage struct {
 	cycleGuard
 }
 
-// cycleGuard keeps a walk through a value from going in circles.
-type cycleGuard struct {
-	visited map[reference]bool // only below types with their own encoding, which may have cycles
-	custom  int                // the number of such types that enclose the current value
-}
-
 type fieldUsage struct {
 	name                string
 	set, binary         bool
@@ -85,22 +79,6 @@ func (u *usage) holdsValue(v reflect.Value) bool {
 		return v.Len() > 0 && !v.IsZero()
 	}
 	return !v.IsZero()
-}
-
-func mayHaveFields(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct || t.Kind() == reflect.Array || isReference(t.Kind())
-}
-
-func (g *cycleGuard) firstVisit(v reflect.Value) bool {
-	if g.custom == 0 || v.Kind() == reflect.Interface {
-		return true
-	}
-	if g.visited == nil {
-		g.visited = make(map[reference]bool)
-	}
-	before := len(g.visited)
-	g.visited[referenceOf(v)] = true
-	return len(g.visited) > before
 }
 
 func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {

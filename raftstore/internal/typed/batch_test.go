@@ -1,0 +1,130 @@
+package typed
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// summing is a machine in format 2 that adds numbers up.
+type summing struct {
+	*Machine
+	t     *testing.T
+	index uint64
+}
+
+func newSumming(t *testing.T, version uint32) *summing {
+	s := &summing{t: t, Machine: newMachine(Config{Version: version}, func(sum *int, n int) (int, error) {
+		*sum += n
+		return *sum, nil
+	})}
+	s.apply([]byte(SwitchEntry))
+	return s
+}
+
+// batchOf returns a batch in which each command adds its own number.
+func (s *summing) batchOf(first, last uint64) []byte {
+	b := batch{EntryHead: EntryHead{Writer: "w", Number: first, Shape: s.types.commands.ID}}
+	for n := first; n <= last; n++ {
+		b.commands = append(b.commands, batched{data: fmt.Append(nil, n)})
+	}
+	return b.encode()
+}
+
+func (s *summing) apply(data []byte) []byte {
+	s.t.Helper()
+	s.index++
+	out, _, err := s.Apply(s.index, data)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+// want takes the results of a batch, with "?" for a request to describe it.
+func (s *summing) want(data []byte, want string) {
+	s.t.Helper()
+	answers, err := decodeAnswers(nil, s.apply(data))
+	var got []string
+	for _, a := range answers {
+		got = append(got, map[bool]string{true: "?", false: string(a.Result)}[a.Undescribed])
+	}
+	if err != nil || strings.Join(got, " ") != want {
+		s.t.Errorf("got %v, %v; want %s", got, err, want)
+	}
+}
+
+func (s *summing) restarted(version uint32) *summing {
+	next := newSumming(s.t, version)
+	next.described.Store(false)
+	data, err := s.Snapshot()
+	if err = cmp.Or(err, next.Restore(bytes.NewReader(data))); err != nil {
+		s.t.Fatal(err)
+	}
+	return next
+}
+
+func TestBatchesMayOverlap(t *testing.T) {
+	s := newSumming(t, 1)
+	s.want(s.batchOf(1, 2), "? ?")
+	s.want(s.Announcing(s.batchOf(1, 2)), "1 3")
+	s.restarted(2).want(s.batchOf(2, 4), "3 6 10")
+}
+
+func TestARetryMayCrossTheSwitch(t *testing.T) {
+	s := newSumming(t, 1)
+	s.described.Store(false)
+	entry := func(n uint64) []byte {
+		return s.EncodeFormat1(EntryHead{Writer: "w", Number: n}, nil, new(5), []byte("5"))
+	}
+	s.apply(entry(1))
+	s.want(s.Announcing(s.AsBatch(entry(2))), "?")
+	s.apply([]byte(SwitchEntry))
+	if a, err := DecodeAnswer(s.apply(entry(3))); err != nil || !a.Undescribed {
+		t.Errorf("a command in format 1 gets %+v, %v", a, err)
+	}
+	s.want(s.Announcing(s.AsBatch(entry(1))), "5")
+	s.want(s.AsBatch(entry(2)), "10")
+}
+
+func TestOnlyTheLatestDescriptionsAndThoseOfKeysAreKept(t *testing.T) {
+	s := newSumming(t, 0)
+	keyed := func(writer *summing, number uint64) []byte {
+		key := &Key{Text: "k", RetentionMs: 1, MaxKeys: 1}
+		return writer.Announcing(writer.EncodeBatch(EntryHead{Writer: "v", Number: number}, key, []byte("7")))
+	}
+	s.want(keyed(s, 1), "7")
+	for version := range uint32(2 * maxAnnounced) {
+		writer := newSumming(t, version+1)
+		s.want(writer.Announcing(writer.batchOf(1, 1)), "8")
+	}
+	s.want(s.batchOf(2, 2), "?") // although it knows its own types
+	next := s.restarted(99)
+	if next.types.find(newSumming(t, 1).types.commands.ID) != nil {
+		t.Error("the snapshot has a description that nothing needs")
+	}
+	next.want(keyed(next, 2), "7")
+}
+
+// Stored logs have these bytes.
+func TestTheLayoutOfABatch(t *testing.T) {
+	const stored = "\x02\x07" + "\x00\x00\x00\x00\x00\x00\x00\x08" + "\x00\x00\x00\x00\x00\x00\x00\x09" + "\x02id\x02{}\x01w" +
+		"\x03\x02\x04\x05\x06" + "\x02" + "\x03add\x01k\x01" + "\x00\x00\x02" + "[1,{}]"
+	want := batch{
+		EntryHead:   EntryHead{"w", 3, 2, 4, "id", stamp{TimeMs: 8, WallMs: 9, Timers: true, Init: true}},
+		description: []byte("{}"), retentionMs: 5, maxKeys: 6, commands: []batched{{"add", "k", []byte("1")}, {data: []byte("{}")}},
+	}
+	data := want.encode()
+	want.put(data)
+	if got, ok := parseBatch(data); string(data) != stored || !ok || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, which is read as %+v", data, got)
+	}
+	for n := range data {
+		if _, ok := parseBatch(data[:n]); ok {
+			t.Errorf("its first %d bytes are accepted", n)
+		}
+	}
+}
