@@ -95,7 +95,8 @@ func upgradeProblems(program typed.Checked, version uint32, releases []release) 
 	for _, r := range slices.Backward(releases) {
 		findings := program.CheckUpgrade(r.types)
 		if r.types.Version > version {
-			findings = append(findings, schema.Finding{Path: "Config.Version", Problem: fmt.Sprint("was ", r.types.Version), Remedy: "never lower it"})
+			lowered := schema.Finding{Path: "Config.Version", Problem: fmt.Sprint("was ", r.types.Version), Remedy: "never lower it"}
+			findings = append(findings, lowered)
 		}
 		for _, f := range findings {
 			text := strings.TrimSuffix(f.Path+" "+f.Problem+"; "+f.Remedy, "; ")

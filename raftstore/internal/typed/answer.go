@@ -14,15 +14,16 @@ type Answer struct {
 	Hints  json.RawMessage `json:"hints,omitempty"`
 	Result json.RawMessage `json:"result,omitempty"`
 
-	Error       *string  `json:"error,omitempty"`
-	Causes      []string `json:"causes,omitempty"`     // the texts of the errors that Error wraps
-	Lost        string   `json:"lost,omitempty"`       // why the result of an executed command is missing or wrong
-	Forgotten   bool     `json:"forgotten,omitempty"`  // the outcome of an earlier attempt is no longer known
-	Reused      bool     `json:"reused,omitempty"`     // the key belongs to another command; Lost may say when
-	Uncompared  bool     `json:"uncompared,omitempty"` // the key may belong to another command; Lost says why
-	Deep        []byte   `json:"deep,omitempty"`       // see bookkeeping.store
-	Index       uint64   `json:"index,omitempty"`      // log index of the entry; not stored	// Undescribed means that the command must be sent again, in a batch with its description. It is not stored.
-	Undescribed bool     `json:"undescribed,omitempty"`
+	Error      *string  `json:"error,omitempty"`
+	Causes     []string `json:"causes,omitempty"`     // the texts of the errors that Error wraps
+	Lost       string   `json:"lost,omitempty"`       // why the result of an executed command is missing or wrong
+	Forgotten  bool     `json:"forgotten,omitempty"`  // the outcome of an earlier attempt is no longer known
+	Reused     bool     `json:"reused,omitempty"`     // the key belongs to another command; Lost may say when
+	Uncompared bool     `json:"uncompared,omitempty"` // the key may belong to another command; Lost says why
+	Deep       []byte   `json:"deep,omitempty"`       // see bookkeeping.store
+	Index      uint64   `json:"index,omitempty"`      // log index of the entry; not stored
+	// Undescribed means that the command must be sent again, in a batch with its description. It is not stored.
+	Undescribed bool `json:"undescribed,omitempty"`
 
 	own     bool // Result has the caller's type, so there is no Shape
 	refused bool // apply has returned the Error
