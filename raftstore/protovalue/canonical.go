@@ -1,7 +1,6 @@
 package protovalue
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 	"slices"
@@ -16,49 +15,48 @@ import (
 // Stored idempotency keys depend on these rules, which must never change:
 //
 //   - Fields are ordered by number. That includes unknown ones, so a release that lacks a field writes the same bytes.
-//   - A map's entries have both their key and their value, and are ordered by their bytes.
+//   - A map's entries have both their key and their value, and are ordered by key. That is also what Deterministic does today,
+//     so a client's map keeps its order in a release that lacks the field.
 //   - Lists of numbers are packed, and there is only one NaN.
-//   - The content of an Any follows the same rules, if this program can decode it.
+//   - The content of an Any is bytes like any others. Protobuf's registry is never asked, because it depends on what is linked.
 
 const (
 	// maxDepth limits the nesting of messages, because each level copies those within it.
 	maxDepth = 1000
-	// anyDepth is how many levels an Any counts for, because its content is also decoded separately.
-	anyDepth = 50
 
 	nan32 = 0x7fc00000
 	nan64 = 0x7ff8000000000000
 )
 
-var decoding = proto.UnmarshalOptions{AllowPartial: true}
+// decoding treats extensions as unknown fields.
+var decoding = proto.UnmarshalOptions{AllowPartial: true, Resolver: new(protoregistry.Types)}
 
 // canonical turns any encoding of a message into the one that is stored.
-func canonical(t protoreflect.MessageType, wire []byte, depth int) ([]byte, error) {
-	if err := checkFit(t.Descriptor(), wire, depth); err != nil {
+func canonical(t protoreflect.MessageType, wire []byte) ([]byte, error) {
+	if err := checkFit(t.Descriptor(), wire, 0); err != nil {
 		return nil, err
 	}
 	m := t.New()
 	if err := decoding.Unmarshal(wire, m.Interface()); err != nil {
 		return nil, err
 	}
-	return encodeMessage(m, depth), nil
+	return encodeMessage(m), nil
 }
 
-// encodeMessage takes a message that has just been decoded, and may change it.
-func encodeMessage(m protoreflect.Message, depth int) (wire []byte) {
-	if m.Descriptor().FullName() == "google.protobuf.Any" {
-		normalizeAny(m, depth)
-	}
+func encodeMessage(m protoreflect.Message) (wire []byte) {
 	type field struct {
 		number protowire.Number
 		wire   []byte
 	}
 	var fields []field
 	for f, v := range m.Range {
-		fields = append(fields, field{f.Number(), encodeField(f, v, depth)})
+		fields = append(fields, field{f.Number(), encodeField(f, v)})
 	}
 	for rest := m.GetUnknown(); len(rest) > 0; {
 		number, _, size := protowire.ConsumeField(rest)
+		if size < 0 { // within an extension, where checkFit does not look
+			size = len(rest)
+		}
 		fields = append(fields, field{number, rest[:size]})
 		rest = rest[size:]
 	}
@@ -69,64 +67,61 @@ func encodeMessage(m protoreflect.Message, depth int) (wire []byte) {
 	return wire
 }
 
-// normalizeAny is needed because anypb.New writes maps in a random order.
-func normalizeAny(m protoreflect.Message, depth int) {
-	fields := m.Descriptor().Fields()
-	url, value := fields.ByName("type_url"), fields.ByName("value")
-	t, err := protoregistry.GlobalTypes.FindMessageByURL(m.Get(url).String())
-	if err != nil {
-		return
-	}
-	if wire, err := canonical(t, m.Get(value).Bytes(), depth+anyDepth); err == nil {
-		m.Set(value, protoreflect.ValueOfBytes(wire))
-	}
-}
-
-func encodeField(f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) (wire []byte) {
+func encodeField(f protoreflect.FieldDescriptor, v protoreflect.Value) (wire []byte) {
 	switch {
 	case f.IsMap():
-		var entries [][]byte
-		for key, value := range v.Map().Range {
-			entry := appendTagged(nil, f.MapKey(), key.Value(), depth+1)
-			entries = append(entries, appendTagged(entry, f.MapValue(), value, depth+1))
+		var keys []protoreflect.MapKey
+		for key := range v.Map().Range {
+			keys = append(keys, key)
 		}
-		slices.SortFunc(entries, bytes.Compare)
-		for _, entry := range entries {
-			wire = appendDelimited(wire, f, entry)
+		slices.SortFunc(keys, compareKeys)
+		for _, key := range keys {
+			entry := appendTagged(nil, f.MapKey(), key.Value())
+			wire = appendDelimited(wire, f, appendTagged(entry, f.MapValue(), v.Map().Get(key)))
 		}
 	case isPackable(f):
 		for i := range v.List().Len() {
-			wire = appendValue(wire, f, v.List().Get(i), depth)
+			wire = appendValue(wire, f, v.List().Get(i))
 		}
 		wire = appendDelimited(nil, f, wire)
 	case f.IsList():
 		for i := range v.List().Len() {
-			wire = appendTagged(wire, f, v.List().Get(i), depth)
+			wire = appendTagged(wire, f, v.List().Get(i))
 		}
 	default:
-		wire = appendTagged(nil, f, v, depth)
+		wire = appendTagged(nil, f, v)
 	}
 	return wire
+}
+
+func compareKeys(a, b protoreflect.MapKey) int {
+	switch a.Interface().(type) {
+	case int32, int64:
+		return cmp.Compare(a.Int(), b.Int())
+	case uint32, uint64:
+		return cmp.Compare(a.Uint(), b.Uint())
+	}
+	return cmp.Compare(a.String(), b.String()) // also puts false before true
 }
 
 func appendDelimited(b []byte, f protoreflect.FieldDescriptor, content []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, f.Number(), protowire.BytesType), content)
 }
 
-func appendTagged(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
-	return appendValue(protowire.AppendTag(b, f.Number(), wireType(f)), f, v, depth)
+func appendTagged(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+	return appendValue(protowire.AppendTag(b, f.Number(), wireType(f)), f, v)
 }
 
-func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
+func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch f.Kind() {
 	case protoreflect.StringKind:
 		return protowire.AppendString(b, v.String())
 	case protoreflect.BytesKind:
 		return protowire.AppendBytes(b, v.Bytes())
 	case protoreflect.MessageKind:
-		return protowire.AppendBytes(b, encodeMessage(v.Message(), depth+1))
+		return protowire.AppendBytes(b, encodeMessage(v.Message()))
 	case protoreflect.GroupKind:
-		return protowire.AppendGroup(b, f.Number(), encodeMessage(v.Message(), depth+1))
+		return protowire.AppendGroup(b, f.Number(), encodeMessage(v.Message()))
 	}
 	switch bits := bitsOf(f.Kind(), v); wireType(f) {
 	case protowire.Fixed32Type:

@@ -43,7 +43,7 @@ func store(t *testing.T, typ protoreflect.MessageType, text string) []byte {
 	check(t, prototext.Unmarshal([]byte(text), m))
 	wire, err := proto.Marshal(m)
 	check(t, err)
-	wire, err = canonical(typ, wire, 0)
+	wire, err = canonical(typ, wire)
 	check(t, err)
 	check(t, proto.Unmarshal(wire, again))
 	if !proto.Equal(m, again) {
@@ -89,7 +89,7 @@ func TestAnotherReleaseWritesTheSameBytes(t *testing.T) {
 	writer := declare(t, field("a", 1, "INT32 oneof_index:0")+field("b", 2, "STRING"+repeated)+field("c", 3, "INT32")+`oneof_decl{name:"o"}`)
 	want := store(t, writer, `a:0 b:["y","x"] c:-5`)
 	for _, fields := range []string{"", field("renamed", 3, "INT32"), field("c", 3, "INT64") + field("added", 4, "BOOL")} {
-		if got, err := canonical(declare(t, fields), want, 0); err != nil || !bytes.Equal(got, want) {
+		if got, err := canonical(declare(t, fields), want); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: got %x and %v, want %x", fields, got, err, want)
 		}
 	}
@@ -103,8 +103,26 @@ func TestAValueThatNoLongerFitsIsRefused(t *testing.T) {
 		field("x", 1, "STRING"), field("x", 1, "INT32"), field("x", 1, "BOOL"), field("x", 2, "UINT32"+repeated), field("x", 3, "STRING"),
 		field("a", 1, "INT64 oneof_index:0") + field("x", 4, "BOOL oneof_index:0") + `oneof_decl{name:"o"}`,
 	} {
-		if _, err := canonical(declare(t, inner+fields), wire, 0); err == nil || !strings.Contains(err.Error(), "M.x cannot hold") {
+		if _, err := canonical(declare(t, inner+fields), wire); err == nil || !strings.Contains(err.Error(), "M.x cannot hold") {
 			t.Errorf("%s: got %v, want an error that names the field", fields, err)
+		}
+	}
+}
+
+func TestAMapKeepsItsOrderInAReleaseThatLacksIt(t *testing.T) {
+	for key, text := range map[string]string{
+		"STRING": `a{key:"zz"} a{key:"app"}`, "SINT32": "a{key:1} a{key:-1} a{key:-2}",
+		"UINT64": "a{key:1024} a{key:255}", "BOOL": "a{key:true} a{key:false}",
+	} {
+		entry := `nested_type{name:"AEntry" options{map_entry:true} ` + field("key", 1, key) + field("value", 2, "INT32") + "}"
+		typ := declare(t, field("a", 1, `MESSAGE type_name:"AEntry"`+repeated)+entry)
+		m := typ.New().Interface()
+		check(t, prototext.Unmarshal([]byte(text), m))
+		sent, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+		check(t, err)
+		want := store(t, typ, text)
+		if got, err := canonical(declare(t, ""), sent); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %x and %v, want %x", key, got, err, want)
 		}
 	}
 }

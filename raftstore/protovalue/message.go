@@ -7,6 +7,7 @@
 //
 // Equal messages get the same encoding in every build, so idempotency keys and raftstore.Store.Verify can rely on it.
 // Fields are stored by number, so they can be renamed. Those that a release doesn't know are kept.
+// Those fields and the content of an Any keep their bytes, so they are only equal if their writers encoded them alike.
 package protovalue
 
 import (
@@ -42,7 +43,10 @@ func Encode[M proto.Message](message M) Message[M] {
 	var m Message[M]
 	wire, err := proto.MarshalOptions{AllowPartial: true}.Marshal(message)
 	if err == nil {
-		err = m.set(wire)
+		err = checkFit(message.ProtoReflect().Descriptor(), wire, 0)
+	}
+	if err == nil {
+		err = m.set(encodeMessage(message.ProtoReflect())) // only the message itself has the types of its extensions
 	}
 	if err != nil {
 		m.invalid = &invalid{proto.Clone(message), err}
@@ -58,7 +62,10 @@ func (m Message[M]) Decode() M {
 		message = proto.Clone(m.invalid.message).(M)
 	case m.present:
 		message = message.ProtoReflect().Type().New().Interface().(M)
-		_ = decoding.Unmarshal([]byte(m.wire), message) // set has checked it
+		withExtensions := proto.UnmarshalOptions{AllowPartial: true}
+		if withExtensions.Unmarshal([]byte(m.wire), message) != nil {
+			_ = decoding.Unmarshal([]byte(m.wire), message) // set has checked it
+		}
 	}
 	return message
 }
@@ -94,7 +101,7 @@ func (m *Message[M]) UnmarshalJSON(data []byte) error {
 func (m *Message[M]) set(wire []byte) error {
 	t, err := generatedType(reflect.TypeFor[M]())
 	if err == nil {
-		wire, err = canonical(t, wire, 0)
+		wire, err = canonical(t, wire)
 	}
 	if err != nil {
 		return fmt.Errorf("protovalue: %w", err)

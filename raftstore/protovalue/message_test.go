@@ -2,10 +2,12 @@ package protovalue
 
 import (
 	"encoding/json"
-	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/gofeaturespb"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -33,27 +35,41 @@ func TestAMessageSharesNoMemory(t *testing.T) {
 	}
 }
 
-func TestAMapInAnAnyHasOneEncoding(t *testing.T) {
-	content := &structpb.Struct{Fields: map[string]*structpb.Value{}}
-	for i := range 50 {
-		content.Fields[fmt.Sprint(i)] = structpb.NewNumberValue(float64(i))
-	}
-	seen := map[Message[*anypb.Any]]bool{}
-	for range 10 {
-		packed, err := anypb.New(content)
-		check(t, err)
-		seen[Encode(packed)] = true
-		if got, err := Encode(packed).Decode().UnmarshalNew(); !proto.Equal(got, content) {
-			t.Fatalf("got %v and %v, want %v", got, err, content)
+func TestAnAnyKeepsItsBytesWhetherOrNotItsTypeIsLinked(t *testing.T) {
+	for _, url := range []string{"x/Unknown", "x/google.protobuf.Int32Value"} {
+		for _, content := range [][]byte{{0xff}, {8, 0}, {16, 1, 8, 1}} {
+			want := &anypb.Any{TypeUrl: url, Value: content}
+			if got := Encode(want).Decode(); !proto.Equal(got, want) {
+				t.Errorf("%s: got %x, want %x", url, got.Value, content)
+			}
 		}
 	}
-	if len(seen) != 1 {
-		t.Errorf("got %d encodings, want 1", len(seen))
-	}
-	for _, url := range []string{"x/Unknown", "x/google.protobuf.Struct"} {
-		if unreadable := (&anypb.Any{TypeUrl: url, Value: []byte{0xff}}); !proto.Equal(Encode(unreadable).Decode(), unreadable) {
-			t.Errorf("%v has changed", unreadable)
+}
+
+func TestALinkedExtensionDoesNotChangeStoredBytes(t *testing.T) {
+	for _, content := range [][]byte{{0xff}, {16, 1, 8, 1}} {
+		wire := appendDelimited(nil, gofeaturespb.E_Go.TypeDescriptor(), content)
+		wire = append(protowire.AppendTag(wire, 9999, protowire.VarintType), 1)
+		var m Message[*descriptorpb.FeatureSet]
+		check(t, m.set(wire))
+		if m.wire != string(wire) || proto.Size(m.Decode()) != len(wire) {
+			t.Errorf("got %x, which decodes to %v, want %x", m.wire, m, wire)
 		}
+	}
+	want := &descriptorpb.FeatureSet{}
+	proto.SetExtension(want, gofeaturespb.E_Go, &gofeaturespb.GoFeatures{LegacyUnmarshalJsonEnum: new(true)})
+	if got := Encode(want).Decode(); !proto.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestNilPartsAreStoredAsEmptyMessages(t *testing.T) {
+	with := func(v *structpb.Value) Message[*structpb.Struct] {
+		list := structpb.NewListValue(&structpb.ListValue{Values: []*structpb.Value{v}})
+		return Encode(&structpb.Struct{Fields: map[string]*structpb.Value{"a": v, "b": list}})
+	}
+	if got, want := with(nil), with(&structpb.Value{}); got != want {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -38,7 +38,7 @@ type Options struct {
 	// CheckCaches fails the test if a field tagged `json:"-"` holds something else after a command than after a restart. That
 	// finds an index that Config.Setup doesn't rebuild, or that apply doesn't keep up to date, even if only queries use it.
 	// The order of lists, empty entries and whatever queries have added don't count. The first node to execute a command
-	// reloads its state before and after it, as with RestartFromSnapshots.
+	// also calls Setup and apply on copies of its state, however large that is. The state that it serves is left alone.
 	CheckCaches bool
 	// IgnoreCaches has the names of the fields that CheckCaches skips, such as a cache that apply builds on demand.
 	IgnoreCaches []string

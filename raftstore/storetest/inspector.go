@@ -52,7 +52,7 @@ func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	in := &inspector{node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) }}
 	in.opts, in.claim = &c.opts, c.check.claim
 	in.reloads = c.opts.RestartFromSnapshots && (number%2 == 0 || c.opts.Nodes == 1)
-	if c.opts.RestartFromSnapshots || c.opts.CheckCaches {
+	if c.opts.RestartFromSnapshots {
 		in.advice += "; also, " + cacheAdvice
 	}
 	return in
@@ -68,13 +68,11 @@ func (in *inspector) inspect(opaque any) {
 		in.checkUnchanged(last, limitAt(last.index))
 	}
 	if in.reloads || in.opts.CheckCaches {
-		defer func() {
-			if why := recover(); why != nil {
-				in.report(e, fmt.Sprintf("%s panicked: %v", in.node, why), cacheAdvice+"\n"+string(debug.Stack()))
-			}
-		}()
+		defer in.reportPanic(e)
 	}
-	checksCaches := in.opts.CheckCaches && in.claim(in.node, e.index) && resetCaches(&e, call)
+	if in.opts.CheckCaches && in.claim(in.node, e.index) {
+		in.checkCaches(e, call)
+	}
 	apply := call.Apply
 	if in.opts.CheckErrors && in.claim(in.node, e.index) {
 		apply = func() (any, error) { return in.applyAndCheckError(e, call) }
@@ -83,14 +81,17 @@ func (in *inspector) inspect(opaque any) {
 	limit := limitAt(e.index)
 	in.report(e, in.history.compare(subject{e.step, "state"}, in.node, e.state, limit), in.advice)
 	in.compareResult(e, result, err)
-	if in.reloads || checksCaches {
-		restarted := in.reload(e, call, limit)
-		if checksCaches {
-			in.compareCaches(e, restarted)
-		}
-		e.state = restarted
+	if in.reloads {
+		e.state = in.reload(e, call, limit)
 	}
 	in.swap(e)
+}
+
+// reportPanic must be deferred.
+func (in *inspector) reportPanic(e execution) {
+	if why := recover(); why != nil {
+		in.report(e, fmt.Sprintf("%s panicked: %v", in.node, why), cacheAdvice+"\n"+string(debug.Stack()))
+	}
 }
 
 func (in *inspector) compareResult(e execution, result any, err error) {

@@ -30,24 +30,17 @@ func (in *inspector) applyAndCheckError(e execution, call typed.Call) (any, erro
 	return result, err
 }
 
-// resetCaches restarts the state before a command, so that nothing in its caches comes from queries. It reports whether it has.
-func resetCaches(e *execution, call typed.Call) bool {
-	if _, ok := fingerprint.SumUpTo(e.state, limitAt(e.index)); !ok {
-		return false
+// checkCaches implements Options.CheckCaches. It works on a copy of the state, whose caches have nothing from queries.
+func (in *inspector) checkCaches(e execution, call typed.Call) {
+	defer in.reportPanic(e)
+	applied, restarted, err := call.Rehearse()
+	if err != nil {
+		in.blame(e, "a snapshot would be refused", err.Error())
 	}
-	state, err := call.Reload()
-	if err == nil { // otherwise, an earlier command is to blame
-		e.state = state
-	}
-	return err == nil
-}
-
-// compareCaches implements Options.CheckCaches.
-func (in *inspector) compareCaches(e execution, restarted any) {
-	if restarted == e.state { // it could not be reloaded
+	if restarted == nil {
 		return
 	}
-	if d := fingerprint.DiffCaches(e.state, restarted, in.opts.IgnoreCaches); d != nil {
+	if d := fingerprint.DiffCaches(applied, restarted, in.opts.IgnoreCaches); d != nil {
 		in.blame(e, fmt.Sprintf("the cache state%s is %s, but %s after a restart", d.Path, d.A, d.B),
 			fmt.Sprintf("Config.Setup must rebuild it, and apply must keep it up to date. "+
 				"If it may differ, for example because every use builds it on demand, add %q to Options.IgnoreCaches", d.Field))

@@ -1,6 +1,7 @@
 package storetest_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,5 +130,69 @@ func TestTheOptionalChecks(t *testing.T) {
 		if got := *test.failure.Load(); !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s: got %q, want a match for %s", name, got, c.want)
 		}
+	}
+}
+
+// series has its own JSON method.
+type series struct {
+	Values []int
+	Spare  map[int]int
+	last   int `json:"-"`
+	memo   int `json:"-"`
+}
+
+func (s *series) UnmarshalJSON(data []byte) error {
+	type plain series
+	return json.Unmarshal(data, (*plain)(s))
+}
+
+func TestTheOptionalChecksChangeNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.Replicate(t, func(s *series, values []int) (int, error) {
+			if s.Spare == nil {
+				s.Spare = map[int]int{}
+				return 0, errors.New("not yet")
+			}
+			values[0]++
+			s.Values = append(s.Values, values...)
+			return 0, nil
+		}, storetest.Options{Nodes: 1, CheckErrors: true, CheckCaches: true})
+		var got string
+		for i := range 3 {
+			node := c.Leader().Inside()
+			if _, err := node.Do(c.Ctx(), []int{i}); (err != nil) != (i == 0) {
+				t.Fatalf("command %d returned %v", i, err)
+			}
+			if err := node.Read(c.Ctx(), func(s *series) {
+				s.memo = cmp.Or(s.memo, len(s.Values))
+				got = fmt.Sprint(s.Values, s.memo)
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := "[2 3] 1"; got != want {
+			t.Errorf("got %s, want %s, with the stale memo that production would have", got, want)
+		}
+	})
+}
+
+func TestCheckCachesCoversALargeState(t *testing.T) {
+	type state struct {
+		Filler [40_000]bool
+		Series series
+	}
+	var test theater
+	synctest.Test(t, func(t *testing.T) {
+		test.T = t
+		c := storetest.Replicate(&test, func(s *state, n int) (int, error) {
+			s.Series.last = n
+			return 0, nil
+		}, storetest.Options{Nodes: 1, CheckCaches: true})
+		_, err := c.Leader().Inside().DoAll(c.Ctx(), []int{0, 7, 0})
+		test.must(err)
+	})
+	test.Error("passed")
+	if got, want := *test.failure.Load(), "state.Series.last is 7"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to say %s", got, want)
 	}
 }

@@ -15,22 +15,31 @@ type CacheDifference struct {
 // DiffCaches takes pointers to a state and to what a restart has made of it. It returns a difference between their caches, or
 // nil. It skips the fields with the ignored names, and those that are empty in live, because apply may have invalidated them.
 func DiffCaches(live, restarted any, ignored []string) *CacheDifference {
-	c := cacheComparison{ignored: ignored, contents: newContents(reflect.TypeOf(live).Elem().PkgPath())}
+	c := cacheComparison{contents: newContents(reflect.TypeOf(live).Elem(), ignored), visited: map[reference]bool{}}
 	return c.values("", reflect.ValueOf(live), reflect.ValueOf(restarted))
 }
 
 // cacheComparison walks through the stored parts of two states.
 type cacheComparison struct {
-	ignored  []string
 	contents *contents
+	visited  map[reference]bool
+	// inOpaque is set within a type with its own methods, which may have cycles and reorder lists.
+	inOpaque bool
 }
 
 func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifference {
-	if !a.IsValid() || !b.IsValid() || infoOf(a.Type()).class != plain {
+	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() || !mayHaveCaches(a.Type()) || isSameObject(a, b) {
 		return nil
 	}
+	c.inOpaque = c.inOpaque || infoOf(a.Type()).class == opaque
+	if kind := a.Kind(); c.inOpaque && (kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice) {
+		if c.visited[referenceTo(a)] {
+			return nil
+		}
+		c.visited[referenceTo(a)] = true
+	}
 	switch a.Kind() {
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		return c.values(path, a.Elem(), b.Elem())
 	case reflect.Struct:
 		return c.fields(path, addressable(a), addressable(b))
@@ -41,8 +50,9 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 			}
 		}
 	case reflect.Slice, reflect.Array:
-		for i := 0; i < min(a.Len(), b.Len()) && a.Type().Elem().Kind() != reflect.Uint8; i++ {
-			if d := c.values(fmt.Sprintf("%s[%d]", path, i), a.Index(i), b.Index(i)); d != nil {
+		for i := 0; i < min(a.Len(), b.Len()) && mayHaveCaches(a.Type().Elem()); i++ {
+			x, y := a.Index(i), b.Index(i)
+			if d := c.values(fmt.Sprintf("%s[%d]", path, i), x, y); d != nil && !c.isReordered(x, y) {
 				return d
 			}
 		}
@@ -50,13 +60,15 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 	return nil
 }
 
+// isReordered reports whether two lists have different records at one position.
+func (c cacheComparison) isReordered(a, b reflect.Value) bool {
+	return c.inOpaque && Diff(c.contents.of(a), c.contents.of(b)) != nil
+}
+
 func (c cacheComparison) fields(path string, a, b reflect.Value) *CacheDifference {
-	if a.Type().PkgPath() == library+"/internal/typed" { // timers look after their own caches
-		return nil
-	}
 	for f := range a.Type().Fields() {
 		x, y := fieldOf(a, f), fieldOf(b, f)
-		if !isCache(f) || slices.Contains(c.ignored, f.Name) || isSameObject(x, y) {
+		if !isCache(f) || slices.Contains(c.contents.ignored, f.Name) || isSameObject(x, y) {
 			continue
 		}
 		if live := c.contents.of(x); !live.isEmpty() {
@@ -66,8 +78,11 @@ func (c cacheComparison) fields(path string, a, b reflect.Value) *CacheDifferenc
 			}
 		}
 	}
-	for _, f := range infoOf(a.Type()).fields {
-		if d := c.values(path+f.step, a.Field(f.index), b.Field(f.index)); d != nil {
+	for f := range a.Type().Fields() {
+		if isCache(f) || (c.contents.isPrivate(f) && !isInlined(f)) {
+			continue
+		}
+		if d := c.values(path+"."+f.Name, fieldOf(a, f), fieldOf(b, f)); d != nil {
 			return d
 		}
 	}

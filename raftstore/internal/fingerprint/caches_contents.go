@@ -3,21 +3,18 @@ package fingerprint
 import (
 	"cmp"
 	"fmt"
-	"math"
+	"iter"
 	"reflect"
-	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 )
 
-// roundingError is what may be left of a sum of floats after all its terms have been subtracted again.
-const roundingError = 1e-3
-
 // contents outlines what caches hold. It leaves out whatever depends on how a correct cache was built: the order of lists,
-// empty entries, the digits of floats, the shape of trees, and the inside of other modules' types.
+// empty entries, rounding errors, the shape of trees, and the inside of other modules' types.
 type contents struct {
-	home     string // the package of the state
+	home     string                // the package of the state
+	ignored  []string              // names of fields
+	isStored map[reflect.Type]bool // the types that the state has outside its caches
 	known    map[reference]Outline
 	isSealed map[reflect.Type]bool
 }
@@ -29,8 +26,22 @@ type reference struct {
 	length  int
 }
 
-func newContents(home string) *contents {
-	return &contents{home: home, known: map[reference]Outline{}, isSealed: map[reflect.Type]bool{}}
+func referenceTo(v reflect.Value) reference {
+	r := reference{typ: v.Type(), address: v.Pointer()}
+	if v.Kind() == reflect.Slice {
+		r.length = v.Len()
+	}
+	return r
+}
+
+func newContents(state reflect.Type, ignored []string) *contents {
+	c := &contents{
+		home: state.PkgPath(), ignored: ignored,
+		isStored: map[reflect.Type]bool{}, known: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
+	}
+	addTypesWithin(state, c.isStored, func(_ reflect.Type, f reflect.StructField) bool { return isCache(f) })
+	c.isStored[state] = true
+	return c
 }
 
 func (c *contents) of(v reflect.Value) Outline {
@@ -48,10 +59,14 @@ func (c *contents) of(v reflect.Value) Outline {
 		return c.referredTo(v)
 	case kind == reflect.Array:
 		return c.elements(v)
+	case v.Type() == reflect.TypeFor[sync.Map]():
+		return c.syncMap(addressable(v).Addr().Interface().(*sync.Map))
+	case v.Type().PkgPath() == "sync/atomic":
+		return c.of(addressable(v).Addr().MethodByName("Load").Call(nil)[0])
 	case kind == reflect.Struct:
 		return c.fields(addressable(v))
-	case v.CanFloat() && math.Abs(v.Float()) > roundingError:
-		return Outline{text: "set"}
+	case v.CanFloat():
+		return floatOutline(v)
 	case kind == reflect.String || kind == reflect.Bool || v.CanInt() || v.CanUint():
 		return Outline{text: scalar(v)}
 	}
@@ -59,10 +74,7 @@ func (c *contents) of(v reflect.Value) Outline {
 }
 
 func (c *contents) referredTo(v reflect.Value) Outline {
-	r := reference{typ: v.Type(), address: v.Pointer()}
-	if v.Kind() == reflect.Slice {
-		r.length = v.Len()
-	}
+	r := referenceTo(v)
 	o, ok := c.known[r]
 	if ok {
 		return o
@@ -72,7 +84,7 @@ func (c *contents) referredTo(v reflect.Value) Outline {
 	case reflect.Pointer:
 		o = c.of(v.Elem())
 	case reflect.Map:
-		o = c.entries(v)
+		o = c.entries(v.Seq2())
 	default:
 		o = c.elements(v)
 	}
@@ -80,10 +92,16 @@ func (c *contents) referredTo(v reflect.Value) Outline {
 	return o
 }
 
-func (c *contents) entries(v reflect.Value) (o Outline) {
-	for key, value := range v.Seq2() {
+func (c *contents) syncMap(m *sync.Map) Outline {
+	return c.entries(func(yield func(key, value reflect.Value) bool) {
+		m.Range(func(key, value any) bool { return yield(reflect.ValueOf(key), reflect.ValueOf(value)) })
+	})
+}
+
+func (c *contents) entries(all iter.Seq2[reflect.Value, reflect.Value]) (o Outline) {
+	for key, value := range all {
 		part := c.of(value)
-		if value.Type().Size() == 0 { // a set
+		if !value.IsValid() || value.Type().Size() == 0 { // a set
 			part.text = "present"
 		}
 		o.add("["+c.of(key).String()+"]", part)
@@ -104,17 +122,16 @@ func (c *contents) fields(v reflect.Value) (o Outline) {
 	t := v.Type()
 	sealed, ok := c.isSealed[t]
 	if !ok {
-		sealed = c.isForeign(t) || leadsTo(t, t, map[reflect.Type]bool{})
+		within := map[reflect.Type]bool{}
+		addTypesWithin(t, within, c.skips)
+		sealed = c.isForeign(t) || within[t]
 		c.isSealed[t] = sealed
 	}
 	if sealed {
 		return c.size(v)
 	}
 	for f := range t.Fields() {
-		if f.Name == "sizeCache" && IsProtobuf(t) {
-			continue
-		}
-		if !isCache(f) { // a record's own caches are compared where the state has it
+		if !c.skips(t, f) {
 			o.add("."+f.Name, c.of(fieldOf(v, f)))
 		}
 	}
@@ -132,45 +149,6 @@ func (c *contents) size(v reflect.Value) (o Outline) {
 	return o
 }
 
-var mainModule = sync.OnceValue(func() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		return info.Main.Path
-	}
-	return ""
-})
-
-// isForeign reports whether a struct has fields that are private to another module.
-func (c *contents) isForeign(t reflect.Type) bool {
-	if IsProtobuf(t) {
-		return false
-	}
-	for f := range t.Fields() {
-		if !f.IsExported() && !isCache(f) && f.PkgPath != c.home && !strings.HasPrefix(f.PkgPath+"/", mainModule()+"/") {
-			return true
-		}
-	}
-	return false
-}
-
-// leadsTo reports whether a value of one type may have one of another within it.
-func leadsTo(from, to reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[from] {
-		return from == to
-	}
-	seen[from] = true
-	switch from.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return leadsTo(from.Elem(), to, seen)
-	case reflect.Struct:
-		for f := range from.Fields() {
-			if !isCache(f) && leadsTo(f.Type, to, seen) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 func (o Outline) isEmpty() bool { return o.text == "" && len(o.parts) == 0 }
 
 // add appends a part, unless that is empty.
@@ -182,6 +160,9 @@ func (o *Outline) add(step string, part Outline) {
 }
 
 func compareOutlines(a, b Outline) int {
+	if a.step == b.step && a.float != nil && b.float != nil {
+		return a.float.compare(b.float)
+	}
 	if order := cmp.Or(cmp.Compare(a.step, b.step), cmp.Compare(a.text, b.text)); order != 0 {
 		return order
 	}

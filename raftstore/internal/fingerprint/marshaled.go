@@ -16,13 +16,13 @@ func IsOpaque(t reflect.Type) bool {
 	return infoOf(t).class == opaque && t.Size() > 0 && t.Kind() != reflect.Interface
 }
 
-// jsonOf returns the JSON of a value, or "" if that is empty or the same as for its type's zero value.
+// jsonOf returns the JSON of a value, or "" if that is null or the same as for its type's zero value.
 func jsonOf(v reflect.Value) string {
 	if v.IsZero() {
 		return ""
 	}
 	switch text := marshal(v); text {
-	case "null", "[]", "{}", infoOf(v.Type()).zeroJSON():
+	case "null", infoOf(v.Type()).zeroJSON():
 		return ""
 	default:
 		return text
@@ -33,7 +33,44 @@ func jsonOf(v reflect.Value) string {
 func marshal(v reflect.Value) string {
 	defer func() { _ = recover() }() // the method may not expect a zero value
 	data, _ := json.Marshal(addressable(v).Addr().Interface())
+	if infoOf(v.Type()).hasCollections() {
+		return emptyAsNull(data)
+	}
 	return string(data)
+}
+
+// hasCollections reports whether [] or {} in a type's JSON may come from a slice or map that could as well be nil.
+// In a json.RawMessage, they are data.
+func hasCollections(t reflect.Type) bool {
+	types := map[reflect.Type]bool{t: true}
+	addTypesWithin(t, types, func(reflect.Type, reflect.StructField) bool { return false })
+	for t := range types {
+		isList := t.Kind() == reflect.Slice && t.Elem() != reflect.TypeFor[byte]()
+		if isList || t.Kind() == reflect.Map || t.Kind() == reflect.Interface {
+			return true
+		}
+	}
+	return false
+}
+
+// emptyAsNull replaces [] and {} in compact JSON.
+func emptyAsNull(data []byte) string {
+	out := make([]byte, 0, len(data))
+	inString := false
+	for i := 0; i < len(data); i++ {
+		switch pair := data[i:min(i+2, len(data))]; {
+		case data[i] == '\\':
+			out = append(out, pair...)
+			i++
+		case !inString && (string(pair) == "[]" || string(pair) == "{}"):
+			out = append(out, "null"...)
+			i++
+		default:
+			inString = inString != (data[i] == '"')
+			out = append(out, data[i])
+		}
+	}
+	return string(out)
 }
 
 // addressable returns v, or a copy of it that has an address.

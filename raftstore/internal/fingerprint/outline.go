@@ -15,6 +15,7 @@ type Outline struct {
 	text      string // empty if it has parts
 	parts     []Outline
 	marshaled *marshaled // nil unless the text is JSON
+	float     *rounded   // nil unless it is a float in a cache
 }
 
 // maxText is how much of a string an Outline keeps, and about how much of a value a Difference shows.
@@ -130,7 +131,7 @@ type Difference struct{ Path, A, B string }
 // Diff returns the first difference between two outlines, or nil. Map keys with their own text methods all look alike,
 // so for such types, call it only if the sums differ.
 func Diff(a, b Outline) *Difference {
-	if a.text != b.text && !decodeAlike(a.marshaled, b.marshaled) {
+	if a.text != b.text && !a.float.isNear(b.float) && !decodeAlike(a.marshaled, b.marshaled) {
 		return &Difference{a.step, a.String(), b.String()}
 	}
 	has := func(o Outline, step string) bool {

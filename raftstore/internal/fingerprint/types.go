@@ -51,9 +51,10 @@ func decoded(v reflect.Value) reflect.Value {
 }
 
 type typeInfo struct {
-	class    class
-	fields   []field // those that JSON stores
-	zeroJSON func() string
+	class          class
+	fields         []field // those that JSON stores
+	zeroJSON       func() string
+	hasCollections func() bool
 }
 
 type field struct {
@@ -69,6 +70,7 @@ func infoOf(t reflect.Type) *typeInfo {
 		return info.(*typeInfo)
 	}
 	info := &typeInfo{class: classOf(t), zeroJSON: sync.OnceValue(func() string { return marshal(reflect.Zero(t)) })}
+	info.hasCollections = sync.OnceValue(func() bool { return hasCollections(t) })
 	if t.Kind() == reflect.Struct {
 		for f := range t.Fields() {
 			if tag := f.Tag.Get("json"); tag != "-" && (f.IsExported() || isInlined(f)) {

@@ -24,6 +24,9 @@ type Call struct {
 	Apply func() (result any, err error)
 	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
 	Reload func() (state any, err error)
+	// Rehearse applies the command to a reloaded copy of the state, which stays as it is. It returns that copy and what another
+	// restart makes of it, or nils if the state or the command could not be copied. Call it before RemoveTimer and Apply.
+	Rehearse func() (applied, restarted any, err error)
 }
 
 // Release identifies a release of a program.
@@ -62,6 +65,7 @@ func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, ti
 	m.cfg.Inspect(Call{
 		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
 		Index:   index, Entry: entry, Now: now.Log, State: m.value, Reload: m.reload,
+		Rehearse: func() (any, any, error) { return m.rehearse(entry, now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
 				m.program.Timers(m.value).remove(timer.name)
@@ -73,6 +77,22 @@ func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, ti
 		},
 	})
 	return answer
+}
+
+func (m *Machine) rehearse(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {
+	defer func(serving any) { m.value = serving }(m.value)
+	copied, decodeErr := m.decode(entry) // apply may change its command
+	applied, reloadErr := m.reload()
+	if decodeErr == nil && reloadErr == nil { // otherwise, this call of apply is not to blame
+		if timer != nil {
+			m.program.Timers(applied).remove(timer.name)
+		}
+		m.program.setTime(copied.Command, now)
+		_, _ = m.program.apply(applied, copied.Command) // caches must also be right after an error
+		restarted, err = m.reload()
+		return applied, restarted, err
+	}
+	return nil, nil, nil
 }
 
 func (m *Machine) reload() (any, error) {
