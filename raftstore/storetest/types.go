@@ -44,14 +44,14 @@ func (r Rollback) String() string {
 // CheckTypes adds a release to it. Commit that file. Delete a release from it if it was never deployed, or once no node or
 // backup has its data.
 //
-// The result is about the release before the current one. It is also logged, and noted in the file.
+// The result is about the latest change in the file, even if you have deployed that already. It is also logged, and noted in the file.
 func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func(*S, C) (R, error)) Rollback {
 	t.Helper()
 	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), raftstore.MachineFor(cfg, apply).(typed.Checked))
 	if err != nil {
 		t.Fatal(err)
 	} else if t, ok := t.(interface{ Log(...any) }); ok {
-		t.Log(rollback)
+		t.Log("across the latest change in", file+",", rollback)
 	}
 	return rollback
 }
@@ -76,7 +76,7 @@ func checkTypes(file string, version uint32, program typed.Checked) (Rollback, e
 	if recorded {
 		releases = releases[:len(releases)-1]
 	}
-	if problems := upgradeProblems(program, version, releases); len(problems) > 0 {
+	if problems := upgradeProblems(types, releases); len(problems) > 0 {
 		return Rollback{}, fmt.Errorf("the program could not read the data of its earlier releases:\n\t%s\n"+
 			"If no node or backup has the data of such a release, delete it from %s", strings.Join(problems, "\n\t"), file)
 	}
@@ -90,11 +90,11 @@ func checkTypes(file string, version uint32, program typed.Checked) (Rollback, e
 }
 
 // upgradeProblems names each problem once, with the latest release that has it.
-func upgradeProblems(program typed.Checked, version uint32, releases []release) (problems []string) {
+func upgradeProblems(current *schema.Schema, releases []release) (problems []string) {
 	seen := map[string]bool{}
 	for _, r := range slices.Backward(releases) {
-		findings := program.CheckUpgrade(r.types)
-		if r.types.Version > version {
+		findings := typed.CheckUpgrade(r.types, releases[len(releases)-1].types, current)
+		if r.types.Version > current.Version {
 			lowered := schema.Finding{Path: "Config.Version", Problem: fmt.Sprint("was ", r.types.Version), Remedy: "never lower it"}
 			findings = append(findings, lowered)
 		}
@@ -105,22 +105,31 @@ func upgradeProblems(program typed.Checked, version uint32, releases []release) 
 			}
 		}
 	}
-	return problems
+	return shortened(problems)
 }
 
 func rollbackTo(earlier, current *schema.Schema) Rollback {
-	r := Rollback{Possible: true}
-	for _, f := range typed.CheckRollback(current, earlier) {
-		limit := fmt.Sprintf("only while %s is unused, because for the previous release it %s", f.Path, f.Problem)
-		if f.Always {
-			r.Possible, limit = false, f.Path+" "+f.Problem
+	findings := typed.CheckRollback(current, earlier)
+	r := Rollback{Possible: !slices.ContainsFunc(findings, func(f schema.Finding) bool { return f.Always })}
+	for _, f := range findings {
+		if f.Always || r.Possible {
+			r.Limits = append(r.Limits, f.Path+" "+f.Problem)
 		}
-		r.Limits = append(r.Limits, limit)
 	}
+	r.Limits = shortened(r.Limits)
 	if r.Possible && current.Version > earlier.Version {
 		r.Limits = append(r.Limits, "only until the last node is upgraded, because Config.Version is higher")
 	}
 	return r
+}
+
+// shortened is for lists in which each kind that uses a type repeats its problems.
+func shortened(lines []string) []string {
+	const most = 50
+	if len(lines) <= most {
+		return lines
+	}
+	return append(lines[:most], fmt.Sprintf("and %d more", len(lines)-most))
 }
 
 func readReleases(file string) (releases []release, err error) {

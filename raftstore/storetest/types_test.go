@@ -9,7 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/protovalue"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -46,12 +49,12 @@ func TestTypesAreCheckedAgainstEveryRelease(t *testing.T) {
 	wantVerdict[itemV1](t, file, cfg, "add", `^a rollback is possible$`)
 	cfg.Version = 2
 	for range 2 {
-		wantVerdict[itemV2](t, file, cfg, "add put", `is possible.*command put is unused.*state.Items\[\*\].Price is unused.*last node`)
+		wantVerdict[itemV2](t, file, cfg, "add put", `is possible.*Items\[\*\].Price must stay unused.*put must stay unused.*last node`)
 	}
 	wantVerdict[itemV2](t, file, cfg, "add", `release 2: command put is not registered`)
 	wantVerdict[itemV2](t, file, raftstore.Config{}, "add put", `Config.Version was 2`)
 	wantVerdict[struct{ Hidden, Price int32 }](t, file, cfg, "add put", `state.Items\[\*\].Price is stored as int64, which may not fit int32`)
-	wantVerdict[itemV3](t, file, cfg, "add put", `result add\[\*\].Hidden.*state.Items\[\*\].Hidden has no field.*raftstore.Convert`)
+	wantVerdict[itemV3](t, file, cfg, "add put", `state.Items\[\*\].Hidden has no field.*raftstore.Convert.*result add`)
 
 	cfg.Conversions = []raftstore.Conversion{raftstore.Convert(func(old itemV2) itemV3 { return itemV3{!old.Hidden, old.Price} })}
 	wantVerdict[itemV2](t, file, cfg, "add put", `Conversions\[0\] returns`)
@@ -61,6 +64,26 @@ func TestTypesAreCheckedAgainstEveryRelease(t *testing.T) {
 	if data, err := os.ReadFile(file); err != nil || bytes.Count(data, []byte(`"release"`)) != 3 {
 		t.Errorf("the file has %s (%v), want three releases", data, err)
 	}
+}
+
+func TestOldDataMustBeReadAsThePreviousReleaseReadsIt(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "types.json")
+	var plain raftstore.Config
+	pricing := raftstore.Config{Conversions: []raftstore.Conversion{raftstore.Convert(func(itemV1) itemV2 { return itemV2{Price: 1} })}}
+	wantVerdict[itemV1](t, file, plain, "add", `is possible`)
+	wantVerdict[itemV2](t, file, pricing, "add", `not possible.*is converted`)
+	wantVerdict[itemV2](t, file, plain, "add", `release 1: state.Items\[\*\] was converted by a later release`)
+
+	file += "2"
+	wantVerdict[itemV1](t, file, plain, "add", `is possible`)
+	wantVerdict[struct{ Hidden raftstore.Dropped }](t, file, plain, "add", `is possible.*Hidden is no longer stored`)
+	wantVerdict[itemV1](t, file, plain, "add", `Hidden was dropped by a later release`)
+}
+
+func TestProtobufMessagesAreToldApart(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "types.json")
+	wantVerdict[protovalue.Message[*wrapperspb.StringValue]](t, file, raftstore.Config{}, "add", `is possible`)
+	wantVerdict[protovalue.Message[*wrapperspb.Int64Value]](t, file, raftstore.Config{}, "add", `StringValue.*may not fit`)
 }
 
 func TestADamagedFileOfTypesIsNotReplaced(t *testing.T) {

@@ -199,7 +199,7 @@ func (c *comparison) pointers(a, b reflect.Value) error {
 	case a.Type().Elem().Size() == 0 || !c.enter(a, b):
 		return nil
 	case isReference(a.Elem().Kind()):
-		c.push(dereference)
+		c.push(Dereference)
 		defer c.pop()
 	}
 	return c.values(a.Elem(), b.Elem())

@@ -16,6 +16,9 @@ type Empty struct {
 	Nil []byte `json:"nil,omitempty"`
 }
 
+// IsNil reports whether the field with that number was nil.
+func (e Empty) IsNil(i int) bool { return i/8 < len(e.Nil) && e.Nil[i/8]&(1<<(i%8)) != 0 }
+
 func isCollection(t reflect.Type) bool { return t.Kind() == reflect.Map || t.Kind() == reflect.Slice }
 
 // findEmpty describes the fields of a state whose names are keys of names.
@@ -37,9 +40,8 @@ func findEmpty(state reflect.Value, names map[string]Empty) map[string]Empty {
 func restoreEmpty(state reflect.Value, stored map[string]Empty) {
 	counts := map[string]int{}
 	walkEmpty(state, stored, func(name string, v reflect.Value) bool {
-		i, bits := counts[name], stored[name].Nil
 		counts[name]++
-		return (i/8 >= len(bits) || bits[i/8]&(1<<(i%8)) == 0) && makeEmpty(v)
+		return !stored[name].IsNil(counts[name]-1) && makeEmpty(v)
 	})
 	for name, e := range stored {
 		if counts[name] != e.Count {

@@ -21,6 +21,7 @@ type Link struct {
 	Resize   bool   `json:"resize,omitempty"` // the link only sets the capacity
 	Zone     string `json:"zone,omitempty"`
 	Bytes    []byte `json:"bytes,omitzero"`
+	Empty    bool   `json:"-"` // the collection is not nil; a reader makes such links from Notes.Empty
 }
 
 // intricate reports whether a link does more than make two pointers or maps equal. Such links
@@ -151,7 +152,7 @@ func (l *Link) lookInside(home, r *region) bool {
 	t, offset := home.typ, r.start-home.start
 	if t.Kind() == reflect.Pointer {
 		if t = t.Elem(); home.at != nil && isReference(t.Kind()) {
-			l.To = append(l.To, dereference)
+			l.To = append(l.To, Dereference)
 		}
 	}
 	for l.Address = r.typ.Kind() == reflect.Pointer; !l.Address || offset > 0 || t != r.typ.Elem(); {

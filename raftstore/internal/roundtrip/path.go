@@ -14,11 +14,11 @@ import (
 )
 
 // A path leads to a part of a value. Its steps are the names of fields, the keys of maps and the
-// indexes of slices. Pointers and interfaces take no step, except for dereference.
+// indexes of slices. Pointers and interfaces take no step, except for Dereference.
 type path []string
 
-// dereference is the step through a pointer to another reference. Without it, both would have the same path.
-const dereference = "*"
+// Dereference is the step through a pointer to another reference. Without it, both would have the same path.
+const Dereference = "*"
 
 // String formats the path for messages, as in Jobs.nightly.Tags[2]. It quotes unusual keys and
 // truncates long ones.

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+
+	jsonv2 "github.com/go-json-experiment/json"
 )
 
 // This file is for a reader that knows the writer's types, and decodes a document one part at a time.
@@ -59,6 +61,16 @@ func DecodeChecked(data []byte, into reflect.Value, isZero ZeroTest) error {
 	}
 	s := search{zeroTest: isZero, converted: map[member]bool{}}
 	return s.documents(into.Type(), "", data, again)
+}
+
+// DecodeInto is json.Unmarshal for an addressable zero value, but takes the codec's shortcuts.
+func (c Codec) DecodeInto(data []byte, into reflect.Value) error {
+	pointer := into.Addr().Interface()
+	if c.DecodeSimple(data, pointer) || (c.rules != nil && jsonv2.Unmarshal(data, pointer, c.rules) == nil) {
+		return nil
+	}
+	into.SetZero()
+	return json.Unmarshal(data, pointer)
 }
 
 // DecodeKey decodes the key of a map as encoding/json does.

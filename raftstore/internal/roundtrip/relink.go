@@ -21,11 +21,13 @@ func relink(root reflect.Value, links []Link) error {
 	for _, l := range links {
 		err := visit(root.Elem(), moved.rewrite(l.At), func(place reflect.Value) error {
 			switch {
+			case l.Empty && isCollection(place.Type()):
+				makeEmpty(place)
 			case l.Zone != "":
 				return setZone(place, l.Zone, zones)
 			case l.Bytes != nil && isBytes(place.Type()):
 				place.SetBytes(append([]byte(nil), l.Bytes...))
-			case l.Bytes != nil: // the field has another type now
+			case l.Bytes != nil, l.Empty: // the field has another type now
 			case l.Resize:
 				return setCapacity(place, l.Capacity)
 			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(place, home) }) != nil:

@@ -1,6 +1,7 @@
 package roundtrip
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 )
@@ -11,12 +12,13 @@ type Relinker struct {
 	Root *Place
 
 	links []*pendingLink
-	empty map[string]Empty
+	empty emptyWalk // makes all noted collections empty
 }
 
 type pendingLink struct {
 	Link
-	done bool
+	done      bool
+	converted bool // one of its ends was, as a whole
 }
 
 // Place is a part of a state to which links lead. nil stands for any other.
@@ -34,7 +36,8 @@ type linkEnd struct {
 
 // NewRelinker does not change the notes.
 func NewRelinker(n Notes) *Relinker {
-	r := &Relinker{Root: new(Place), empty: n.Empty}
+	r := &Relinker{Root: new(Place), empty: emptyWalk{names: n.Empty, fields: map[reflect.Type][]field{}}}
+	r.empty.visit = func(_ string, v reflect.Value) bool { return makeEmpty(v) }
 	for _, l := range n.Links {
 		pending := &pendingLink{Link: l}
 		r.links = append(r.links, pending)
@@ -67,9 +70,6 @@ func (p *Place) In(steps ...string) *Place {
 	return p
 }
 
-// BehindPointer returns the place of a pointer's target, if that is a reference too.
-func (p *Place) BehindPointer() *Place { return p.In(dereference) }
-
 func (p *Place) pendingEnds() []linkEnd {
 	if p == nil {
 		return nil
@@ -92,24 +92,30 @@ func (p *Place) MoveTo(key reflect.Value) {
 	}
 }
 
+func (l Link) completesValue() bool { return l.Zone != "" || l.Bytes != nil || l.Empty }
+
 // split returns the links within a place, with paths that start there, and the ends of those that cross its border.
 // Sharing the value as a whole is neither.
 func (p *Place) split() (within []Link, crossing []linkEnd) {
+	if p == nil {
+		return nil, nil
+	}
 	inner := map[*pendingLink]int{}
 	ends := p.pendingEnds()
 	for _, e := range ends {
-		if len(*e.path) > p.depth || e.link.Zone != "" || e.link.Bytes != nil {
+		if len(*e.path) > p.depth || e.link.completesValue() {
 			inner[e.link]++
+		} else {
+			e.link.converted = true
 		}
 	}
 	for _, e := range ends { // they are in the order of the links
 		l := e.link
-		hasOneEnd := l.Resize || l.Zone != "" || l.Bytes != nil
 		switch {
 		case l.done, inner[l] == 0:
-		case hasOneEnd:
-			within = append(within, Link{At: l.At[p.depth:], Capacity: l.Capacity, Resize: l.Resize, Zone: l.Zone, Bytes: l.Bytes})
-			l.done = true
+		case l.Resize || l.completesValue():
+			l.At = l.At[p.depth:]
+			within, l.done = append(within, l.Link), true
 		case inner[l] == 2:
 			l.At, l.To = l.At[p.depth:], l.To[p.depth:]
 			within, l.done = append(within, l.Link), true
@@ -126,7 +132,10 @@ func (r *Relinker) Convert(p *Place, old reflect.Value, convert func(any) any) (
 	if err := relink(old, withoutLostZeros(old, within)); err != nil {
 		return old, err
 	}
-	walkEmpty(old, r.empty, func(_ string, v reflect.Value) bool { return makeEmpty(v) })
+	if len(r.empty.names) > 0 {
+		r.empty.cycleGuard = cycleGuard{}
+		r.empty.walk(old)
+	}
 	converted := reflect.ValueOf(convert(old.Interface()))
 	if len(crossing) == 0 {
 		return converted, nil
@@ -155,7 +164,7 @@ func findReferences(v reflect.Value, at path, places map[reference]path) {
 	switch {
 	case !v.IsValid():
 	case v.Kind() == reflect.Pointer && isReference(v.Elem().Kind()):
-		findReferences(v.Elem(), append(at, dereference), places)
+		findReferences(v.Elem(), append(at, Dereference), places)
 	default:
 		for step, part := range parts(addressable(reflect.Indirect(v))) {
 			findReferences(part, append(at, step), places)
@@ -179,19 +188,39 @@ func follow(old reflect.Value, to path, places map[reference]path) (moved path, 
 
 // Finish restores the rest, in the state that a pointer refers to.
 func (r *Relinker) Finish(state any) error {
-	rest := Notes{Empty: r.empty}
+	rest := Notes{Empty: r.empty.names}
 	for _, l := range r.links {
+		if !l.done && l.converted && !l.fits(reflect.ValueOf(state).Elem()) {
+			return lossAt(l.At, "shares memory with %v, which the conversion does not keep: convert a type that contains both instead", l.To)
+		}
 		if !l.done {
 			rest.Links = append(rest.Links, l.Link)
 		}
 	}
 	rest.Links = withoutLostZeros(reflect.ValueOf(state), rest.Links)
-	return rest.Restore(state)
+	err := rest.Restore(state)
+	if err != nil && slices.ContainsFunc(r.links, func(l *pendingLink) bool { return l.converted }) {
+		return fmt.Errorf("%w; if a conversion has changed a shared value, convert a type that contains all its places instead", err)
+	}
+	return err
+}
+
+// fits reports whether the ends of a link still have the same type of reference. Restore reports ends that are gone.
+func (l Link) fits(state reflect.Value) bool {
+	var types []reflect.Type
+	for _, end := range []path{l.At, l.To} {
+		_ = visit(state, end, func(v reflect.Value) error {
+			types = append(types, v.Type())
+			return nil
+		})
+	}
+	return l.Resize || len(types) < 2 || (isReference(types[0].Kind()) && indirect(types[0]) == indirect(types[1]))
 }
 
 // withoutLostZeros drops the links that only empty a field which the reader lacks. Forget cannot reach inside a type's own methods.
 func withoutLostZeros(root reflect.Value, links []Link) []Link {
 	return slices.DeleteFunc(links, func(l Link) bool {
-		return l.Bytes != nil && len(l.Bytes) == 0 && visit(root.Elem(), l.At, func(reflect.Value) error { return nil }) != nil
+		empties := l.Empty || (l.Bytes != nil && len(l.Bytes) == 0)
+		return empties && visit(root.Elem(), l.At, func(reflect.Value) error { return nil }) != nil
 	})
 }

@@ -17,31 +17,29 @@ type Finding struct {
 	onlyWarns bool
 }
 
-// Check returns what would keep the reader from reading a stored type. result selects the rules of ReadResult.
-func (r *Reader) Check(stored *Type, result bool) []Finding {
-	return check(newPlan(stored, r.own, r.kind, r.conversions)).of(result)
-}
-
-// Check is Reader.Check for a reader that is known only by its description.
-func Check(stored, reader *Type, kind string) []Finding {
-	return check(newPlan(stored, reader, kind, nil)).findings
+// Check returns what would keep a reader from reading a stored type. result selects the rules of ReadResult.
+func Check(stored, reader *Type, kind string, result bool) []Finding {
+	k := check(newPlan(stored, reader, kind))
+	return slices.DeleteFunc(k.findings, func(f Finding) bool { return result && f.lost && len(k.unset) == 0 })
 }
 
 type checker struct {
+	treatment
 	seen     map[*choice]bool
 	suspects map[*Member]string
 	findings []Finding
-	unset    bool // a field was not stored
+	unset    []string // the paths of the fields that were not stored
+	// onlyRemoves says for the path of each conversion whether the new type has nothing that the old one lacks.
+	onlyRemoves map[string]bool
 }
 
 func check(plan *choice) *checker {
-	k := &checker{seen: map[*choice]bool{}, suspects: map[*Member]string{}}
+	k := &checker{
+		treatment: treatment{map[*Type]string{}, map[*Member]string{}, map[*Member]bool{}},
+		seen:      map[*choice]bool{}, suspects: map[*Member]string{}, onlyRemoves: map[string]bool{},
+	}
 	k.choice(plan, "")
 	return k
-}
-
-func (k *checker) of(result bool) []Finding {
-	return slices.DeleteFunc(k.findings, func(f Finding) bool { return result && f.lost && !k.unset })
 }
 
 func (k *checker) add(f Finding) { k.findings = append(k.findings, f) }
@@ -53,6 +51,9 @@ func (k *checker) choice(c *choice, path string) {
 	k.seen[c] = !c.stored.isScalar() // each field of such a type needs its own remedy
 	n := c.best()
 	maps.Copy(k.suspects, n.suspects)
+	if n.conversion != nil {
+		k.converted[c.stored], k.onlyRemoves[path] = path, c.onlyRemoves()
+	}
 	switch {
 	case c.doubt != nil:
 		k.add(Finding{Path: path, Problem: c.doubt.why, Always: true, onlyWarns: !c.doubt.refuses})
@@ -64,46 +65,64 @@ func (k *checker) choice(c *choice, path string) {
 			Remedy: "add a raftstore.Convert for that type or for the struct around it",
 		})
 	default:
-		k.pair(n.pair, path)
+		k.pair(n.pair, path, c.inOld || n.conversion != nil)
 	}
 }
 
+func (c *choice) onlyRemoves() bool {
+	only := c.all[0].conversions == 0
+	c.all[0].walk(c, func(_ *choice, p *pair) { only = only && len(p.missing) == 0 && !p.isRetyped() })
+	return only
+}
+
 func (t *Type) withKind() string {
-	if t.Name == "" || t.Name == string(t.Kind) {
+	switch {
+	case t.isBuiltIn():
 		return t.label
+	case t.Encodes:
+		return t.label + " (with its own encoding)"
 	}
 	return fmt.Sprintf("%s (%s)", t.label, t.Kind)
 }
 
 func (p *pair) mayNotFit() bool {
 	shortens := p.how == asList && p.own.Kind == kindArray && (p.stored.Kind == kindSlice || p.stored.Length > p.own.Length)
-	return shortens || p.how == asUnrelated || (p.how == asChecked && p.changed && p.own.label != "json.RawMessage")
+	holdsAll := p.own.label == "json.RawMessage" ||
+		(p.own.Kind == kindAny && !p.stored.Encodes && slices.Contains([]kind{"string", "bool", "float64"}, p.stored.Kind))
+	return shortens || p.how == asUnrelated || (p.how == asChecked && p.changed && !holdsAll)
 }
 
-func (k *checker) pair(p *pair, path string) {
-	k.unset = k.unset || len(p.missing) > 0
+func (k *checker) pair(p *pair, path string, inOld bool) {
+	for _, m := range p.missing {
+		k.unset = append(k.unset, path+"."+m.Name)
+	}
 	if p.how == asPointer {
 		k.choice(p.elem, path)
 		return
 	}
-	if p.key != nil && p.key.best().own.label != "string" { // any key is text
+	if p.key != nil && (p.key.best().own.label != "string" || p.key.best().conversion != nil) { // any key is text
 		k.choice(p.key, path+"[key]")
 	}
 	k.choice(p.elem, path+"[*]")
+	remedy := "keep that name in the field's JSON tag, add a raftstore.Convert from the old struct, or declare the field as raftstore.Dropped"
+	if inOld {
+		remedy = "add a raftstore.Convert from the struct exactly as that release had it"
+	}
 	for _, m := range p.lost {
 		if !k.isSuspect(p, m, path) {
-			k.add(Finding{
-				Path: path + "." + m.Name, Problem: fmt.Sprintf("has no field in %v", p.own), lost: true,
-				Remedy: "keep that name in the field's JSON tag, add a raftstore.Convert from the old struct, " +
-					"or declare the field as raftstore.Dropped",
-			})
+			k.add(Finding{Path: path + "." + m.Name, Problem: fmt.Sprintf("has no field in %v", p.own), Remedy: remedy, lost: true})
 		}
 	}
 	for _, m := range p.embedded {
 		k.choice(m.choice, path)
 	}
 	for _, m := range slices.Concat(p.members, p.hidden) {
-		if !k.isSuspect(p, m.stored, path) {
+		if m.best().how == asDropped {
+			k.dropped[m.stored] = path + "." + m.stored.Name
+		} else if !inOld {
+			k.kept[m.stored] = true
+		}
+		if keepsText := m.isRequoted() && m.own.Type.Kind == "string"; !keepsText && !k.isSuspect(p, m.stored, path) {
 			k.choice(m.choice, path+"."+m.stored.Name)
 		}
 	}

@@ -3,23 +3,21 @@ package schema
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // fit counts the differences between a stored type and a candidate, with all their parts.
 type fit struct {
 	misplaced   int  // stored members without a field, or with one of an unrelated type
+	outdated    int  // parts from before a conversion that the writer had
 	retyped     int  // related types that differ
 	absent      int  // fields that were not stored
-	renamed     int  // scalars with another name
+	renamed     int  // scalars with another name, and pointers that were added or removed
 	conversions int  // that it needs inside
-	foreign     bool // the name of a scalar is not even derived from the stored one, as statusV1 is from Status
+	foreign     int  // those whose name is not even derived from the stored one, as statusV1 is from Status
 	mixed       bool // a struct has both a member without a field and a field without a member
 	// keeps has the stored members that it has a field for, and whether that has the same type.
 	keeps map[*Member]bool
 }
-
-func (f fit) isExact() bool { return f.misplaced+f.retyped+f.absent+f.renamed == 0 }
 
 // rounds lets the choices of recursive types settle, which depend on each other.
 const rounds = 3
@@ -34,7 +32,8 @@ func (p *planner) chooseAll() {
 	}
 	for _, c := range p.order {
 		c.suspectSkippedConversions()
-		p.suspectLaterRelease(c)
+		c.suspectLaterRelease()
+		p.suspectNewlyEmbedded(c)
 		c.doubtOpaque()
 	}
 }
@@ -46,7 +45,8 @@ func (p *planner) choose(c *choice) {
 	own := c.all[0]
 	others := slices.DeleteFunc(slices.Clone(c.all[1:]), func(n *candidate) bool { return !p.mayUse(c, n) })
 	slices.SortStableFunc(others, func(a, b *candidate) int {
-		return cmp.Or(a.misplaced-b.misplaced, a.retyped-b.retyped, a.absent-b.absent, a.conversions-b.conversions, a.renamed-b.renamed)
+		return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, a.absent-b.absent,
+			a.conversions-b.conversions, a.renamed-b.renamed)
 	})
 	ahead := 0
 	for ahead < len(others) && others[ahead].beats(own) {
@@ -54,6 +54,8 @@ func (p *planner) choose(c *choice) {
 	}
 	c.candidates = slices.Insert(others, ahead, own)
 	c.doubtAlike()
+	c.doubtOtherUnit()
+	p.doubtScalar(c)
 }
 
 func (n *candidate) measure(c *choice) {
@@ -77,11 +79,18 @@ func (f *fit) add(p *pair) {
 	switch {
 	case p.how == asUnrelated:
 		f.misplaced++
-	case p.changed:
+	case p.changed && p.how != asPointer:
 		f.retyped++
+	case p.changed:
+		f.renamed++
 	case p.isRenamed():
 		f.renamed++
-		f.foreign = f.foreign || !strings.Contains(strings.ToLower(p.own.Name), strings.ToLower(p.stored.Name))
+		if !p.own.isNamedAfter(p.stored) {
+			f.foreign++
+		}
+	}
+	if p.outdatedBy != nil {
+		f.outdated++
 	}
 	for _, m := range p.members {
 		if m.best().how != asDropped {
@@ -114,23 +123,27 @@ func (p *planner) mayUse(c *choice, n *candidate) bool {
 	switch {
 	case top.how == asUnrelated, top.changed && !c.root:
 		return false
-	case c.inOld && !n.conversion.Nested && own.misplaced+own.retyped == 0: // in a program for 0.6.0, the outer one does its work
-		return false
+	case c.inOld && !n.conversion.Nested && own.misplaced+own.retyped == 0 && own.foreign <= n.foreign:
+		return false // in a program for 0.6.0, the outer one does its work
 	}
-	return !slices.ContainsFunc(c.stored.originsFor(p.kind), func(o origin) bool { return o.is(n.conversion.origin, n.isExact()) })
+	return !p.hadConverted(c.stored, n.conversion)
 }
 
 // beats reports whether a conversion comes before the reader's own type.
 func (n *candidate) beats(own *candidate) bool {
-	switch order := cmp.Or(n.misplaced-own.misplaced, n.retyped-own.retyped); {
+	switch order := cmp.Or(n.misplaced-own.misplaced, n.outdated-own.outdated); {
 	case own.behindPointer().changed && !n.behindPointer().changed, own.behindPointer().how == asUnrelated:
 		return true
 	case order != 0:
 		return order < 0
+	case n.retyped < own.retyped, n.absent == 0 && own.absent > 0:
+		return true
+	case n.retyped > own.retyped:
+		return false
 	case n.renamed < own.renamed:
 		return true
-	case (n.absent == 0) != (own.absent == 0):
-		return n.absent == 0
+	case n.absent > 0 && own.absent == 0:
+		return false
 	case n.conversions < own.conversions:
 		return true
 	}

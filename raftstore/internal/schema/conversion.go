@@ -19,52 +19,13 @@ type Conversion struct {
 // IsFor reports whether the conversion applies to a kind of command, or with "", to other data.
 func (c Conversion) IsFor(kind string) bool { return c.Kinds == nil || slices.Contains(c.Kinds, kind) }
 
-// conversion is a Conversion with the description of its old type.
+// conversion is a Conversion in the description of the type that it returns.
 type conversion struct {
-	Conversion
-	from   *Type
-	origin origin
-}
+	From   *Ref     `json:"from"`
+	Kinds  []string `json:"kinds,omitempty"`
+	Nested bool     `json:"nested,omitempty"`
 
-// origin identifies the old type of a conversion. No part is enough by itself: programs rename such types, use their
-// names again, and change the types within them.
-type origin struct {
-	Name    string   `json:"from"`
-	Outline string   `json:"outline"`
-	Layout  string   `json:"layout"`
-	Kinds   []string `json:"kinds,omitempty"`
-}
-
-func originOf(t *Type, kinds []string) origin { return origin{t.Name, t.outline(), t.layout(), kinds} }
-
-// is reports whether two releases have the same conversion. If the data has exactly its old type, that needs full proof.
-func (o origin) is(other origin, exact bool) bool {
-	sameName, sameLayout := o.Name == other.Name, o.Layout == other.Layout
-	if exact {
-		return o.Outline == other.Outline && sameName && sameLayout
-	}
-	return o.Outline == other.Outline && (sameName || sameLayout)
-}
-
-// originsFor returns the conversions that the writer had for a value of this type.
-func (t *Type) originsFor(kind string) []origin {
-	others := func(o origin) bool { return o.Kinds != nil && !slices.Contains(o.Kinds, kind) }
-	return slices.DeleteFunc(slices.Concat(t.Converts, t.target().Converts), others)
-}
-
-// outline returns a hash of a type's own members, with their kinds and the names of scalars.
-func (t *Type) outline() string {
-	brief := func(t *Type) string {
-		if t = t.target(); t.isScalar() {
-			return string(t.Kind) + " " + t.Name
-		}
-		return string(t.Kind)
-	}
-	text := []byte(brief(t))
-	for _, m := range sortedByName(t.target().Members) {
-		text = fmt.Appendf(text, ",%q %s", m.Name, brief(m.Type.Type))
-	}
-	return hashOf(text)
+	convert func(old any) any // nil if it was parsed
 }
 
 // layout returns a hash of a type's whole structure, without the names of types.
@@ -81,7 +42,7 @@ func (t *Type) layout() string {
 		if sum, ok := known[key{t, depth}]; ok || depth == levels {
 			return sum
 		}
-		text := fmt.Appendf(nil, "%s %d %v %s", t.Kind, t.Length, t.Encodes, t.Zero)
+		text := fmt.Appendf(nil, "%s %d %v %s %s", t.Kind, t.Length, t.Encodes, t.Zero, t.Message)
 		for _, part := range []*Ref{t.Key, t.Elem} {
 			if part != nil {
 				text = append(text, hash(part.Type, depth+1)...)

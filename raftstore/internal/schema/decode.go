@@ -2,7 +2,6 @@ package schema
 
 import (
 	"bytes"
-	"encoding/json"
 	"iter"
 	"reflect"
 	"strconv"
@@ -37,7 +36,7 @@ func (d *decoder) root(c *choice, n *candidate, data []byte, notes roundtrip.Not
 	if err != nil || n.conversion == nil {
 		return into.Interface(), err
 	}
-	return n.conversion.Convert(into.Interface()), nil
+	return n.conversion.convert(into.Interface()), nil
 }
 
 func (d *decoder) choice(c *choice, v value, into reflect.Value) error {
@@ -53,7 +52,10 @@ func (d *decoder) choice(c *choice, v value, into reflect.Value) error {
 	if err := d.candidate(c, n, v, old.Elem()); err != nil {
 		return err
 	}
-	converted, err := d.links.Convert(v.place, old, n.conversion.Convert)
+	if n.own.Kind == kindPointer && c.stored.Kind != kindPointer && old.Elem().IsNil() { // it was omitted
+		old.Elem().Set(reflect.New(n.own.goType.Elem()))
+	}
+	converted, err := d.links.Convert(v.place, old, n.conversion.convert)
 	if err == nil {
 		into.Set(converted.Elem())
 	}
@@ -87,14 +89,14 @@ func (t *Type) isNothing(data []byte) bool {
 }
 
 func (d *decoder) pair(p *pair, v value, into reflect.Value) error {
+	if v.data == nil && p.changed && p.stored.Kind != kindStruct {
+		v.data = p.stored.Zero // such as the name of an enum's first value
+	}
 	switch {
 	case p.how == asDropped, v.data == nil && (p.direct || p.stored.isReference() || p.how <= asChecked):
 		return nil
 	case p.how == asIs, p.direct && !d.lenient:
-		if err := json.Unmarshal(v.data, into.Addr().Interface()); err != nil {
-			return roundtrip.Loss("cannot be decoded: %v", err)
-		}
-		return nil
+		return p.unmarshal(v.data, into)
 	case p.how == asPointer:
 		return d.pointer(p, v, into)
 	case p.how == asStruct:
@@ -107,12 +109,20 @@ func (d *decoder) pair(p *pair, v value, into reflect.Value) error {
 	return d.whole(p, v, into)
 }
 
+func (p *pair) unmarshal(data []byte, into reflect.Value) error {
+	if err := p.codec().DecodeInto(data, into); err != nil {
+		return roundtrip.Loss("cannot be decoded: %v", err)
+	}
+	return nil
+}
+
 // whole decodes a value whose parts the plan cannot follow.
 func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
+	if err := d.checkSuspects(p, v); err != nil {
+		return err
+	}
 	if p.how == asUnrelated {
 		err = roundtrip.Loss("has a value of the type %v, which does not fit the type %v", p.stored, p.own)
-	} else if err = d.checkSuspects(p, v); err != nil {
-		return err
 	} else {
 		err = roundtrip.DecodeChecked(v.data, into.Addr(), p.stored.isZeroAt)
 	}
@@ -123,16 +133,21 @@ func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
 			into.SetZero()
 		}
 		return nil
-	case d.lenient && p.how == asChecked && v.data[0] == '{':
-		p.walk(nil, func(_ *choice, inner *pair) { d.noteUnset(inner) })
+	case d.lenient && p.how == asChecked && err != nil:
 		into.SetZero()
-		if err == nil || len(p.stored.Members) > 0 { // otherwise, it cannot tell whether a field is left unset
-			return json.Unmarshal(v.data, into.Addr().Interface())
+		if !p.mayLeaveUnset() || p.codec().CheckRenamed(v.data, nil) == nil {
+			return p.unmarshal(v.data, into)
 		}
 	}
 	return err
 }
 
+// mayLeaveUnset is false if the types show that the writer had all fields.
+func (p *pair) mayLeaveUnset() bool {
+	may := len(p.stored.Members) == 0
+	p.walk(nil, func(_ *choice, inner *pair) { may = may || len(inner.missing) > 0 })
+	return may
+}
 func (d *decoder) noteUnset(p *pair) {
 	if d.lenient && len(p.missing) > 0 {
 		d.unset = p.missing[0]
@@ -142,17 +157,18 @@ func (d *decoder) noteUnset(p *pair) {
 func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) && (v.data != nil || !p.converts) {
 		v.place.Forget()
+		if v.data != nil && p.own.Decodes && p.unmarshal(v.data, into) != nil { // its method may give null a meaning
+			into.SetZero()
+		}
 		return nil
 	}
 	if p.stored.Kind == kindPointer {
 		v.isSet = true
 		if p.stored.Elem.isReference() {
-			v.place = v.place.BehindPointer()
+			v.place = v.place.In(roundtrip.Dereference)
 		}
 	}
-	if p.own.Kind == kindPointer && p.behindPointer().how == asUnrelated {
-		into = reflect.New(into.Type().Elem()).Elem() // a zero value of another type does not set the pointer
-	} else if p.own.Kind == kindPointer {
+	if p.own.Kind == kindPointer {
 		into.Set(reflect.New(into.Type().Elem()))
 		into = into.Elem()
 	}
@@ -236,5 +252,5 @@ func (c *choice) decodeKey(text string) (reflect.Value, error) {
 	}
 	old := reflect.New(key.Type())
 	old.Elem().Set(key)
-	return reflect.ValueOf(n.conversion.Convert(old.Interface())).Elem(), nil
+	return reflect.ValueOf(n.conversion.convert(old.Interface())).Elem(), nil
 }

@@ -92,7 +92,7 @@ func (d *decoder) member(m memberPair, o object, parent reflect.Value) error {
 		return err
 	}
 	into := roundtrip.Field(parent, m.own.index)
-	if m.isRequoted() && !v.isZero(m.stored.Type.Type) {
+	if m.isRequoted() && raw != nil {
 		return roundtrip.DecodeChecked(m.own.unquote(raw), into.Addr(), nil)
 	}
 	return d.choice(m.choice, v, into)

@@ -9,20 +9,17 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // Describe returns the description of some of a release's types, by the names of their roots.
 func Describe(version uint32, roots map[string]reflect.Type, conversions []Conversion) *Schema {
-	d := newDescriber()
+	d := newDescriber(conversions)
 	s := &Schema{Version: version, Roots: map[string]*Ref{}, Types: d.byLabel}
 	for _, name := range slices.Sorted(maps.Keys(roots)) {
 		s.Roots[name] = d.describe(roots[name])
-	}
-	for _, c := range conversions {
-		if t := d.byType[c.To]; t != nil {
-			t.Converts = append(t.Converts, originOf(newDescriber().describe(c.From).Type, c.Kinds))
-		}
 	}
 	s.JSON, _ = json.Marshal(s) // can't fail: its parts are valid
 	s.ID = hashOf(s.JSON)
@@ -31,7 +28,7 @@ func Describe(version uint32, roots map[string]reflect.Type, conversions []Conve
 
 // TypesWithin returns the types that are stored as parts of these.
 func TypesWithin(outer ...reflect.Type) map[reflect.Type]bool {
-	d, within := newDescriber(), map[reflect.Type]bool{}
+	d, within := newDescriber(nil), map[reflect.Type]bool{}
 	for _, t := range outer {
 		d.describe(t)
 	}
@@ -44,11 +41,14 @@ func TypesWithin(outer ...reflect.Type) map[reflect.Type]bool {
 }
 
 type describer struct {
-	byType  map[reflect.Type]*Type
-	byLabel map[string]*Type
+	byType      map[reflect.Type]*Type
+	byLabel     map[string]*Type
+	conversions []Conversion
 }
 
-func newDescriber() describer { return describer{map[reflect.Type]*Type{}, map[string]*Type{}} }
+func newDescriber(conversions []Conversion) describer {
+	return describer{map[reflect.Type]*Type{}, map[string]*Type{}, conversions}
+}
 
 func (d describer) describe(goType reflect.Type) *Ref {
 	if t := d.byType[goType]; t != nil {
@@ -64,9 +64,14 @@ func (d describer) describe(goType reflect.Type) *Ref {
 	}
 	t.Encodes, t.Decodes = encodes, decodes
 	if encodes {
-		t.Zero = zeroOf(goType)
+		t.Zero, t.Message = zeroOf(goType), messageIn(goType)
 	}
 	d.describeParts(t)
+	for _, c := range d.conversions {
+		if c.To == goType {
+			t.Converts = append(t.Converts, &conversion{d.describe(c.From), c.Kinds, c.Nested, c.Convert})
+		}
+	}
 	return &Ref{t}
 }
 
@@ -119,6 +124,19 @@ func isMessage(t reflect.Type) bool {
 	return ok
 }
 
+// messageIn returns the name of the generated message that a protovalue.Message holds, or "".
+func messageIn(t reflect.Type) string {
+	decode, ok := t.MethodByName("Decode")
+	if !ok || decode.Type.NumOut() != 1 {
+		return ""
+	}
+	defer func() { _ = recover() }() // a dynamic message has no name while it is nil
+	if m, ok := reflect.TypeAssert[proto.Message](reflect.Zero(decode.Type.Out(0))); ok {
+		return string(proto.MessageName(m))
+	}
+	return ""
+}
+
 // zeroOf returns nil if the type's method cannot encode the zero value.
 func zeroOf(t reflect.Type) (data json.RawMessage) {
 	defer func() { _ = recover() }() // the program may never store that value
@@ -144,7 +162,7 @@ func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer
 		switch embeds := f.Anonymous && inner.Kind() == reflect.Struct; {
 		case f.Tag.Get("json") == "-":
 		case !f.IsExported() && !embeds:
-			if leadsToMembers(f.Type, map[reflect.Type]bool{}) {
+			if leadsToMembers(f.Type, map[reflect.Type]bool{}) || holdsArgumentOf(f.Type, from) {
 				m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
 			}
 		case !embeds || m.tagged:
@@ -189,6 +207,16 @@ func leadsToMembers(t reflect.Type, seen map[reflect.Type]bool) bool {
 	}
 	return false
 }
+
+// holdsArgumentOf reports whether t is made of a type argument of a generic struct. Reflection only has those in its name.
+func holdsArgumentOf(t, generic reflect.Type) bool {
+	_, arguments, _ := strings.Cut(generic.Name(), "[")
+	inArguments := func(name string) bool { return slices.Contains(typeName.FindAllString(arguments, -1), name) }
+	return slices.ContainsFunc(typeName.FindAllString(t.String(), -1), inArguments)
+}
+
+// typeName matches names such as int and shop.Cents.
+var typeName = regexp.MustCompile(`[\pL\w.]+`)
 
 // isShadowedBy has the rule of encoding/json: the outermost field wins, then one with a tag, and otherwise none.
 func (m *Member) isShadowedBy(other *Member) bool {

@@ -6,6 +6,9 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // A plan is a graph of choices and pairs. It depends only on types, so every node makes the same one.
@@ -41,14 +44,15 @@ type doubt struct {
 type pair struct {
 	stored, own *Type
 	how         method
-	changed     bool // the types themselves differ, whatever their parts do
-
-	key, elem *choice
-	members   []memberPair
-	embedded  []memberPair // only the structs that are converted; their members are not in members
-	hidden    []memberPair
-	lost      []*Member // stored, but without a field
-	missing   []*Member // fields that were not stored
+	changed     bool        // the types themselves differ, whatever their parts do
+	outdatedBy  *conversion // the writer's, if own is from before it
+	codec       func() roundtrip.Codec
+	key, elem   *choice
+	members     []memberPair
+	embedded    []memberPair // only the structs that are converted; their members are not in members
+	hidden      []memberPair
+	lost        []*Member // stored, but without a field
+	missing     []*Member // fields that were not stored
 
 	direct   bool // encoding/json can read all of it, and cannot lose anything
 	converts bool // there is a conversion or a doubt within it
@@ -74,11 +78,10 @@ const (
 )
 
 type planner struct {
-	kind        string // of command, or ""
-	conversions []*conversion
-	choices     map[place]*choice
-	pairs       map[place]*pair
-	order       []*choice // inner ones first
+	kind    string // of command, or ""
+	choices map[place]*choice
+	pairs   map[place]*pair
+	order   []*choice // inner ones first
 }
 
 // place is what a choice or a pair depends on.
@@ -89,18 +92,33 @@ type place struct {
 	root        bool
 }
 
-func newPlan(stored, own *Type, kind string, conversions []*conversion) *choice {
-	p := &planner{kind: kind, conversions: conversions, choices: map[place]*choice{}, pairs: map[place]*pair{}}
+func newPlan(stored, own *Type, kind string) *choice {
+	p := &planner{kind: kind, choices: map[place]*choice{}, pairs: map[place]*pair{}}
 	root := p.choice(place{stored: stored, own: own, root: true})
 	p.chooseAll()
-	for _, outer := range p.pairs {
-		outer.direct = true
-		outer.walk(nil, func(c *choice, inner *pair) {
-			outer.converts = outer.converts || (c != nil && (c.best().conversion != nil || c.doubt != nil))
-			outer.direct = outer.direct && !outer.converts && inner.isPlain()
-		})
-	}
+	p.findShortcuts()
 	return root
+}
+
+// findShortcuts sets direct and converts. They spread outward until nothing changes, because types may be recursive.
+func (p *planner) findShortcuts() {
+	for _, n := range p.pairs {
+		n.direct = n.isPlain()
+	}
+	for changed := true; changed; {
+		changed = false
+		for _, n := range p.pairs {
+			direct, converts := n.direct, n.converts
+			for _, c := range n.parts() {
+				if c != nil {
+					converts = converts || c.best().converts || c.best().conversion != nil || c.doubt != nil
+					direct = direct && !converts && c.best().direct
+				}
+			}
+			changed = changed || direct != n.direct || converts != n.converts
+			n.direct, n.converts = direct, converts
+		}
+	}
 }
 
 func (p *pair) isPlain() bool {
@@ -141,9 +159,9 @@ func (p *planner) choice(at place) *choice {
 	p.choices[at] = c
 	at.root = false
 	c.all = []*candidate{{pair: p.pair(at)}}
-	for _, conversion := range p.conversions {
-		if conversion.To == at.own.goType && !at.chosen {
-			old := p.pair(place{stored: at.stored, own: conversion.from, inOld: true, chosen: true})
+	for _, conversion := range p.conversionsTo(at.own) {
+		if !at.chosen {
+			old := p.pair(place{stored: at.stored, own: conversion.From.Type, inOld: true, chosen: true})
 			c.all = append(c.all, &candidate{pair: old, conversion: conversion})
 		}
 	}
@@ -157,6 +175,8 @@ func (p *planner) pair(at place) *pair {
 	}
 	stored, own := at.stored, at.own
 	n := &pair{stored: stored, own: own, how: methodFor(stored, own), changed: differ(stored, own)}
+	n.outdatedBy = p.outdatedBy(stored, own)
+	n.codec = sync.OnceValue(func() roundtrip.Codec { return roundtrip.NewCodec(own.goType, 0) })
 	p.pairs[at] = n
 	inside := func(stored, own *Ref) *choice {
 		return p.choice(place{stored: stored.Type, own: own.Type, inOld: at.inOld})
@@ -219,5 +239,6 @@ func differ(stored, own *Type) bool {
 	if showsMembers(stored) && showsMembers(own) {
 		return false
 	}
-	return stored.Kind != own.Kind || stored.Length != own.Length || stored.Encodes != own.Encodes || !bytes.Equal(stored.Zero, own.Zero)
+	return stored.Kind != own.Kind || stored.Length != own.Length || stored.Encodes != own.Encodes ||
+		stored.Message != own.Message || !bytes.Equal(stored.Zero, own.Zero)
 }

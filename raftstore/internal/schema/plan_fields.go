@@ -37,25 +37,19 @@ func (p *planner) pairFields(n *pair, inside func(stored, own *Ref) *choice) {
 	}
 }
 
-// convertedFrom returns the stored counterpart of an embedded struct, if a conversion may apply to it. It is the one with
-// the same name, or else the one that has the most members of the conversion's old type.
+// convertedFrom returns the stored counterpart of an embedded struct, if a conversion lies between them. It is the one with
+// the same name, or else the one that has the most members of the older type.
 func (p *planner) convertedFrom(own *Member, n *pair) (best *Member) {
 	if slices.ContainsFunc(n.embedded, func(outer memberPair) bool { return own.isIn(outer.own.path()) }) {
 		return nil
 	}
 	most := 0
-	for _, c := range p.conversions {
-		if c.To != own.Type.goType && c.To != own.Type.target().goType {
-			continue
-		}
-		for _, stored := range n.stored.Embedded {
-			hadIt := slices.ContainsFunc(stored.Type.originsFor(p.kind), func(o origin) bool { return o.is(c.origin, true) })
-			shared := countMembers(c.from.target(), stored, n.lost)
-			switch {
-			case hadIt:
-			case stored.Name == own.Name:
+	for _, stored := range n.stored.Embedded {
+		for _, like := range p.typesLike(stored.Type.Type, own.Type.Type) {
+			if stored.Name == own.Name {
 				return stored
-			case shared > most && named(n.own.Embedded, stored.Name) == nil:
+			}
+			if shared := countMembers(like.target(), stored, n.lost); shared > most && named(n.own.Embedded, stored.Name) == nil {
 				best, most = stored, shared
 			}
 		}
@@ -63,10 +57,25 @@ func (p *planner) convertedFrom(own *Member, n *pair) (best *Member) {
 	return best
 }
 
+// typesLike returns the types that a stored one would resemble if a conversion led from it to own, or from own to it.
+func (p *planner) typesLike(stored, own *Type) (types []*Type) {
+	for _, c := range p.conversionsTo(own, own.target()) {
+		if !p.hadConverted(stored, c) {
+			types = append(types, c.From.Type)
+		}
+	}
+	if had := p.outdatedBy(stored, own); had != nil && slices.ContainsFunc(own.target().Members, had.From.target().hasMember) {
+		types = append(types, stored)
+	}
+	return types
+}
+
+func (t *Type) hasMember(m *Member) bool { return named(t.Members, m.Name) != nil }
+
 // countMembers returns how many members of t are among those that an embedded struct has promoted.
 func countMembers(t *Type, embedded *Member, among []*Member) (n int) {
 	for _, m := range among {
-		if m.isIn(embedded.path()) && named(t.Members, m.Name) != nil {
+		if m.isIn(embedded.path()) && t.hasMember(m) {
 			n++
 		}
 	}

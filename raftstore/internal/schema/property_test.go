@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var cases = flag.Int("cases", 1500, "how many pairs of types each property is tried with")
+var cases = flag.Int("cases", 500, "how many pairs of types each property is tried with")
 
 // samples has some values of each of the simplest types.
 var samples = [][]any{

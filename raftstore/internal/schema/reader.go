@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"reflect"
@@ -11,30 +12,21 @@ import (
 
 // Reader reads the data of other releases as one of the program's types. It is safe for concurrent use.
 type Reader struct {
-	own         *Type
-	kind        string
-	conversions []*conversion
-	warn        func(Finding)
-	plans       sync.Map // *Type → *choice
+	own   *Type
+	kind  string
+	warn  func(Finding)
+	plans sync.Map // *Type → *choice
 }
 
 // NewReader returns the reader for a type, which may belong to a kind of command. warn gets the conversions that it skips.
 func NewReader(t reflect.Type, kind string, conversions []Conversion, warn func(Finding)) *Reader {
-	d := newDescriber()
-	r := &Reader{own: d.describe(t).Type, kind: kind, warn: warn}
-	for _, c := range conversions {
-		if c.IsFor(kind) {
-			from := d.describe(c.From).Type
-			r.conversions = append(r.conversions, &conversion{c, from, originOf(from, c.Kinds)})
-		}
-	}
-	return r
+	return &Reader{own: newDescriber(conversions).describe(t).Type, kind: kind, warn: warn}
 }
 
 func (r *Reader) planFor(stored *Type) *choice {
 	plan, known := r.plans.Load(stored)
 	if !known {
-		plan, known = r.plans.LoadOrStore(stored, newPlan(stored, r.own, r.kind, r.conversions))
+		plan, known = r.plans.LoadOrStore(stored, newPlan(stored, r.own, r.kind))
 	}
 	if !known {
 		for _, f := range check(plan.(*choice)).findings {
@@ -49,6 +41,9 @@ func (r *Reader) planFor(stored *Type) *choice {
 // Read returns a pointer to the value that valid JSON of the stored type stands for. It fails if a value would be lost.
 func (r *Reader) Read(stored *Type, data []byte, notes roundtrip.Notes) (value any, first error) {
 	plan := r.planFor(stored)
+	if plan.best().converts {
+		notes = locateEmpty(stored, bytes.TrimSpace(data), notes)
+	}
 	for _, n := range plan.candidates {
 		value, err := new(decoder).root(plan, n, data, notes)
 		if err == nil {

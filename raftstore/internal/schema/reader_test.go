@@ -83,7 +83,7 @@ func (s stored) readAs(t reflect.Type, conversions ...Conversion) (value any, fi
 	if value, err = r.Read(s.typ, s.data, s.notes); err == nil {
 		value = reflect.ValueOf(value).Elem().Interface()
 	}
-	return value, r.Check(s.typ, false), err
+	return value, Check(s.typ, r.own, "", false), err
 }
 
 func reads[T any](t *testing.T, s stored, want T, conversions ...Conversion) T {
@@ -125,6 +125,8 @@ func TestOnlyAValueIsRefused(t *testing.T) {
 	refuses[map[int]bool](t, store(map[string]bool{"01": true}), "has a key")
 	reads(t, store(extras{Quoted: 7}), struct{ Quoted int }{7})
 	reads(t, store(extras{Quoted: 7}), struct{ QUOTED string }{"7"})
+	reads(t, store(extras{}), struct{ Quoted string }{"0"})
+	reads(t, store([]*int{nil}), []json.RawMessage{[]byte("null")})
 	reads(t, store(in(7)), holder[roundtrip.Dropped]{})
 }
 
@@ -175,6 +177,8 @@ func TestTheTypesChooseTheConversion(t *testing.T) {
 	had := convert(func(holder[dollars]) holder[cents] { panic("unused") })
 	reads(t, store(in(cents(5)), had), priced{V: 5}, convert(func(holder[dollars]) priced { panic("twice") }))
 
+	refuses[priced](t, store(in(cents(5))), "exactly the stored type", convert(func(holder[dollars]) priced { panic("unused") }))
+
 	outer := convert(func(h holder[dollars]) holder[cents] { return in(cents(h.V + 1)) })
 	reads(t, store(in(in(dollars(1)))), in(in(cents(2))), pricing, outer)
 
@@ -205,13 +209,59 @@ func TestAConversionIsNeverSkippedSilently(t *testing.T) {
 	refuses[full](t, store(fullV1{Note: "x"}), "Hidden is from a type that is partly like", incomplete)
 	refuses[[]full](t, store([]fullV1{{}}), "Hidden is from a type that is partly like", incomplete)
 	refuses[boxed[product]](t, store(boxed[productV1]{}), "cannot reach inside", listing)
+	refuses[boxed[cents]](t, store(boxed[dollars]{5}), "cannot reach inside", pricing)
+	refuses[holder[cents]](t, store(in(5)), "may mean", pricing)
+	refuses[full](t, store(struct{ Hidden bool }{}), "was not in an embedded struct", listing)
 	refuses[holder[cents]](t, store(in(cents(1))), "alike", convert(func(centsV1) cents { return 0 }))
 }
 
 func TestAnEarlierReleaseRefusesWhatWasConverted(t *testing.T) {
 	refuses[holder[productV1]](t, store(in(product{}), listing), "V.Listed comes from a conversion")
 	refuses[holder[dollars]](t, store(in(cents(100)), pricing), "V comes from a conversion")
+	refuses[struct{ productV1 }](t, store(struct{ product }{}, listing), "Listed comes from a conversion")
+	refuses[struct{}](t, store(product{}, convert(func(struct{}) product { return onSale })), "comes from a conversion")
 	reads(t, store([]product{}, listing), []productV1{})
+}
+
+func TestDataIsNotConvertedAgainAfterBothTypesHaveChanged(t *testing.T) {
+	type (
+		net      struct{ Total int }
+		gross    struct{ Total, Tax int }
+		netNow   struct{ Total, Note int }
+		grossNow struct{ Total, Tax, Note, More int }
+	)
+	removal := convert(func(gross) net { panic("unused") })
+	reads(t, store(in(net{120}), removal), in(netNow{Total: 120}), convert(func(grossNow) netNow { panic("twice") }))
+	stale := convert(func(holder[dollars]) []cents { return nil })
+	refuses[[]cents](t, store(in(cents(5)), pricing), "comes from a conversion", pricing, stale)
+}
+
+func TestAnOldTypeNeedNotBeExact(t *testing.T) {
+	type active struct {
+		V      int
+		Active bool
+	}
+	reads(t, store(in(1)), active{1, true}, convert(func(h *holder[int64]) active { return active{int(h.V), true} }))
+	reads(t, store(in(productV1{})), in(&onSale), convert(func(p *productV1) *product { return &product{Listed: !p.Hidden} }))
+}
+
+func TestAConversionSeesWhichCollectionsWereNil(t *testing.T) {
+	type rule struct {
+		Allow []int `json:",omitempty"`
+	}
+	all := convert(func(r rule) bool { return r.Allow == nil })
+	reads(t, store([]rule{{}, {[]int{}}, {}}), []bool{true, false, true}, all)
+}
+
+func TestSharedMemoryIsNotConvertedAtOnlyOneEnd(t *testing.T) {
+	type two[T any] struct {
+		A *T
+		B *dollars
+	}
+	price := new(dollars(5))
+	if got, _, err := store(two[dollars]{price, price}).readAs(reflect.TypeFor[two[cents]](), pricing); err == nil {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestKeysMustStayDistinct(t *testing.T) {

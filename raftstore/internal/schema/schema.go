@@ -34,13 +34,14 @@ type Type struct {
 	Elem     *Ref      `json:"elem,omitempty"`
 	Members  []*Member `json:"members,omitempty"`
 	Embedded []*Member `json:"embedded,omitempty"` // the structs whose members are promoted, outer ones first
-	// Hidden has the unexported fields that lead to structs with members. Only a type's own methods can store those.
+	// Hidden has the unexported fields that lead to structs with members, or to type arguments. A type's own methods may store those.
 	Hidden []*Member `json:"hidden,omitempty"`
 
 	Encodes  bool            `json:"encodes,omitempty"` // with its own method
 	Decodes  bool            `json:"decodes,omitempty"`
-	Zero     json.RawMessage `json:"zero,omitempty"` // what that method writes for the zero value, unless it fails
-	Converts []origin        `json:"converts,omitempty"`
+	Zero     json.RawMessage `json:"zero,omitempty"`    // what that method writes for the zero value, unless it fails
+	Message  string          `json:"message,omitempty"` // the full name of the protobuf message that it wraps
+	Converts []*conversion   `json:"converts,omitempty"`
 
 	label  string       // its key in Schema.Types
 	goType reflect.Type // nil if it was parsed
@@ -108,11 +109,14 @@ func Parse(data []byte) (*Schema, error) {
 	s.JSON, s.ID = compact.Bytes(), hashOf(compact.Bytes())
 	refs := slices.Collect(maps.Values(s.Roots))
 	for label, t := range s.Types {
-		if t == nil || slices.Contains(t.fields(), nil) {
+		if t == nil || slices.Contains(t.fields(), nil) || slices.Contains(t.Converts, nil) {
 			return nil, errIncomplete
 		}
 		t.numberMembers()
 		t.label, refs = label, append(refs, t.parts()...)
+		for _, c := range t.Converts {
+			refs = append(refs, c.From)
+		}
 	}
 	for _, r := range refs {
 		if r == nil || s.Types[r.label] == nil {
@@ -154,6 +158,8 @@ func (t *Type) isOpaque() bool { return t.Encodes || t.Decodes || t.Kind == kind
 func (t *Type) isScalar() bool {
 	return t.Elem == nil && (t.Kind != kindStruct || (t.isOpaque() && len(t.Members) == 0))
 }
+
+func (t *Type) isBuiltIn() bool { return t.Name == "" || t.Name == string(t.Kind) }
 
 func (t *Type) isList() bool { return t.Kind == kindSlice || t.Kind == kindArray }
 

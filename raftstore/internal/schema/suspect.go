@@ -24,17 +24,32 @@ func (c *choice) suspectSkippedConversions() {
 	}
 }
 
-// suspectLaterRelease keeps a type from reading what the writer has converted from that very type.
-func (p *planner) suspectLaterRelease(c *choice) {
+// suspectLaterRelease keeps a type from reading what the writer has converted from that type.
+func (c *choice) suspectLaterRelease() {
 	n := c.all[0]
-	for _, o := range c.stored.originsFor(p.kind) {
-		isOld := o.Layout == n.own.layout() || (o.Outline == n.own.outline() && o.Outline != c.stored.outline())
-		same := func(other origin) bool { return o.is(other, false) }
-		hasIt := slices.ContainsFunc(n.own.Converts, same) ||
-			slices.ContainsFunc(p.conversions, func(other *conversion) bool { return same(other.origin) })
-		if isOld && !hasIt {
-			n.suspect(c, fmt.Sprintf("comes from a conversion, and would be misread by the earlier %v", n.own),
-				func(*Member, bool) bool { return true })
+	if n.outdatedBy == nil {
+		return
+	}
+	why := fmt.Sprintf("comes from a conversion, and would be misread by the earlier %v", n.own)
+	n.suspect(c, why, func(*Member, bool) bool { return true })
+	if n.outdatedBy.Nested { // even zero may be a choice, which the next upgrade would replace with a default
+		for _, m := range n.behindPointer().lost {
+			if !n.outdatedBy.From.target().hasMember(m) {
+				n.suspects[m] = why
+			}
+		}
+	}
+}
+
+// suspectNewlyEmbedded looks for members that the conversion of an embedded struct expects, but that were not embedded.
+func (p *planner) suspectNewlyEmbedded(c *choice) {
+	n := c.best()
+	for _, e := range n.own.Embedded {
+		for _, needed := range p.conversionsTo(e.Type.Type, e.Type.target()) {
+			why := fmt.Sprintf("was not in an embedded struct, so the conversion to %v does not apply: add one for the whole %v", e.Type, n.own)
+			n.suspect(c, why, func(m *Member, _ bool) bool {
+				return needed.Nested && slices.Contains(n.stored.Members, m) && len(m.Via) == 0 && needed.From.target().hasMember(m)
+			})
 		}
 	}
 }
@@ -73,10 +88,41 @@ func (n *candidate) suspect(c *choice, why string, matters func(m *Member, retyp
 func (c *choice) doubtAlike() {
 	c.doubt = nil
 	for _, n := range c.candidates[1:] {
-		if n.conversion != nil && !n.foreign && n.isLike(c.best()) && (c.best().conversion == nil || n.renamed == c.best().renamed) {
+		if n.conversion != nil && n.foreign == 0 && n.isLike(c.best()) && (c.best().conversion == nil || n.renamed == c.best().renamed) {
 			c.doubt = &doubt{refuses: n.conversion.Nested, why: fmt.Sprintf("fits %v and %v alike, so the conversion cannot be chosen: "+
 				"give the field whose meaning changes a new name, or a type with a new name while the old type keeps its own",
 				n.own, c.best().own)}
+		}
+	}
+}
+
+// doubtOtherUnit looks for a conversion that reads a member as another named scalar, although today's type has the stored one.
+func (c *choice) doubtOtherUnit() {
+	n := c.best()
+	if n.conversion == nil {
+		return
+	}
+	n.walk(c, func(_ *choice, p *pair) {
+		for _, m := range p.members {
+			read := m.best().innermost()
+			if read.isRenamed() && !read.own.isBuiltIn() && !read.own.isNamedAfter(read.stored) && c.all[0].keeps[m.stored] {
+				c.doubt = &doubt{refuses: n.conversion.Nested, why: fmt.Sprintf(
+					"has %s as %v, but %v has it as %v: add a conversion from exactly the stored type", m.stored.Name, read.stored, n.own, read.own)}
+			}
+		}
+	})
+}
+
+// doubtScalar looks for a stored scalar that is neither a named type nor the old type of a conversion to it, but might be either.
+func (p *planner) doubtScalar(c *choice) {
+	own := c.best()
+	if own.conversion != nil || !c.stored.isScalar() || !own.isRetyped() || own.own.isBuiltIn() {
+		return
+	}
+	for _, n := range c.all[1:] {
+		if n.own.isScalar() && n.how != asUnrelated && !p.hadConverted(c.stored, n.conversion) {
+			c.doubt = &doubt{refuses: n.conversion.Nested, why: fmt.Sprintf(
+				"is stored as %v, which may mean %v or %v: add a conversion from exactly that type", c.stored, n.own, own.own)}
 		}
 	}
 }
@@ -92,6 +138,6 @@ func (c *choice) doubtOpaque() {
 		}
 		needed := inner.best().conversion
 		c.doubt = &doubt{refuses: needed.Nested, why: fmt.Sprintf(
-			"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v", needed.To, c.best().own)}
+			"has its own JSON methods, so the conversion to %v cannot reach inside: add one for the whole %v", inner.all[0].own, c.best().own)}
 	})
 }

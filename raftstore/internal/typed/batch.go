@@ -166,6 +166,7 @@ func Unbatch(data []byte) [][]byte {
 	if !ok {
 		return [][]byte{data}
 	}
+	b.Shape = "unknown" // a machine that is given one of them lacks the description
 	entries := make([][]byte, len(b.commands))
 	for i := range entries {
 		entries[i] = b.alone(i)

@@ -128,3 +128,28 @@ func TestTheLayoutOfABatch(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
+	type hidden struct {
+		Hidden bool `json:",omitempty"`
+	}
+	type listed struct {
+		Listed bool `json:",omitempty"`
+	}
+	key := Key{Text: "k", RetentionMs: 1, MaxKeys: 1}
+	old := &summing{t: t, Machine: newMachine(Config{}, func(_ *int, h hidden) (hidden, error) { return h, nil })}
+	key.Shape = old.Commands.Shape()
+	old.apply(old.EncodeFormat1(EntryHead{Writer: "v"}, &key, new(hidden), []byte("{}")))
+	old.apply([]byte(SwitchEntry))
+	cfg := Config{Conversions: []Conversion{Convert(func(h hidden) listed { return listed{!h.Hidden} })}}
+	s := &summing{t: t, Machine: newMachine(cfg, func(*int, listed) (listed, error) { panic("executed again") })}
+	data, err := old.Snapshot()
+	if err = cmp.Or(err, s.Restore(bytes.NewReader(data))); err != nil {
+		t.Fatal(err)
+	}
+	var got listed
+	a, err := DecodeAnswer(s.apply(s.Announcing(s.EncodeBatch(EntryHead{Writer: "w"}, &key, []byte(`{"Listed":true}`)))))
+	if err = cmp.Or(err, s.DecodeResult(nil, a, &got)); err != nil || !got.Listed {
+		t.Errorf("a retry gets %+v, %v", got, err)
+	}
+}

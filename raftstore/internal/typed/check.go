@@ -13,44 +13,52 @@ type Checked interface {
 	// Mistake returns why raftstore.Replicate would refuse the program, or nil.
 	Mistake() error
 	DescribeAll(version uint32) *schema.Schema
-	CheckUpgrade(earlier *schema.Schema) []schema.Finding
 }
 
 // DescribeAll returns the description of all that the program stores.
 func (m *Machine) DescribeAll(version uint32) *schema.Schema {
-	return schema.Describe(version, m.program.roots(), m.cfg.Conversions)
+	roots := m.program.roots()
+	if slices.ContainsFunc(m.cfg.Conversions, func(c Conversion) bool { return c.To == m.program.Command }) { // it may lead to kinds
+		roots[rootCommand] = m.program.Command
+	}
+	return schema.Describe(version, roots, m.cfg.Conversions)
 }
 
-// CheckUpgrade returns what would keep this release from reading the data of one that DescribeAll has described.
-func (m *Machine) CheckUpgrade(earlier *schema.Schema) []schema.Finding {
-	own := m.program.roots()
-	own[rootCommand] = m.program.Command // a conversion may lead to kinds
-	return checkRoots(earlier, func(root, kind string, stored *schema.Type) ([]schema.Finding, bool) {
-		if own[root] == nil {
-			return nil, false
+// CheckUpgrade returns what would keep a release from reading the data of an earlier one as its predecessor does.
+func CheckUpgrade(earlier, predecessor, reader *schema.Schema) []schema.Finding {
+	unknown := schema.Finding{Problem: "is not registered", Remedy: "keep registering or converting it, because the log may hold it"}
+	return checkRoots(earlier, reader, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
+		found := schema.Check(stored, own, kind, strings.HasPrefix(root, rootResult))
+		if before := predecessor.Roots[root]; len(found) == 0 && before != nil && predecessor != earlier {
+			return schema.CheckSince(stored, before.Type, own, kind)
 		}
-		return schema.NewReader(own[root], kind, m.cfg.Conversions, nil).Check(stored, strings.HasPrefix(root, rootResult)), true
+		return found
 	})
 }
 
-// CheckRollback returns what would keep an earlier release from reading the states and commands of a later one.
+// CheckRollback returns the limits within which an earlier release can read the states and commands of a later one.
 func CheckRollback(later, earlier *schema.Schema) []schema.Finding {
-	return checkRoots(later, func(root, kind string, stored *schema.Type) ([]schema.Finding, bool) {
-		if earlier.Roots[root] == nil || strings.HasPrefix(root, rootResult) { // a result stops no node
-			return nil, false
+	unknown := schema.Finding{Problem: "must stay unused, because the previous release does not know it"}
+	return checkRoots(later, earlier, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
+		if strings.HasPrefix(root, rootResult) { // a result stops no node
+			return nil
 		}
-		return schema.Check(stored, earlier.Roots[root].Type, kind), true
+		return schema.CheckRollback(stored, own, kind)
 	})
 }
 
-// checkRoots calls check for each root of the writer, and completes the paths.
-func checkRoots(writer *schema.Schema, check func(root, kind string, t *schema.Type) (_ []schema.Finding, known bool)) []schema.Finding {
-	var all []schema.Finding
-	for _, root := range slices.Sorted(maps.Keys(writer.Roots)) {
+type rootCheck func(root, kind string, stored, own *schema.Type) []schema.Finding
+
+// checkRoots calls check for each root of the writer, the state first, and completes the paths.
+// unknown is the finding for a command that the reader lacks.
+func checkRoots(writer, reader *schema.Schema, unknown schema.Finding, check rootCheck) (all []schema.Finding) {
+	for _, root := range slices.Backward(slices.Sorted(maps.Keys(writer.Roots))) {
+		var found []schema.Finding
 		what, kind, _ := strings.Cut(root, " ")
-		found, known := check(root, kind, writer.Roots[root].Type)
-		if !known && what == rootCommand {
-			found = []schema.Finding{{Problem: "is not registered", Remedy: "keep registering that kind, because the log may hold it"}}
+		if stored := writer.Roots[root].Type; reader.Roots[root] != nil {
+			found = check(root, kind, stored, reader.Roots[root].Type)
+		} else if what == rootCommand && stored.String() != "raftstore.Command" { // that one is only there for its conversions
+			found = []schema.Finding{unknown}
 		}
 		for _, f := range found {
 			f.Path = root + f.Path

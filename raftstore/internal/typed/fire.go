@@ -2,6 +2,7 @@ package typed
 
 import (
 	"math"
+	"regexp"
 	"sync/atomic"
 	"time"
 )
@@ -85,4 +86,15 @@ func (m *Machine) withoutTimers(apply func()) (dropped bool) {
 		}
 	}
 	return dropped
+}
+
+// storedTimer matches the first timer in the JSON of a state.
+var storedTimer = regexp.MustCompile(`"timers":\{"(?:[^"\\]|\\.)*":\{"at":`)
+
+// warnOfLostTimers takes a state that may have been converted, and its stored JSON.
+func (m *Machine) warnOfLostTimers(stored []byte, state any) {
+	if m.program.Timers != nil && m.program.Timers(state).count() == 0 && storedTimer.Match(stored) {
+		m.cfg.Logger.Error("raftstore: the stored state has timers, but the converted one has none; " +
+			"unless that is intended, stop this node before its next snapshot, and make the conversion copy them")
+	}
 }

@@ -99,7 +99,7 @@ func (f *format) guess(data []byte, notes roundtrip.Notes) (any, error) {
 }
 
 var errNeedsFormat2 = errors.New("first run the previous release of the program with Config.DataFormat 2 until all nodes have switched, " +
-	"or convert the whole type")
+	"and restore such a backup with that release; or convert the whole type")
 
 // checkInner returns an error if the data may need a conversion of a nested type.
 func (f *format) checkInner(t guessedType, shape string) error {

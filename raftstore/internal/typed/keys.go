@@ -56,7 +56,10 @@ func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
 func (m *Machine) isSameCommand(used *usedKey, c logEntry) (same, known bool) {
 	switch {
 	case used.Shape != c.key.Shape && used.Body != nil && schema.IsID(used.Shape): // equal JSON may have had another meaning
-		return m.equalsStored(used, c.Command)
+		if same, known = m.equalsStored(used, c.Command); known {
+			return same, true
+		}
+		return true, used.Command == c.key.Command
 	case used.Command == c.key.Command:
 		return true, true
 	case used.Shape == c.key.Shape:
@@ -70,13 +73,22 @@ func (m *Machine) isSameCommand(used *usedKey, c logEntry) (same, known bool) {
 	return true, !used.Displaced
 }
 
+// commandOfKey returns the command that a key was used for, in this release's types.
+func (m *Machine) commandOfKey(used *usedKey) (any, error) {
+	raw := rawEntry{EntryHead: EntryHead{Shape: used.Shape}}
+	if used.Body == nil || json.Unmarshal(slices.Concat([]byte(`{"writer":""`), used.Body, []byte("}")), &raw) != nil {
+		return nil, errNotACommand
+	}
+	command, err := m.Commands.read(raw.Command, raw.notes())
+	if err != nil {
+		return nil, err
+	}
+	return command, nil
+}
+
 // equalsStored compares a command with that of a key, in this release's types.
 func (m *Machine) equalsStored(used *usedKey, command any) (same, known bool) {
-	raw := rawEntry{EntryHead: EntryHead{Shape: used.Shape}}
-	if json.Unmarshal(slices.Concat([]byte(`{"writer":""`), used.Body, []byte("}")), &raw) != nil {
-		return false, false
-	}
-	first, err := m.Commands.read(raw.Command, raw.notes())
+	first, err := m.commandOfKey(used)
 	if err != nil {
 		return false, false
 	}

@@ -188,7 +188,7 @@ func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, 
 		return m.applyBatch(index, data, &b)
 	}
 	if string(data) == SwitchEntry {
-		m.described.Store(true)
+		m.switchFormat()
 		return nil, false, nil
 	}
 	var answer Answer

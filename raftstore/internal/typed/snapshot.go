@@ -64,6 +64,7 @@ func (m *Machine) Restore(from io.Reader) error {
 	if err != nil {
 		return err
 	}
+	m.warnOfLostTimers(stored.Value, value)
 	m.initialized(value)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -65,6 +65,7 @@ func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtri
 func (m *Machine) encode(s snapshot, state any) ([]byte, error) {
 	var b roundtrip.Buffer
 	if s.Types == nil && m.described.Load() {
+		m.describeKeys(&s.bookkeeping)
 		err := m.write(&b, s, state)
 		return b.Take(), err
 	}

@@ -1,0 +1,64 @@
+package typed
+
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// switchFormat applies a SwitchEntry.
+func (m *Machine) switchFormat() {
+	if m.described.Load() {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.describeKeys(&m.bookkeeping)
+	m.described.Store(true)
+}
+
+// describeKeys brings the commands and results of keys into this release's types and format 2, because they outlive the switch.
+// What it cannot read stays as it is.
+func (m *Machine) describeKeys(b *bookkeeping) {
+	for _, used := range b.Keys {
+		command, err := m.commandOfKey(used)
+		if err == nil {
+			m.describeCommand(used, command)
+		}
+		if used.Answer == nil {
+			continue
+		}
+		a := b.recall(*used.Answer)
+		if f := m.resultsFor(command, a.Shape); f != nil && a.Error == nil && a.Lost == "" {
+			if result := f.New(); f.decode(a, result) == nil {
+				used.Answer = new(b.store(f.answer(result, true)))
+			}
+		}
+	}
+	b.keyTable = keyTable{Keys: b.Keys} // their sizes have changed
+}
+
+func (m *Machine) describeCommand(used *usedKey, command any) {
+	if used.Shape != m.Commands.Shape() {
+		data, err := m.Commands.canonical(command)
+		if err != nil {
+			return
+		}
+		used.Command, used.Body = xxhash.Sum64(data), appendBody(nil, roundtrip.Notes{}, data)
+	}
+	used.Shape = m.types.commands.ID
+}
+
+// resultsFor returns the format for a result of that shape, or nil if that is unknown. command is nil if it was displaced.
+func (m *Machine) resultsFor(command any, shape string) *resultFormat {
+	b, hasKinds := m.Commands.(*byKind)
+	if !hasKinds || command != nil {
+		return m.Commands.resultsOf(command)
+	}
+	for _, k := range m.program.Kinds {
+		if f := b.kinds[k.Name].results; f.Shape() == shape {
+			return f
+		}
+	}
+	return nil
+}
