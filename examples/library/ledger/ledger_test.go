@@ -9,6 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
+func TestTypes(t *testing.T) { storetest.CheckTypes(t, "testdata/types.json", base, kinds.Apply) }
+
 func TestAHoldTimesOutAlthoughTheLeaderDies(t *testing.T) {
 	tune := func(cfg *raftstore.Config) { cfg.Version, cfg.Setup = base.Version, base.Setup }
 	c := storetest.Replicate(t, kinds.Apply, storetest.Options{Tune: tune, RestartFromSnapshots: true})
