@@ -17,10 +17,15 @@ import (
 // digest is a hash of all commands so far, so it identifies a state and the way to it.
 type digest uint64
 
-type state struct {
+// chain is the part of the state that all releases have in common.
+type chain struct {
 	Digest  digest
 	Ballast string // makes a snapshot longer than one packet
-	Timers  raftstore.Timers[command]
+}
+
+type state struct {
+	chain
+	Timers raftstore.Timers[command]
 }
 
 type command struct {
@@ -33,7 +38,9 @@ type command struct {
 
 type transition struct{ From, To digest }
 
-func (s *state) apply(c command) transition {
+func (s *state) apply(c command) transition { return s.extend(c, s.Timers.Set) }
+
+func (s *chain) extend(c command, setTimer func(string, time.Time, command)) transition {
 	from := s.Digest
 	s.Digest = digest(xxhash.Sum64String(fmt.Sprint(from, "/", c.ID, "/", c.Now.UnixMilli(), len(c.Ballast))))
 	if s.Ballast == "" {
@@ -41,7 +48,7 @@ func (s *state) apply(c command) transition {
 	}
 	if c.Remind > 0 {
 		due := c.Now.Add(c.Remind)
-		s.Timers.Set(c.ID, due, command{ID: reminderOf(c.ID), DueMs: due.UnixMilli()})
+		setTimer(c.ID, due, command{ID: reminderOf(c.ID), DueMs: due.UnixMilli()})
 	}
 	return transition{from, s.Digest}
 }

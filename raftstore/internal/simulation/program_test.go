@@ -17,14 +17,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-type replicated = raftstore.Replicated[state, command, transition]
-
-func nodeOf(p *sim.Process) *replicated { return p.Value.(*replicated) }
+func nodeOf(p *sim.Process) replicated { return p.Value.(replicated) }
 
 // program is the sim.Program of these tests.
 type program struct {
 	*sim.World
 	replayEnds sync.Map // see replayEnd
+	upgraded   sync.Map // has the ids of the hosts that start the later release
 
 	history  *history
 	cursors  cursors
@@ -46,6 +45,9 @@ func withAnySettings(w *sim.World) sim.Program {
 	p := withDefaults(w).(*program)
 	if w.Dice("data format").OneIn(2) {
 		p.dataFormat.Store(1)
+	}
+	if w.Dice("releases").OneIn(2) {
+		p.changeRelease("n2")
 	}
 	d := w.Dice("settings")
 	if d.OneIn(4) {
@@ -78,6 +80,9 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 	cfg.DataFormat = p.dataFormat.Load()
 	p.tune(&cfg)
 	cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(p.replayEnd(process.Host))) }
+	if _, upgraded := p.upgraded.Load(cfg.NodeID); upgraded {
+		return p.startLater(process.Ctx, cfg)
+	}
 	node, err := raftstore.Replicate(process.Ctx, cfg, func(s *state, c command) (transition, error) {
 		t := s.apply(c)
 		p.history.executed(cfg.NodeID, c, t, true)
@@ -123,6 +128,7 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "restore", Procedure: true, Inject: p.restore},
 		{Name: "mistaken-recovery", Procedure: true, Alone: true, Inject: p.mistakenRecovery},
 		{Name: "data-format", Procedure: true, Inject: p.switchDataFormat},
+		{Name: "rollout", Procedure: true, Inject: p.rollOut},
 		{Name: "flood", Inject: p.flood},
 	}
 }
