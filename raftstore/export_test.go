@@ -4,6 +4,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
 // The sizes of the first chunks of DoAll, if their results are small.
@@ -100,3 +104,26 @@ func (s *Store) ElectionTimeout() time.Duration {
 
 // CountAsApplied makes the entries since the latest snapshot count as this many bytes more.
 func (s *Store) CountAsApplied(bytes uint64) { s.applier.tally.bytes.Add(bytes) }
+
+// DescriptionSizes returns the size of each description of types in the entries that a node has applied.
+func (s *Store) DescriptionSizes() (sizes []int, err error) {
+	for i := range s.AppliedIndex() {
+		var l raft.Log
+		if err := s.storage.Log.GetLog(i+1, &l); err != nil {
+			return nil, err
+		}
+		var commands [][]byte
+		switch format.EntryKind(&l) {
+		case format.EntryCommand:
+			commands = [][]byte{l.Data}
+		case format.EntryShared:
+			commands, _ = proposal.Split(l.Data)
+		}
+		for _, c := range commands {
+			if size := len(c) - typed.SizeOf(c); size > 0 {
+				sizes = append(sizes, size)
+			}
+		}
+	}
+	return sizes, nil
+}

@@ -138,9 +138,14 @@ func steady(opts storetest.Options) storetest.Options {
 }
 
 func withProfile(p raftstore.Profile, opts storetest.Options) storetest.Options {
+	return withDefault(func(cfg *raftstore.Config) { cfg.Profile = p }, opts)
+}
+
+// withDefault calls set before opts.Tune.
+func withDefault(set func(*raftstore.Config), opts storetest.Options) storetest.Options {
 	tune := opts.Tune
 	opts.Tune = func(cfg *raftstore.Config) {
-		cfg.Profile = p
+		set(cfg)
 		if tune != nil {
 			tune(cfg)
 		}

@@ -60,6 +60,8 @@ func TestAnOutcomeIsUnknownExactlyIfAnAttemptMayHaveExecutedTheCommand(t *testin
 				g.want(fmt.Sprint(name, ", command ", i), outcomes[i].Err, want)
 			}
 		}
+		g.n2.play(answersInTurn(ErrOutcomeUnknown, `{"undescribed":true,"index":1}`, answerForgotten, answerExecuted))
+		g.want("in doubt, and then asked for its description", errOnly(node.Do(g.ctx(), "")), ErrOutcomeUnknown)
 	})
 }
 

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -89,4 +90,25 @@ func TestANestedConversionReachesResultsStatesAndTimers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestANestedConversionReachesARestoredArchiveOfFormat1(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		oldKinds, oldAdd := marketKinds[wareV1]()
+		source := storetest.Replicate(t, oldKinds.Apply, lan(storetest.Options{Nodes: 1, Tune: dataFormat(1).atVersion2}))
+		do(t, source.Leader().Inside(), oldAdd.Command(offer[wareV1]{Again: true}))
+		var archive bytes.Buffer
+		succeed(t, source.Leader().Store().SaveSnapshot(source.Ctx(), &archive))
+		source.Leader().Crash()
+		c := storetest.Replicate(t, oldKinds.Apply, lan(storetest.Options{Nodes: 1, Tune: atVersion2}))
+		succeed(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive))
+
+		kinds, _ := marketKinds[ware]()
+		node := nextRelease(t, c.Nodes[0], kinds.Apply, listWare)
+		time.Sleep(2 * time.Minute) // for the timer
+		var got string
+		if err := node.Read(c.Ctx(), func(m *market[ware]) { got = fmt.Sprint(m.Wares) }); err != nil || got != "[{true} {true}]" {
+			t.Errorf("got %s and the error %v, want two listed wares", got, err)
+		}
+	})
 }

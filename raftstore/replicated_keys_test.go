@@ -22,8 +22,8 @@ func wantKeyed(t *testing.T, n *tallyNode, key, name string, want int, wantErr e
 }
 
 func TestAKeyIsExecutedOnceThroughAnyNodeAlthoughTheLeaderDies(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := tallyCluster(t)
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := tallyCluster(t, f.set)
 		leader := c.Leader()
 		first := leader.Inside()
 		var wg sync.WaitGroup
@@ -46,8 +46,8 @@ func TestAKeyIsExecutedOnceThroughAnyNodeAlthoughTheLeaderDies(t *testing.T) {
 }
 
 func TestKeysExpireByAgeAndNumber(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		n := tallyCluster(t, func(cfg *raftstore.Config) { cfg.KeyRetention, cfg.MaxKeys = 5*time.Second, 2 }).Nodes[1].Inside()
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		n := tallyCluster(t, f.set, func(cfg *raftstore.Config) { cfg.KeyRetention, cfg.MaxKeys = 5*time.Second, 2 }).Nodes[1].Inside()
 		for i, key := range []string{"1", "2", "3", "1"} {
 			wantKeyed(t, n, key, "a", i+1, nil)
 		}

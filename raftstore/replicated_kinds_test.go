@@ -71,10 +71,11 @@ func newTill() *tillRelease {
 	return r
 }
 
-func (r *tillRelease) cluster(t *testing.T, nodes int) *storetest.Cluster[*raftstore.Node[till]] {
+func (r *tillRelease) cluster(t *testing.T, f dataFormat, nodes int) *storetest.Cluster[*raftstore.Node[till]] {
 	t.Helper()
 	return storetest.Replicate(t, r.Apply, storetest.Options{Nodes: nodes, RestartFromSnapshots: true, Tune: func(cfg *raftstore.Config) {
-		cfg.Version, cfg.BackgroundSnapshots = 2, true
+		f.atVersion2(cfg)
+		cfg.BackgroundSnapshots = true
 	}})
 }
 
@@ -87,9 +88,9 @@ func wantCents(t *testing.T, n *raftstore.Node[till], name string, want int) {
 }
 
 func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		r := newTill()
-		c := r.cluster(t, 3)
+		c := r.cluster(t, f, 3)
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
 		_, err := r.order.Do(c.Ctx(), n, order{To: "later", Cents: 5, In: time.Minute})
@@ -118,9 +119,9 @@ func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
 }
 
 func TestBatchesAndWatchersOfKinds(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		r := newTill()
-		c := r.cluster(t, 3)
+		c := r.cluster(t, f, 3)
 		n := c.Others(c.Leader())[0].Inside()
 		index, err := n.ReadWithIndex(c.Ctx(), func(*till) {})
 		wantError(t, "the read", err, nil)
@@ -156,7 +157,7 @@ func TestBatchesAndWatchersOfKinds(t *testing.T) {
 }
 
 func TestAKindIsRefusedUntilAllMembersKnowIt(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		first, second := newTill(), newTill()
 		empty := raftstore.Register(&second.Kinds, "empty", func(b *till, name string) (int, error) { delete(b.Cents, name); return 0, nil })
 		releases := map[string]*tillRelease{"n1": first, "n2": first, "n3": first}
@@ -167,7 +168,7 @@ func TestAKindIsRefusedUntilAllMembersKnowIt(t *testing.T) {
 				return process{}, err
 			}
 			return process{Inside: n, Store: n.Store}, nil
-		}, storetest.Options{Tune: atVersion2})
+		}, storetest.Options{Tune: f.atVersion2})
 		deploy := func(i int, r *tillRelease) {
 			c.Nodes[i].Stop()
 			releases[c.Nodes[i].ID] = r
@@ -228,12 +229,12 @@ func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
 	})
 	raftstore.Register(&next, "order", func(*till, order) (bool, error) { return false, nil })
 
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		r := newTill()
-		c := r.cluster(t, 1)
+		c := r.cluster(t, f, 1)
 		_, err := r.pay.DoWithKey(c.Ctx(), c.Nodes[0].Inside(), "k", payment{To: "a", Cents: 1})
 		wantError(t, "the payment", err, nil)
-		_, err = r.order.Do(c.Ctx(), c.Nodes[0].Inside(), order{To: "a", Cents: 10, In: time.Hour})
+		_, err = r.order.Do(c.Ctx(), c.Nodes[0].Inside(), order{To: "a", Cents: 10, In: time.Minute})
 		wantError(t, "the order", err, nil)
 		restartFromSnapshots(c)
 		do(t, c.Nodes[0].Inside(), r.pay.Command(payment{To: "a", Cents: 100}))
@@ -249,7 +250,7 @@ func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
 		}
 		_, err = pay.DoWithKey(c.Ctx(), n, "k", transfer{"a", 2})
 		wantError(t, "another payment under its key", err, raftstore.ErrInvalidKey)
-		time.Sleep(2 * time.Hour)
+		time.Sleep(2 * time.Minute)
 		wantCents(t, n, "a", 111)
 	})
 }
@@ -257,8 +258,8 @@ func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
 func TestAProgramMovesToKinds(t *testing.T) {
 	var kinds raftstore.Kinds[listV1]
 	push := raftstore.Register(&kinds, "push", func(l *listV1, id int) (int, error) { return l.push(pushV1{id}) })
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: atVersion2})
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", pushV1{7})
 		wantError(t, "the old command", err, nil)
 		n := nextRelease(t, c.Nodes[0], kinds.Apply, raftstore.Convert(func(p pushV1) raftstore.Command { return push.Command(p.ID) }))
@@ -353,8 +354,8 @@ func TestAConversionIsOnlyAppliedToItsKinds(t *testing.T) {
 			t.Errorf("got the error %v, want %q", err, want)
 		}
 	}
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, old.Apply, storetest.Options{Nodes: 1})
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, old.Apply, f.with(oneNode))
 		do(t, c.Nodes[0].Inside(), credit.Command(amount{100}))
 		do(t, c.Nodes[0].Inside(), debit.Command(amount{30}))
 		n := nextRelease(t, c.Nodes[0], next.Apply, up.ForKinds("credit"), down.ForKinds("debit"))

@@ -93,9 +93,9 @@ type reporting struct {
 func (r *reporting) Error(args ...any) { fmt.Fprintln(&r.Buffer, args...) }
 
 func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		test := &reporting{T: t}
-		c := storetest.Replicate(test, (*monitor).check, lan(storetest.Options{}))
+		c := storetest.Replicate(test, (*monitor).check, lan(storetest.Options{Tune: f.set}))
 		for _, fails := range []bool{false, true, false} {
 			do(t, c.Nodes[1].Inside(), fails)
 		}
@@ -107,7 +107,7 @@ func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
 }
 
 func TestSharedPointersSurviveACrash(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		type job struct{ Claimed bool }
 		type state struct {
 			ByID  map[string]*job
@@ -121,7 +121,7 @@ func TestSharedPointersSurviveACrash(t *testing.T) {
 				s.ByID = map[string]*job{"a": s.Queue[0]}
 			}
 			return s.ByID["a"].Claimed, nil
-		}, lan(storetest.Options{}))
+		}, lan(storetest.Options{Tune: f.set}))
 		n := c.Leader()
 		do(t, n.Inside(), false)
 		c.Same() // takes snapshots
@@ -181,7 +181,7 @@ func TestOwnMethodsAndEmptyMapsSurviveACrash(t *testing.T) {
 }
 
 func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		type state struct {
 			Executed int
 			Address  netip.Addr // has no exported field
@@ -198,7 +198,7 @@ func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
 				return "\xff", nil
 			}
 			return s.Executed, nil
-		}, lan(storetest.Options{}))
+		}, lan(storetest.Options{Tune: f.set}))
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
 

@@ -45,8 +45,8 @@ func nextRelease[T, S, C, R any](
 }
 
 func TestTheResultForAKeyIsConvertedOrLost(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: atVersion2})
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", 700)
 		wantError(t, "the first request", err, nil)
 		restartFromSnapshots(c)
@@ -63,8 +63,9 @@ func TestTheResultForAKeyIsConvertedOrLost(t *testing.T) {
 }
 
 func TestAResultFromALeaderOfAnotherRelease(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, addV1, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Version, cfg.Hooks.Inspect = 2, nil }})
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		tune := func(cfg *raftstore.Config) { cfg.Version, cfg.Hooks.Inspect = 2, nil }
+		c := storetest.Replicate(t, addV1, f.with(storetest.Options{Tune: tune}))
 		old := c.Leader().Inside()
 		others := c.Others(c.Leader())
 		renamed := nextRelease(t, others[0], addV2, toCents)
@@ -106,8 +107,8 @@ func TestAKeyTellsCommandsApartAfterAnUpgrade(t *testing.T) {
 	}
 	for _, fromSnapshot := range []bool{false, true} {
 		t.Run(fmt.Sprint("snapshot=", fromSnapshot), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: atVersion2})
+			inBothFormats(t, func(t *testing.T, f dataFormat) {
+				c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 				_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", pushV1{7})
 				wantError(t, "the first request", err, nil)
 				if fromSnapshot {
@@ -137,8 +138,8 @@ func nested(levels int) json.RawMessage {
 }
 
 func TestADeepResultSurvivesASnapshot(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c, _ := unchecked(t, func(_ *int, levels int) (json.RawMessage, error) { return nested(levels), nil }, 1, atVersion2)
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c, _ := unchecked(t, func(_ *int, levels int) (json.RawMessage, error) { return nested(levels), nil }, 1, f.atVersion2)
 		for round := range 2 {
 			for _, levels := range []int{9995, 9996, 10_000} {
 				got, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), fmt.Sprint(levels), levels)
@@ -152,8 +153,8 @@ func TestADeepResultSurvivesASnapshot(t *testing.T) {
 }
 
 func TestACommandThatCouldNotBeReadAgainIsRefused(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c, _ := unchecked(t, func(*int, json.RawMessage) (int, error) { return 0, nil }, 1, atVersion2)
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c, _ := unchecked(t, func(*int, json.RawMessage) (int, error) { return 0, nil }, 1, f.atVersion2)
 		n := c.Nodes[0].Inside()
 		do(t, n, nested(9999))
 		_, err := n.Do(c.Ctx(), nested(10_000))
@@ -197,9 +198,9 @@ func TestDatedCommandsHaveTheLeadersClockAfterAnOutage(t *testing.T) {
 		raftstore.Timed
 		raftstore.Dated
 	}
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		book := func(all *[]booking, b booking) (booking, error) { *all = append(*all, b); return b, nil }
-		c := storetest.Replicate(t, book, storetest.Options{})
+		c := storetest.Replicate(t, book, storetest.Options{Tune: f.set})
 		do(t, c.Leader().Inside(), booking{})
 		for _, n := range c.Nodes {
 			n.Crash()
@@ -226,8 +227,8 @@ func TestDatedInTheWrongPlaceIsRefused(t *testing.T) {
 }
 
 func TestAKeyWhoseCommandCannotBeReadAnyMoreHasAnUnknownOutcome(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: atVersion2})
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Leader().Inside().DoWithKey(c.Ctx(), "k", 1)
 		wantError(t, "before the upgrade", err, nil)
 		restartFromSnapshots(c)

@@ -59,8 +59,8 @@ func upgrade[T, S, C, R any](t *testing.T, n *storetest.Node[T], apply func(*S, 
 }
 
 func TestANodeStopsUntilItCanReadItsData(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{Tune: f.set}))
 		do(t, c.Leader().Inside(), pushV1{0}) // must be converted too, although nothing would be lost
 		do(t, c.Leader().Inside(), pushV1{1})
 		c.Applied()
@@ -113,12 +113,12 @@ func TestALeaderThatCannotReadItsLogCloses(t *testing.T) {
 }
 
 func TestOldNodesNeverExecuteACommandWithoutItsNewField(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		type push struct {
 			ID     int
 			DryRun bool
 		}
-		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{Tune: f.set}))
 		leader := c.Leader()
 		others := c.Others(leader)
 		apply := func(l *listV1, p push) (int, error) {
@@ -149,13 +149,13 @@ func TestOldNodesNeverExecuteACommandWithoutItsNewField(t *testing.T) {
 }
 
 func TestANodeStopsAtASnapshotOfALaterRelease(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		type list struct {
 			Jobs  []string
 			Count int
 		}
 		c := storetest.Replicate(t, func(l *list, _ pushV1) (int, error) { l.Count++; return 0, nil },
-			lan(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }}))
+			lan(f.with(storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.TrailingLogs = 1 }})))
 		behind := c.Others(c.Leader())[0]
 		behind.Crash()
 		for range 5 {
@@ -186,8 +186,8 @@ func TestANodeStopsAtASnapshotOfALaterRelease(t *testing.T) {
 }
 
 func TestAForeignArchiveIsRefused(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{Tune: f.set}))
 		leader := c.Leader()
 		do(t, leader.Inside(), pushV1{1})
 		for name, state := range map[string]string{
@@ -211,8 +211,8 @@ func TestAForeignArchiveIsRefused(t *testing.T) {
 }
 
 func TestTheLastNodeOfAReplicatedIsRecovered(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{}))
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{Tune: f.set}))
 		last := c.Leader()
 		do(t, last.Inside(), pushV1{1})
 		for _, n := range c.Nodes {
@@ -227,7 +227,7 @@ func TestTheLastNodeOfAReplicatedIsRecovered(t *testing.T) {
 			t.Fatal(err)
 		}
 		last.Start()
-		fresh := storetest.Replicate(t, (*listV2).push, oneNode).Leader().Inside()
+		fresh := storetest.Replicate(t, (*listV2).push, f.with(oneNode)).Leader().Inside()
 		if err := fresh.RestoreSnapshot(c.Ctx(), &archive); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,3 +30,22 @@ func virtualCluster(t *testing.T, opts storetest.Options) *cluster {
 
 // lan gives a cluster the default timers of raftstore instead of those of storetest.
 func lan(opts storetest.Options) storetest.Options { return withProfile(raftstore.LAN, opts) }
+
+// inBothFormats is inVirtualTime for each data format. The test must give that format to its clusters.
+func inBothFormats(t *testing.T, test func(t *testing.T, f dataFormat)) {
+	t.Helper()
+	t.Parallel()
+	for _, f := range []dataFormat{1, 2} {
+		t.Run(fmt.Sprint("format=", f), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) { test(t, f) })
+		})
+	}
+}
+
+type dataFormat uint32
+
+func (f dataFormat) set(cfg *raftstore.Config) { cfg.DataFormat = uint32(f) }
+
+func (f dataFormat) atVersion2(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, uint32(f) }
+
+func (f dataFormat) with(opts storetest.Options) storetest.Options { return withDefault(f.set, opts) }

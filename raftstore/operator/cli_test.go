@@ -107,10 +107,16 @@ func TestAChangeWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 }
 
 func TestAStoppedNodeShowsTheCommandThatMadeApplyPanic(t *testing.T) {
+	for _, format := range []uint32{1, 2} {
+		t.Run(fmt.Sprint("format=", format), func(t *testing.T) { investigateAPanic(t, format) })
+	}
+}
+
+func investigateAPanic(t *testing.T, format uint32) {
 	t.Parallel()
 	dir, keys := filepath.Join(t.TempDir(), "n1"), writeFile(t, strings.Repeat("A", 43)+"=")
 	n, err := raftstore.Replicate(t.Context(), raftstore.Config{
-		NodeID: "n1", DataDir: dir, Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}}, Version: 2,
+		NodeID: "n1", DataDir: dir, Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}}, Version: 2, DataFormat: format,
 		EncryptionKeyFile: keys, Transport: &raftstore.MemNetwork{}, Logger: slog.New(slog.DiscardHandler),
 	}, add)
 	if err != nil {
