@@ -101,6 +101,7 @@ func (a *applier) Apply(l *raft.Log) any {
 	if a.whyHalted() != nil {
 		return raftnode.NotApplied{}
 	}
+	a.metadata.Store(a.metadata.Load().WithOffsetOf(l))
 	var result any = l.Term
 	switch format.EntryKind(l) {
 	case format.EntryCommand:
@@ -109,24 +110,24 @@ func (a *applier) Apply(l *raft.Log) any {
 		result = a.shared(l)
 	case format.EntryMetadata, format.EntryMetadata2:
 		if c, err := format.DecodeMetadata(l.Data); err == nil {
-			if was := a.metadata.Load(); was != nil && was.Format() < c.Format() {
-				c.SwitchedAt = l.Index
+			if was := a.metadata.Load(); was != nil {
+				if c.Offsets = was.Offsets; was.Format() < c.Format() {
+					c.SwitchedAt = l.Index
+				}
 			}
-			c.IndexOffset = a.metadata.Load().Offset()
 			a.passFormat(l, c)
 			a.adopt(c)
 		} else {
-			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, l.Index))
+			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, a.show(l.Index)))
 		}
 	case format.EntryTick:
 		a.parts.Store(nil)
-		a.raiseOffset(l.Data)
 	case format.EntryPart:
 		a.collect(l)
 	case format.EntryRestore:
 		result = a.replace(l)
 	default:
-		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, l.Index))
+		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, a.show(l.Index)))
 	}
 	if a.whyHalted() != nil {
 		return raftnode.NotApplied{}
@@ -142,10 +143,13 @@ func (a *applier) progress() uint64 { return a.tally.commands.Load() + a.applied
 
 // advance records the entry that the state has reached.
 func (a *applier) advance(term, index uint64) {
-	offset := a.metadata.Load().Offset()
+	offset := a.metadata.Load().Offset().Add
+	if offset != a.shown.Load()-a.applied.get() {
+		a.machine.Apply(offsetNotice(index, offset))
+	}
 	if a.typed != nil {
-		if a.typed.changes != nil && offset != a.shown.Load()-a.applied.get() {
-			a.typed.changes.Renumber(index, offset)
+		if a.typed.changes != nil {
+			a.typed.changes.Reach(index, offset)
 		}
 		a.typed.Reached(index)
 	}
@@ -157,10 +161,10 @@ func (a *applier) advance(term, index uint64) {
 
 func (a *applier) command(l *raft.Log, data []byte) []byte {
 	if err := a.known(data); err != nil {
-		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, l.Index, err))
+		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, a.show(l.Index), err))
 		return nil
 	}
-	e := Entry{Index: l.Index, Term: l.Term, Data: data}
+	e := Entry{Index: a.show(l.Index), Term: l.Term, Data: data}
 	if a.hooks.BeforeApply != nil {
 		a.beforeApply(e)
 	}
@@ -184,7 +188,7 @@ func (a *applier) shared(l *raft.Log) [][]byte {
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
 		command, more, ok := proposal.Cut(rest)
 		if !ok {
-			a.halt(fmt.Errorf("log entry %d: %w", l.Index, errCutOff))
+			a.halt(fmt.Errorf("log entry %d: %w", a.show(l.Index), errCutOff))
 			break
 		}
 		results, rest = append(results, a.command(l, command)), more
@@ -195,7 +199,7 @@ func (a *applier) shared(l *raft.Log) [][]byte {
 // passFormat tells a Replicated of format 2. It goes through Apply, because an offline command may have wrapped the machine.
 func (a *applier) passFormat(l *raft.Log, c *format.Metadata) {
 	if c.DataFormat >= format.Data2 {
-		a.machine.Apply(Entry{Index: l.Index, Term: l.Term, Data: []byte(typed.SwitchEntry)})
+		a.machine.Apply(Entry{Index: a.show(l.Index), Term: l.Term, Data: []byte(typed.SwitchEntry)})
 	}
 }
 
@@ -268,7 +272,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	}
 	if err := a.restoreMachine(state, h.Index); err != nil {
 		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one forever
-			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Index, err))
+			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Metadata.Shown(h.Index), err))
 		}
 		a.restoreErr = err
 		return err

@@ -1,8 +1,6 @@
 package raftstore
 
 import (
-	"encoding/binary"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -34,8 +32,7 @@ func (s *Store) commandSetOf(l *raft.Log) uint32 {
 			return m.CommandSetOf(first)
 		}
 	case format.EntryRestore:
-		set, _ := binary.Uvarint(l.Data)
-		return uint32(set)
+		return format.DecodeRestore(l.Data).Version
 	}
 	return 0
 }

@@ -75,7 +75,7 @@ func (s *Store) convert(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", at)
+		s.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", s.applier.show(at))
 	}
 	// Without the first entry, a leader sends its snapshot to an empty node. The others stay for followers that lag.
 	first, err := s.storage.Log.FirstIndex()

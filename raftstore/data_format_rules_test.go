@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
@@ -12,10 +14,22 @@ import (
 
 func TestARestoreBringsNoOldDataFormatPastTheSwitch(t *testing.T) {
 	withRig(t, func(g *rig) {
-		g.config.Peers = g.config.Peers[:1]
-		g.openStopwatch(g.config)
-		g.awaitOffice()
-		g.wantText("a state from before", g.replaceState(g.ctx(), g.Status().Term, format.Data1, new(bytes.Buffer), nil), "try again")
+		g.config.Peers, g.config.DataFormat = g.config.Peers[:1], format.Data1
+		command := g.openStopwatch(g.config)
+		command()
+		state, err := g.applier.typed.Machine.Snapshot()
+		g.want("the snapshot", err, nil)
+		switched := *g.applier.metadata.Load()
+		switched.DataFormat = format.Data2
+		var result any
+		for _, l := range []raft.Log{entryOfKind(format.EntryPart, state), switched.Entry(), format.Restore{DataFormat: format.Data1}.Entry()} {
+			result, err = g.node.Commit(g.ctx(), l)
+			g.want("an entry", err, nil)
+		}
+		refused, _ := result.(error)
+		g.want("a switch after the last part", refused, errSwitched)
+		g.want("a switch before the first", g.replaceState(g.ctx(), g.Status().Term, format.Data1, bytes.NewReader(state), 0), ErrNotLeader)
+		command()
 	})
 }
 

@@ -127,3 +127,14 @@ func (s *Store) DescriptionSizes() (sizes []int, err error) {
 	}
 	return sizes, nil
 }
+
+// LoseOffsets leaves a node as if release 0.6.0 had written its snapshot.
+func (s *Store) LoseOffsets() {
+	a := s.applier
+	a.exclusive()
+	defer a.release()
+	c := *a.metadata.Load()
+	c.Offsets = nil
+	a.metadata.Store(&c)
+	a.advance(a.appliedTerm.get(), a.applied.get())
+}

@@ -153,7 +153,7 @@ func (s *Store) behind() string {
 		f.pace, f.leader = liveness.Pace{}, via
 	}
 	if known || f.pace.KeepsUp() {
-		f.pace.Note(s.AppliedIndex(), max(committed, s.node.Raft.CommitIndex()))
+		f.pace.Note(s.applier.applied.get(), max(committed, s.node.Raft.CommitIndex()))
 	}
 	return cmp.Or(s.applyProblem(), f.pace.Problem())
 }

@@ -1,68 +1,122 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
+	"fmt"
+	"strconv"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
-// raft's log cannot skip indexes while it runs. So a Replicated shows them with an offset, which a restore or a tick can
-// raise. That needs data format 2, because 0.6.0 would drop the offset. See "Indexes" in DESIGN.md.
+// raft's log cannot skip indexes while it runs. So the store of a Replicated shows them with an offset, which a restore or
+// a tick can raise. See "Indexes" in DESIGN.md.
 
-// AppliedIndex is Store.AppliedIndex, as an index for Watch.
-func (r *Replicated[S, C, R]) AppliedIndex() uint64 { return r.applier.shown.Load() }
+// show returns the index that users see for one of raft's.
+func (a *applier) show(index uint64) uint64 { return a.metadata.Load().Shown(index) }
 
-// Linearize is Store.Linearize, and returns an index for Watch.
-func (r *Replicated[S, C, R]) Linearize(ctx context.Context) (uint64, error) {
-	index, err := r.Store.Linearize(ctx)
-	return r.applier.metadata.Load().Shown(index), err
-}
-
-// Status is Store.Status, with indexes that can be compared with those of Watch and ReadStale.
-func (r *Replicated[S, C, R]) Status() Status {
-	st, c := r.Store.Status(), r.applier.metadata.Load()
-	for _, index := range []*uint64{&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt} {
-		*index = c.Shown(*index)
+// offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one.
+func (s *Store) offsetForRestore(ctx context.Context, archive ArchiveMeta) uint64 {
+	if s.applier.typed == nil || archive.Cluster == s.applier.metadata.Load().Cluster {
+		return 0
 	}
-	return st
+	return s.offsetBeyond(ctx, archive.Index)
 }
 
-// offsetForRestore returns the encoded offset with which to continue from an archive, or nil to keep the current one.
-func (s *Store) offsetForRestore(archive ArchiveMeta) []byte {
+// offsetForTick returns an offset for the first tick of several recovered nodes, or else 0.
+func (s *Store) offsetForTick(ctx context.Context) uint64 {
 	c := s.applier.metadata.Load()
-	if c.Format() < format.Data2 || archive.Cluster == c.Cluster {
-		return nil
-	}
-	ahead := archive.Index - min(archive.Index, s.applier.shown.Load())
-	return binary.AppendUvarint(nil, c.Offset()+ahead+format.Skip(rand.Text()))
-}
-
-// offsetForTick returns an encoded offset for the first tick of several recovered nodes, or else nil. They have skipped
-// as far as any other recovery of their cluster with the same peers, because they could not agree on a random number.
-func (s *Store) offsetForTick() []byte {
-	c := s.applier.metadata.Load()
-	if c.Format() < format.Data2 || c.RecoveredAt != s.AppliedIndex() || len(s.node.Servers()) == 1 {
-		return nil
+	if s.applier.typed == nil || c == nil || c.RecoveredAt == 0 || c.RecoveredAt != s.applier.applied.get() || len(s.node.Servers()) == 1 {
+		return 0
 	}
 	for i := c.RecoveredAt + 1; i <= s.node.Raft.LastIndex(); i++ {
 		var l raft.Log
 		if s.storage.Log.GetLog(i, &l) == nil && l.Type == raft.LogCommand { // an earlier tick has yet to be applied
-			return nil
+			return 0
 		}
 	}
-	return binary.AppendUvarint(nil, c.Offset()+format.Skip(rand.Text()))
+	return s.offsetBeyond(ctx, 0)
 }
 
-// raiseOffset applies the encoded offset of an entry, which may be empty.
-func (a *applier) raiseOffset(data []byte) {
-	offset, _ := binary.Uvarint(data)
-	if c := a.metadata.Load(); c != nil && offset > c.IndexOffset {
-		next := *c
-		next.IndexOffset = offset
-		a.metadata.Store(&next)
+// offsetBeyond returns an offset that leads far beyond both an index and this node's own. It returns 0 if watchers could then
+// no longer change between the members.
+func (s *Store) offsetBeyond(ctx context.Context, index uint64) uint64 {
+	c := s.applier.metadata.Load()
+	if c.Format() == format.Data1 && len(c.Offsets) == 0 {
+		if id := s.memberWithoutOffsets(ctx); id != "" {
+			s.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
+				"make all watchers read the state again", "member", id)
+			return 0
+		}
 	}
+	return c.Offset().Add + index - min(index, s.AppliedIndex()) + format.Skip()
+}
+
+// memberWithoutOffsets returns a member that is known to ignore offsets, or "".
+func (s *Store) memberWithoutOffsets(ctx context.Context) string {
+	var unknown []raft.Server
+	for _, srv := range s.node.Servers() {
+		if m, _ := s.liveness.Member(string(srv.ID)); m.Hello.ID == "" {
+			unknown = append(unknown, srv)
+		} else if m.Hello.Formats.Known == 0 {
+			return m.Hello.ID
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.election.Timeout())
+	defer cancel()
+	for id, h := range s.liveness.ProbeAll(ctx, unknown) { // a vote can arrive before the hello
+		if h.Formats.Known == 0 {
+			return id
+		}
+	}
+	return ""
+}
+
+// alignOffsets repeats the highest offset whenever this node leads and a member has another. A node loses its offset
+// with a snapshot that release 0.6.0 has written.
+func (s *Store) alignOffsets() {
+	_ = s.RunWhileLeader(s.node.Gate.Open, func(ctx context.Context, term uint64) error { // only fails when the node stops
+		since := s.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
+		for retry.Sleep(ctx, liveness.EchoEvery) {
+			offset, differ := s.highestOffset(format.Position{Term: term, Index: since})
+			if differ && s.leader.restoring.Acquire(ctx) == nil { // a tick would drop the parts of a restore
+				_, _ = s.node.Commit(ctx, format.Tick(offset)) // the next round checks the result
+				s.leader.restoring.Unlock()
+				since = s.applier.applied.get()
+			}
+		}
+		return nil
+	})
+}
+
+// highestOffset compares the offsets of the members that have applied an entry.
+func (s *Store) highestOffset(since format.Position) (highest uint64, differ bool) {
+	highest = s.applier.metadata.Load().Offset().Add
+	for _, srv := range s.node.Servers() {
+		m, _ := s.liveness.Member(string(srv.ID))
+		if f := m.Fitness; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
+			highest, differ = max(highest, f.Offset), true
+		}
+	}
+	return highest, differ
+}
+
+const offsetPrefix = `{"indexOffset":`
+
+// offsetNotice tells the machine of a Replicated its offset. It goes through Apply, because an offline command may have
+// wrapped the machine. It has no term, so no entry of the log can pass for it.
+func offsetNotice(index, offset uint64) Entry {
+	return Entry{Index: index + offset, Data: fmt.Appendf(nil, "%s%d}", offsetPrefix, offset)}
+}
+
+func parseOffsetNotice(e Entry) (offset uint64, ok bool) {
+	if e.Term != 0 || !bytes.HasPrefix(e.Data, []byte(offsetPrefix)) {
+		return 0, false
+	}
+	offset, err := strconv.ParseUint(string(bytes.TrimSuffix(e.Data[len(offsetPrefix):], []byte("}"))), 10, 64)
+	return offset, err == nil
 }

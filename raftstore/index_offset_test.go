@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
 // The leader may have copied the metadata before a restore was applied.
@@ -16,5 +17,25 @@ func TestOutdatedMetadataKeepsTheOffset(t *testing.T) {
 	a.Apply(&metadata)
 	if got := a.shown.Load(); got != 103 {
 		t.Errorf("got the index %d, want 103", got)
+	}
+}
+
+// Watchers must be able to change between the releases.
+func TestAMoveSkipsNoIndexesWhileAMemberWouldIgnoreThat(t *testing.T) {
+	eachCase(t, withRig, map[string]uint32{"0.6.0": 0, "0.7.0": format.Data2}, func(g *rig, known uint32) {
+		g.play(script{hello: func(h *liveness.Hello) { h.Formats.Known = known }})
+		g.config.DataFormat = format.Data1
+		g.openStopwatch(g.config)
+		g.awaitOffice()
+		offset := g.offsetForRestore(g.ctx(), ArchiveMeta{Cluster: "another"})
+		g.must((offset > 0) == (known > 0), "got the offset %d", offset)
+	})
+}
+
+func TestNoCommandPassesForANoticeOfTheOffset(t *testing.T) {
+	e := offsetNotice(1, 100)
+	e.Term = 1
+	if offset, ok := parseOffsetNotice(e); ok {
+		t.Errorf("got the offset %d", offset)
 	}
 }

@@ -91,7 +91,7 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 
 // tick commits an entry without a command, and returns its term.
 func (s *Store) tick(ctx context.Context) (uint64, error) {
-	result, err := s.node.Commit(ctx, raft.Log{Data: s.offsetForTick(), Extensions: []byte{format.EntryTick}})
+	result, err := s.node.Commit(ctx, format.Tick(s.offsetForTick(ctx)))
 	term, _ := result.(uint64)
 	return term, err
 }

@@ -44,9 +44,12 @@ func Inspect(dataDir, keyFile string) (_ Info, err error) {
 		return Info{}, err
 	}
 	defer o.Close()
-	return o.inspect()
+	info, err := o.inspect()
+	o.Offsets().Show(&info.FirstIndex, &info.LastIndex, &info.SnapshotIndex, &info.ConfigurationIndex)
+	return info, err
 }
 
+// inspect returns raft's indexes.
 func (o *offline) inspect() (info Info, err error) {
 	info = Info{NodeID: o.Dir.Info().NodeID, Cluster: o.Dir.Info().Cluster, Version: o.Dir.Info().Version}
 	if info.FirstIndex, err = o.Files.Log.FirstIndex(); err != nil {

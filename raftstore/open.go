@@ -187,7 +187,7 @@ func (s *Store) connectParts(listening time.Time) {
 	})
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
-		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.AppliedIndex,
+		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.applier.applied.get,
 		Formats:          s.ownFormats(),
 		MembersCommitted: s.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },

@@ -16,6 +16,12 @@ import (
 //
 // Errors: ErrNotLeader or ErrNoLeader (try again), ErrClosed, the ctx error.
 func (s *Store) Linearize(ctx context.Context) (uint64, error) {
+	index, err := s.awaitCommitted(ctx)
+	return s.applier.show(index), err
+}
+
+// awaitCommitted is Linearize, but returns raft's index.
+func (s *Store) awaitCommitted(ctx context.Context) (uint64, error) {
 	if !s.node.Gate.Enter() {
 		return 0, ErrClosed
 	}

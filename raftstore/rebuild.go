@@ -94,11 +94,12 @@ func (b *rebuilder) compare(second *replicatedMachine, index uint64, agrees func
 	mismatches := b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID)
 	if differ := b.s.applier.typed.ResultLog().Compare(second.ResultLog().Encode(0)); len(differ) > 0 {
 		mismatches.Add(float64(len(differ)))
-		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s", differ[0], determinismAdvice)
+		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s",
+			b.s.applier.show(differ[0]), determinismAdvice)
 	}
 	if !agrees(second.State()) {
 		mismatches.Inc()
-		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s", index, determinismAdvice)
+		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s", b.s.applier.show(index), determinismAdvice)
 	}
 	return nil
 }
@@ -108,7 +109,7 @@ func (b *rebuilder) checksum(ctx context.Context, scope fingerprint.Scope) Snaps
 	if sum, small := b.s.applier.typed.Checksum(scope, quickChecksum); small {
 		return checksumSnapshot(sum)
 	}
-	index := b.s.AppliedIndex()
+	index := b.s.applier.applied.get()
 	return laterSnapshot(func(w io.Writer) (int64, error) {
 		var sum uint64
 		if err := b.withCopy(ctx, index, func(second *replicatedMachine) { sum, _ = second.Checksum(scope, math.MaxInt) }); err != nil {

@@ -54,8 +54,7 @@ const recoveryTerms = 1_000_000
 // Nodes that were left out stop with ErrReplaced when they hear from the new cluster, unless theirs has kept serving
 // or was back at work first.
 //
-// The new cluster's indexes skip far ahead, so that Watch refuses those of the old one. Releases up to 0.6.0 don't
-// skip, so recover all nodes with the same release.
+// The new cluster's indexes may skip far ahead, so that Watch refuses those of the old one.
 //
 // All of the peers get a vote. If a recovery fails or is interrupted, repeat it before you start the node.
 func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) {
@@ -114,8 +113,8 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	}
 	_, trans := raft.NewInmemTransport("")
 	defer trans.Close()
-	r := recovery{applier: f, last: max(info.LastIndex, info.SnapshotIndex), alone: len(peers) == 1, sameCluster: repeated}
-	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r}
+	r := newRecovery(f, max(info.LastIndex, info.SnapshotIndex), len(peers) == 1)
+	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
 	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
@@ -129,29 +128,30 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 // recovery is the applier of a node that is being recovered. raft replays the log on it, and then takes one snapshot.
 type recovery struct {
 	*applier
-	last        uint64 // the index of the last entry, which the applier may not see
-	alone       bool   // no other node is recovered with it
-	sameCluster bool   // see recoveredWith
+	last  uint64 // the index of the last entry, which the applier may not see
+	index uint64 // of the recovered state
+	alone bool   // no other node is recovered with it
 }
 
-// index returns the index of the recovered state, once the log has been replayed. All survivors skip equally far, and
-// only once, because raft compares their states by their indexes.
-func (r recovery) index() uint64 {
-	if r.sameCluster {
-		return r.last
+// newRecovery lets only a single node skip indexes. Several must keep theirs, because raft elects by them, and an earlier
+// release may recover the others. Their leader skips instead; see offsetForTick.
+func newRecovery(a *applier, last uint64, alone bool) recovery {
+	r := recovery{applier: a, last: last, index: last, alone: alone}
+	if alone {
+		r.index += format.Skip()
 	}
-	return r.last + format.Skip(cmp.Or(r.metadata.Load(), new(format.Metadata)).Cluster)
+	return r
 }
 
 // recoverySnapshots gives the snapshot of a recovery its index.
 type recoverySnapshots struct {
 	raft.SnapshotStore
-	recovery recovery
+	index uint64
 }
 
 func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, members raft.Configuration,
 	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	return s.SnapshotStore.Create(version, s.recovery.index(), term, members, membersIndex, trans)
+	return s.SnapshotStore.Create(version, s.index, term, members, membersIndex, trans)
 }
 
 // Snapshot lets a Recoverer change its state first. Nodes that are recovered together must arrive at the same state, however
@@ -162,7 +162,7 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	repeated := !r.alone && c != nil && c.RecoveredAt == r.last
 	if ok && c != nil {
 		next := *c
-		next.RecoveredAt = r.index()
+		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
 	}
 	if !ok || repeated || r.whyHalted() != nil { // a halted applier also refuses the snapshot

@@ -96,6 +96,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	r.serve()
 	r.node.Background.Go(r.catchUp)
 	r.node.Background.Go(r.compareResults)
+	r.node.Background.Go(r.alignOffsets)
 	if program.Timers != nil {
 		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.fireTimers) }) // only fails when the node stops
 	}

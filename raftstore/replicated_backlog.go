@@ -32,7 +32,7 @@ func (b *backlog) take() (room int64) {
 
 // leaveWindow frees the room of commands that have ended, now or when this node has applied them.
 func (r *replicated) leaveWindow(room int64) {
-	if r.AppliedIndex() >= r.latest.get() {
+	if r.applier.applied.get() >= r.latest.get() {
 		r.window.Leave(room)
 		return
 	}

@@ -75,6 +75,7 @@ type replicatedMachine struct {
 	program    typed.Program
 	changes    *feed.Feed // nil offline and in a copy
 	mistake    error      // only set offline
+	offset     uint64     // of Entry.Index; nodes may differ in it, so it must stay out of the state
 	afterApply func(Entry, func() error)
 	clock      LogClock
 	halt       func(error) // stops the node, which calls Apply no more
@@ -98,8 +99,15 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	m.halt = func(err error) { panic(err) }
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
-		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf, Inspect: cfg.Hooks.Inspect,
+		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
 		VerifyMarshaled: cfg.VerifyMarshaled,
+	}
+	if inspect := cfg.Hooks.Inspect; inspect != nil {
+		inner.Inspect = func(opaque any) {
+			call := opaque.(typed.Call)
+			call.Index += m.offset
+			inspect(call)
+		}
 	}
 	inner.Conversions, _ = conversionsFor(program, cfg.Conversions) // completeProgram reports the error
 	m.Machine = typed.NewMachine(inner, program)
@@ -137,7 +145,11 @@ func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
 }
 
 func (m *replicatedMachine) Apply(e Entry) []byte {
-	answer, isCommand, err := m.Machine.Apply(e.Index, e.Data)
+	if offset, ok := parseOffsetNotice(e); ok {
+		m.offset = offset
+		return nil
+	}
+	answer, isCommand, err := m.Machine.Apply(e.Index-m.offset, e.Data)
 	if err != nil {
 		m.halt(err)
 	}

@@ -75,7 +75,7 @@ func (r *replicated) viewWithIndex(ctx context.Context, read func(state any)) (i
 		return 0, r.explain(ctx, ErrClosed)
 	}
 	err = r.machine.View(ctx, func(state any) {
-		index = r.applier.shown.Load()
+		index = r.AppliedIndex()
 		release()
 		read(state)
 	})
@@ -113,7 +113,7 @@ func (r *replicated) linearize(ctx context.Context) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	err := Retry(serving, r.Store, func() error {
-		index, err := r.Linearize(serving)
+		index, err := r.awaitCommitted(serving)
 		if err == nil {
 			r.latest.raise(index)
 		}

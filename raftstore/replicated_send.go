@@ -130,7 +130,7 @@ func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
 
 // fill encodes commands until the chunk is full, or one of them is rejected.
 func (r *replicated) fill(c *chunk, p *progress) {
-	head := typed.EntryHead{Writer: r.writer, Since: max(r.AppliedIndex(), r.latest.get())}
+	head := typed.EntryHead{Writer: r.writer, Since: max(r.applier.applied.get(), r.latest.get())}
 	size := min(p.chunkSize, p.count-p.next)
 	c.numbers, head.Answered = r.numbers.Reserve(size)
 	c.entries = make([][]byte, 0, size)

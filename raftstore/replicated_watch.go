@@ -42,8 +42,8 @@ var _ typed.Watchable = Watchable(nil)
 // Unless the caller stops it, the sequence ends with an error: ErrTooFarBehind, or one of Wait's. The Change
 // that comes with it has the index from which to continue. To learn that the node is cut off, use WatchWithLeader.
 //
-// An index from before a restore or RecoverPeers gives ErrTooFarBehind. In data format 2, so does one from the cluster
-// whose archive this one has restored. For that, indexes skip far ahead, and may then exceed those of the embedded Store.
+// An index from before a restore or RecoverPeers gives ErrTooFarBehind. So does one from the cluster whose archive this one
+// has restored. For that, indexes skip far ahead, which needs release 0.7.0 or later on all members.
 func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ...string) iter.Seq2[Change[C, R], error] {
 	return func(yield func(Change[C, R], error) bool) {
 		if err := r.inner.checkWatch(ctx, after, topics); err != nil {
@@ -71,11 +71,11 @@ func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []stri
 	if len(topics) > 0 && !hasTopics(r.machine.program) {
 		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
 	}
-	if after <= r.applier.shown.Load() {
+	if after <= r.AppliedIndex() {
 		return nil
 	}
 	err := r.linearize(ctx)
-	if err == nil && after > r.applier.shown.Load() {
+	if err == nil && after > r.AppliedIndex() {
 		return fmt.Errorf("%w: index %d is not from this cluster's log; start again with ReadWithIndex", ErrTooFarBehind, after)
 	}
 	return err

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -66,9 +68,9 @@ func wantFreshIndexes(t *testing.T, nodes []*tallyMember, refused ...uint64) uin
 		if change, err := firstChange(t, n, from); err != nil || change.Index != to || to >= 1<<45 {
 			t.Fatalf("after index %d, %s yields %d, %v; want %d, and far less than 2^53", from, n.ID, change.Index, err, to)
 		}
-		read, err := n.Inside().Linearize(t.Context())
-		st := n.Inside().Status()
-		if got := [...]uint64{read, n.Inside().AppliedIndex(), st.Applied, st.Commit, st.LastIndex}; got != [...]uint64{to, to, to, to, to} {
+		read, err := n.Store().Linearize(t.Context())
+		st := n.Store().Status()
+		if got := [...]uint64{read, n.Store().AppliedIndex(), st.Applied, st.Commit, st.LastIndex}; got != [...]uint64{to, to, to, to, to} {
 			t.Errorf("%s reports the indexes %d, %v; want %d", n.ID, got, err, to)
 		}
 		for _, index := range refused {
@@ -83,8 +85,8 @@ func wantFreshIndexes(t *testing.T, nodes []*tallyMember, refused ...uint64) uin
 func TestAWatcherCannotContinueAcrossARecovery(t *testing.T) {
 	for _, count := range []int{1, 2} {
 		t.Run(fmt.Sprint(count), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				c := tallyCluster(t, lanTimers)
+			inBothFormats(t, func(t *testing.T, f dataFormat) {
+				c := tallyCluster(t, lanTimers, f.set)
 				early := bumpTimes(t, c.Nodes[0], 1)
 				end := bumpTimes(t, c.Nodes[0], 1)
 				c.Nodes[0].Crash()
@@ -108,8 +110,8 @@ func TestAWatcherCannotContinueAcrossARecovery(t *testing.T) {
 func TestAWatcherCannotContinueInAnotherRecoveryOfTheSameData(t *testing.T) {
 	for _, count := range []int{1, 2} {
 		t.Run(fmt.Sprint(count), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				c := tallyCluster(t, lanTimers, func(cfg *raftstore.Config) { cfg.LogStore = raftstore.Bolt })
+			inBothFormats(t, func(t *testing.T, f dataFormat) {
+				c := tallyCluster(t, lanTimers, f.set, func(cfg *raftstore.Config) { cfg.LogStore = raftstore.Bolt })
 				seen := []uint64{bumpTimes(t, c.Nodes[0], 1)}
 				c.Applied()
 				eachMember(c.Nodes, (*tallyMember).Crash)
@@ -133,8 +135,8 @@ func TestAWatcherCannotContinueInAnotherRecoveryOfTheSameData(t *testing.T) {
 }
 
 func TestAWatcherContinuesAcrossARestartOfRecoveredNodes(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := tallyCluster(t, lanTimers)
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := tallyCluster(t, lanTimers, f.set)
 		bumpTimes(t, c.Nodes[0], 1)
 		c.Applied()
 		eachMember(c.Nodes, (*tallyMember).Crash)
@@ -149,8 +151,8 @@ func TestAWatcherContinuesAcrossARestartOfRecoveredNodes(t *testing.T) {
 	})
 }
 
-// The distance decides the election, and tells the leader who needs its snapshot.
-func TestSurvivorsKeepTheirDistanceHoweverOftenEachIsRecovered(t *testing.T) {
+// The indexes decide the election, and release 0.6.0 may recover some of the survivors.
+func TestSurvivorsKeepTheirIndexesHoweverOftenEachIsRecovered(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{})
 		c.Leader().Propose([]byte("before"))
@@ -170,15 +172,15 @@ func TestSurvivorsKeepTheirDistanceHoweverOftenEachIsRecovered(t *testing.T) {
 			wantError(t, "the inspection", err, nil)
 			skips = append(skips, after.SnapshotIndex-before.LastIndex)
 		}
-		if skips[0] < 1e12 || skips[1] != skips[0] || skips[2] != skips[0] {
-			t.Errorf("the nodes have skipped %d indexes, want the same large number", skips)
+		if [3]uint64(skips) != [3]uint64{} {
+			t.Errorf("the nodes have skipped %d indexes, want none", skips)
 		}
 	})
 }
 
 func TestAWatcherCannotContinueAcrossAMove(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := tallyCluster(t, lanTimers)
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := tallyCluster(t, lanTimers, f.set)
 		bumpTimes(t, c.Nodes[0], 1)
 		var seen []uint64
 		for range 2 {
@@ -188,7 +190,7 @@ func TestAWatcherCannotContinueAcrossAMove(t *testing.T) {
 			seen = append(seen, lost)
 			eachMember(c.Nodes, (*tallyMember).Crash)
 
-			c = tallyCluster(t, lanTimers)
+			c = tallyCluster(t, lanTimers, f.set)
 			bumpTimes(t, c.Nodes[0], 1)
 			wantError(t, "the restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
 			bumpTimes(t, c.Nodes[0], 25)
@@ -203,22 +205,80 @@ func TestAWatcherCannotContinueAcrossAMove(t *testing.T) {
 	})
 }
 
-// Release 0.6.0 may be among them, and shows the indexes of the log.
-func TestNodesInDataFormat1ShowTheIndexesOfTheLog(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := tallyCluster(t, lanTimers, func(cfg *raftstore.Config) { cfg.DataFormat = 1 })
-		n := c.Nodes[0]
-		old := bumpTimes(t, n, 1)
-		var archive bytes.Buffer
-		wantError(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), &archive), nil)
+func TestAWatcherLearnsThatItsSurvivorHasGoneBack(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := tallyCluster(t, lanTimers, f.set)
+		bumpTimes(t, c.Nodes[0], 1)
+		c.Applied()
+		eachMember(c.Nodes, (*tallyMember).Crash)
+		ahead := c.Nodes[2]
+		wantError(t, "more entries", raftstore.AppendOffline(ahead.Dir, "more", 12), nil)
+		recoverTallies(t, c.Nodes...)
+		eachMember(c.Nodes[:2], (*tallyMember).Start)
+		bumpTimes(t, c.Nodes[0], 20)
+		c.Network.Isolate(ahead.Addr)
+		ahead.Start()
+		stale := ahead.Store().AppliedIndex()
+		time.AfterFunc(time.Second, c.Network.Heal)
+		_, err := firstChange(t, ahead, stale)
+		wantError(t, "the watch", err, raftstore.ErrTooFarBehind)
+		wantFreshIndexes(t, c.Nodes, stale)
+	})
+}
+
+func TestNodesAgreeOnTheirIndexesAgainAfterARollback(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		c := tallyCluster(t, lanTimers, f.set)
+		old := bumpTimes(t, c.Nodes[0], 1)
 		c.Applied()
 		eachMember(c.Nodes, (*tallyMember).Crash)
 		recoverTallies(t, c.Nodes...)
 		eachMember(c.Nodes, (*tallyMember).Start)
-		wantFreshIndexes(t, c.Nodes, old)
-		wantError(t, "the restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
-		if shown, log := bumpTimes(t, n, 1), n.Store().AppliedIndex(); shown != log {
-			t.Errorf("entry %d has the index %d", log, shown)
+		index := wantFreshIndexes(t, c.Nodes, old)
+		for _, n := range c.Nodes {
+			n.Store().LoseOffsets()
+			time.Sleep(5 * time.Second)
+			index += 2 // one tick, and one command
+			if got := wantFreshIndexes(t, c.Nodes, old); got != index {
+				t.Fatalf("after the rollback of %s, the index is %d, want %d", n.ID, got, index)
+			}
+		}
+	})
+}
+
+func TestEverythingShowsTheSameIndexAfterAMove(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f dataFormat) {
+		var archive bytes.Buffer
+		wantError(t, "the backup", tallyCluster(t, lanTimers, f.set).Leader().Store().SaveSnapshot(t.Context(), &archive), nil)
+		var before, inspected, after atomic.Uint64
+		c := tallyCluster(t, lanTimers, f.set, func(cfg *raftstore.Config) {
+			cfg.Hooks.BeforeApply = func(e raftstore.Entry) { before.Store(e.Index) }
+			cfg.Hooks.AfterApply = func(e raftstore.Entry, _ func() error) { after.Store(e.Index) }
+			cfg.Hooks.Inspect = func(call any) {
+				inspected.Store(call.(typed.Call).Index)
+				call.(typed.Call).Apply()
+			}
+		})
+		n := c.Leader()
+		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), &archive), nil)
+		want := wantFreshIndexes(t, c.Nodes)
+		wantError(t, "Wait", n.Inside().Wait(c.Ctx(), func(*tallies) bool { return true }), nil)
+		v, err := n.Store().Verify(c.Ctx())
+		wantError(t, "Verify and a snapshot", errors.Join(err, n.Store().SaveSnapshot(c.Ctx(), io.Discard)), nil)
+		got := map[string]uint64{
+			"BeforeApply": before.Load(), "Inspect": inspected.Load(), "AfterApply": after.Load(),
+			"Verify": v.Index, "SnapshotAt": n.Store().Status().SnapshotAt,
+		}
+		for _, n := range append(c.Others(n), n) {
+			n.Crash()
+			info, err := raftstore.Inspect(n.Dir, "")
+			wantError(t, "the inspection", err, nil)
+			got["the directory of "+n.ID] = info.LastIndex
+		}
+		for name, index := range got {
+			if index != want {
+				t.Errorf("%s has the index %d, want %d", name, index, want)
+			}
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -76,11 +75,11 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 		return err
 	}
 	defer release()
-	return s.replaceState(ctx, term, c.Format(), state, s.offsetForRestore(meta))
+	return s.replaceState(ctx, term, c.Format(), state, s.offsetForRestore(ctx, meta))
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset []byte) error {
+func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset uint64) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore.
 	defer s.node.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
@@ -89,10 +88,6 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 	}
 	if err := parts.flush(); err != nil {
 		return err
-	}
-	// The snapshots that follow a switch wait for a restore only from its first part on, so they may have missed this state.
-	if s.applier.metadata.Load().Format() != dataFormat {
-		return errors.New("raftstore: the cluster switched its data format during the restore, and nothing was restored; try again")
 	}
 	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
 	if p := s.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
@@ -104,8 +99,7 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	version := binary.AppendUvarint(nil, uint64(s.MinVersion()))
-	result, err := s.node.Commit(ctx, raft.Log{Data: append(version, offset...), Extensions: []byte{format.EntryRestore}})
+	result, err := s.node.Commit(ctx, format.Restore{Version: s.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
 	switch refused, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
@@ -122,6 +116,8 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 		return s.node.ProposeError(err)
 	case errors.Is(refused, errNoParts):
 		return s.node.NotLeader()
+	case errors.Is(refused, errSwitched): // callers know this as a failure that has changed nothing
+		return fmt.Errorf("%w (%w)", refused, s.node.NotLeader())
 	default:
 		return refused
 	}
@@ -232,7 +228,10 @@ type parts struct {
 	entries []uint64 // their indexes
 }
 
-var errNoParts = errors.New("raftstore: the parts of the restore are gone")
+var (
+	errNoParts  = errors.New("raftstore: the parts of the restore are gone")
+	errSwitched = errors.New("raftstore: the cluster switched its data format during the restore, and nothing was restored; try again")
+)
 
 // collect remembers a part. Only one restore at a time is under way in a term.
 func (a *applier) collect(l *raft.Log) {
@@ -250,13 +249,16 @@ func (a *applier) replace(l *raft.Log) error {
 	if p == nil || p.term != l.Term {
 		return errNoParts
 	}
+	if format.DecodeRestore(l.Data).DataFormat < a.metadata.Load().Format() { // it would take the machine back to the old format
+		return errSwitched
+	}
 	r := partReader{log: a.log, left: p.entries}
 	err := a.restoreMachine(&r, l.Index)
 	if r.err != nil {
 		a.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
 	}
 	if errors.Is(err, ErrDataLoss) { // the other nodes may be able to restore it
-		a.halt(fmt.Errorf("the archive restored at log entry %d: %w", l.Index, err))
+		a.halt(fmt.Errorf("the archive restored at log entry %d: %w", a.show(l.Index), err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
@@ -265,9 +267,6 @@ func (a *applier) replace(l *raft.Log) error {
 		next := *c
 		next.RestoredAt = l.Index
 		a.metadata.Store(&next)
-	}
-	if _, n := binary.Uvarint(l.Data); n > 0 { // the version
-		a.raiseOffset(l.Data[n:])
 	}
 	a.restored.Add(1)
 	return nil

@@ -76,7 +76,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 			lose(g, func() { _, err = w.Write(make([]byte, partSize+1)) })
 			return 0, err
 		})
-		g.want("the restore", g.replaceState(g.ctx(), g.Status().Term, g.dataFormat(), state, nil), ErrNotLeader)
+		g.want("the restore", g.replaceState(g.ctx(), g.Status().Term, g.dataFormat(), state, 0), ErrNotLeader)
 		g.wantState("kept")
 	})
 }

@@ -111,9 +111,9 @@ func (s *Store) serveRPC(conn net.Conn, _ string) {
 func (s *Store) hello(to string) liveness.Hello {
 	m := s.storage.Dir.Info()
 	h := liveness.Hello{
-		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(), Applied: s.AppliedIndex(),
+		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(),
 		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
-		LostData: m.Status() != storage.Member, Replaying: s.membership.Replaying(),
+		LostData: m.Status() != storage.Member, Replaying: s.membership.Replaying(), Applied: s.applier.applied.get(),
 		ClockMs: s.cfg.Clock().UnixMilli(), Embedded: s.ownEmbeddedVersion(), Batches: true,
 	}
 	if len(s.cfg.Peers) > 0 {

@@ -34,6 +34,7 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 func (s *Store) describeFitness() *wire.Fitness {
 	duties := s.duties.current()
 	return &wire.Fitness{
+		AppliedTerm: s.applier.appliedTerm.get(), Applied: s.applier.applied.get(), Offset: s.applier.metadata.Load().Offset().Add,
 		Committed: s.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(s.settings, duties.settings),
 		Notes: s.notes.all(), Check: s.describeCheck(), Converted: s.conversion.done.Load(),
 	}

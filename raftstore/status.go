@@ -98,10 +98,11 @@ func (s *Store) Status() Status {
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
 		NodeID: s.cfg.NodeID, Role: role(s.node.State()), Ready: ep != nil,
-		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.AppliedIndex(),
+		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
 		LastIndex: s.node.Raft.LastIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: string(id), LeaderAddr: string(addr),
 	}
+	s.applier.metadata.Load().Show(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
 	if st.Role != Leader {
 		st.LastContact = s.node.Raft.LastContact()
 	}

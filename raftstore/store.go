@@ -70,7 +70,7 @@ func (s *Store) AppliedIndex() uint64 {
 	if s.applier == nil {
 		return 0
 	}
-	return s.applier.applied.get()
+	return s.applier.shown.Load()
 }
 
 // Address returns the address that other nodes dial to reach this one.

@@ -95,6 +95,7 @@ func (s *Store) verify(ctx context.Context, routine bool) (Verification, error) 
 		case err == nil:
 			v.judge()
 			s.announce(ctx, v)
+			v.Index = s.applier.show(v.Index)
 			return v, nil
 		case errors.Is(err, errPassed):
 			ahead = 2*ahead + 1
@@ -229,7 +230,7 @@ func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 
 // announce tells the result to the members that took part. One that misses it learns the next.
 func (s *Store) announce(ctx context.Context, v Verification) {
-	s.findings.record(v, s.log)
+	s.findings.record(v, s.applier.show(v.Index), s.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
 	defer cancel()
@@ -251,7 +252,7 @@ func (v *service) Verified(q *wire.Request, r *wire.Reply) error {
 		if err := json.Unmarshal(q.Data, &result); err != nil {
 			return err
 		}
-		v.s.findings.record(result, v.s.log)
+		v.s.findings.record(result, v.s.applier.show(result.Index), v.s.log)
 		return nil
 	})
 }

@@ -46,7 +46,8 @@ type findings struct {
 	metrics  *metrics
 }
 
-func (f *findings) record(v Verification, log *slog.Logger) {
+// record takes a comparison with raft's index, and the index to show for it.
+func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if v.Index < f.index {
@@ -59,13 +60,13 @@ func (f *findings) record(v Verification, log *slog.Logger) {
 		was := f.problems[m.ID]
 		switch {
 		case m.Differs && agreed != "":
-			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", v.Index)
+			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", shown)
 		case m.Differs:
-			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", v.Index)
+			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", shown)
 		case was != "" && (agreed == "" || m.Checksum != agreed):
 			problems[m.ID] = was
 		case was != "":
-			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", v.Index)
+			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", shown)
 		}
 		if m.Differs && was == "" {
 			log.Error("raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)

@@ -57,13 +57,13 @@ func (s *Store) compareResultsWith(ctx context.Context, p raftnode.Peer, done *c
 	if err != nil {
 		return // the next round asks again
 	}
-	done.index = max(done.index, min(r.Index, s.AppliedIndex()))
+	done.index = max(done.index, min(r.Index, s.applier.applied.get()))
 	differ := slices.DeleteFunc(s.applier.typed.ResultLog().Compare(r.Data), func(index uint64) bool { return index > done.index })
 	s.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
 	if len(differ) > 0 && time.Since(done.warned) >= warnEvery {
 		done.warned = time.Now()
 		s.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
-			"member", p.ID, "index", differ[0], "entries", len(differ))
+			"member", p.ID, "index", s.applier.show(differ[0]), "entries", len(differ))
 	}
 }
 
@@ -73,7 +73,7 @@ func (v *service) Results(q *wire.Request, r *wire.Reply) error {
 		if v.s.applier.typed == nil || q.Version != v.s.cfg.Version {
 			return errOtherRelease
 		}
-		r.Index = v.s.AppliedIndex()
+		r.Index = v.s.applier.applied.get()
 		r.Data = v.s.applier.typed.ResultLog().Encode(q.Index)
 		return nil
 	})

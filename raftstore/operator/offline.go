@@ -9,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"math"
 
 	"github.com/hashicorp/raft"
@@ -18,7 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -50,13 +48,7 @@ func (s *session) log(set *flag.FlagSet) action {
 	only := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
 	return s.offline(set, func(node *nodeadmin.Stopped) error {
 		return node.Inspect(func(info raftstore.Info) error {
-			if *only == 0 {
-				return printLog(s.out, node, info.FirstIndex, info.LastIndex)
-			}
-			if *only < info.FirstIndex || *only > info.LastIndex {
-				return fmt.Errorf("this node's log has the entries %d to %d, but not %d", info.FirstIndex, info.LastIndex, *only)
-			}
-			return printLog(s.out, node, *only, *only)
+			return printLog(s.out, node, info, *only)
 		})
 	})
 }
@@ -68,22 +60,31 @@ type logLine struct {
 	typed.Description
 }
 
-func printLog(to io.Writer, node *nodeadmin.Stopped, first, last uint64) (err error) {
-	files, err := storage.OpenStopped(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
+// printLog prints one entry, or all if only is 0.
+func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only uint64) (err error) {
+	log, err := openLog(node)
 	if err != nil {
 		return err
 	}
-	defer files.Close()
+	defer log.Close()
+	first, last := log.first, log.last
+	if only != 0 {
+		index, ok := log.find(only)
+		if !ok {
+			return fmt.Errorf("this node's log has the entries %d to %d, but not %d", info.FirstIndex, info.LastIndex, only)
+		}
+		first, last = index, index
+	}
 	out := bufio.NewWriter(to)
 	defer func() { err = cmp.Or(err, out.Flush()) }()
 	lines := json.NewEncoder(out)
 	for index := max(first, 1); index <= last; index++ {
 		var entry raft.Log
-		if err := files.Files.Log.GetLog(index, &entry); err != nil {
-			return fmt.Errorf("log entry %d: %w", index, err)
+		if err := log.Files.Log.GetLog(index, &entry); err != nil {
+			return fmt.Errorf("log entry %d: %w", log.shown(index), err)
 		}
 		for _, d := range describe(&entry) {
-			if err := lines.Encode(logLine{entry.Index, entry.Term, d}); err != nil {
+			if err := lines.Encode(logLine{log.shown(index), entry.Term, d}); err != nil {
 				return err
 			}
 		}
@@ -114,6 +115,14 @@ func (s *session) state(set *flag.FlagSet) action {
 	before := set.Uint64("before", 0, "print the state that the commands in the log entry with this `index` find")
 	return s.offline(set, func(node *nodeadmin.Stopped) error {
 		return node.Replay(func(info raftstore.Info, m raftstore.Machine) error {
+			log, err := openLog(node)
+			if err != nil {
+				return err
+			}
+			log.Close()
+			if index, ok := log.find(*before); ok {
+				*before = log.shown(index)
+			}
 			if *before != 0 && *before <= info.SnapshotIndex {
 				return fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", info.SnapshotIndex)
 			}

@@ -2,6 +2,7 @@ package released_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +21,24 @@ func mixDataFormats(t *testing.T, old, current string) {
 	t.Run("a new cluster in format 1", func(t *testing.T) {
 		c := startCounters(t, current, 1, "format1")
 		c.roll(old, 1, "plain", 0, 1, 2)
+	})
+	t.Run("a rollback after a recovery", func(t *testing.T) {
+		c := startCounters(t, current, 1, "format1")
+		for i, n := range c.nodes {
+			n.kill()
+			c.runAs(i, current, "recover", "")
+		}
+		for i := range c.nodes {
+			c.start(i, current, 1, "format1")
+		}
+		c.count()
+		c.roll(old, 1, "plain", 2)
+		c.want(2, "save", "saved")
+		c.roll(current, 1, "format1", 2)
+		wait.Until(t, "equal indexes beyond a trillion", func() bool {
+			index := c.ask(2, "stored")
+			return len(index) > 12 && index == c.ask(0, "stored")
+		})
 	})
 	t.Run("a new cluster in format 2", func(t *testing.T) {
 		c := startCounters(t, current, 1, "plain")
@@ -82,7 +101,12 @@ func (c *counters) wantRefused(old, current, ofContents string) {
 // run runs an edition as n2 until it exits. It must succeed if wantError is empty.
 func (c *counters) run(program, edition, wantError string) {
 	c.t.Helper()
-	cmd := exec.Command(program, "n2", c.peers, "1", edition)
+	c.runAs(2, program, edition, wantError)
+}
+
+func (c *counters) runAs(node int, program, edition, wantError string) {
+	c.t.Helper()
+	cmd := exec.Command(program, fmt.Sprint("n", node), c.peers, "1", edition)
 	cmd.Dir = c.dir
 	if out, err := cmd.CombinedOutput(); (err == nil) != (wantError == "") || !strings.Contains(string(out), wantError) {
 		c.t.Fatalf("%s of %s: got %v and %q, want the error %q", edition, filepath.Base(program), err, out, wantError)

@@ -58,7 +58,8 @@ func (e Entry) size() (n int) {
 // Feed is safe for concurrent use. The zero value is empty, and starts at the beginning of the log.
 type Feed struct {
 	mu              sync.Mutex
-	offset          uint64 // see Renumber
+	offset          uint64 // see Reach
+	head            uint64 // the index of the state
 	floor           uint64 // entries has all commands after this index
 	entries         []Entry
 	commands, bytes int
@@ -82,6 +83,7 @@ func (f *Feed) Publish(e Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e.Index += f.offset
+	f.head = e.Index
 	f.entries, f.commands, f.bytes = append(f.entries, e), f.commands+len(e.Commands), f.bytes+e.size()
 	for len(f.entries) > 1 && (f.commands > MaxCommands || f.bytes > MaxBytes) {
 		oldest := f.entries[0]
@@ -113,22 +115,26 @@ func (f *Feed) SkipTo(index uint64) {
 	f.skipTo(index + f.offset)
 }
 
-// Renumber is like SkipTo. Watchers see that index, and those of all later calls, with an offset added.
-func (f *Feed) Renumber(index, offset uint64) {
+// Reach announces each entry or snapshot, before Publish or SkipTo. Watchers see all indexes with the offset added.
+// A change of the offset is a skip.
+func (f *Feed) Reach(index, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.offset = offset
-	f.skipTo(index + offset)
+	if f.head = index + offset; offset != f.offset {
+		f.offset = offset
+		f.skipTo(f.head)
+	}
 }
 
+// skipTo ends all watches. Even one with a later index has seen another state, because a recovered node can go back.
 func (f *Feed) skipTo(index uint64) {
-	f.floor, f.entries, f.commands, f.bytes = index, nil, 0, 0
+	f.floor, f.head = index, index
+	f.entries = nil
+	f.commands, f.bytes = 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {
-			if w.after < index {
-				close(w.next)
-				f.remove(w)
-			}
+			close(w.next)
+			f.remove(w)
 		}
 	}
 }
@@ -162,7 +168,7 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w := &watcher{after: after, next: make(chan Entry, 1)}
-	if after < f.floor {
+	if after < f.floor || after > f.head {
 		close(w.next)
 		return w
 	}

@@ -33,6 +33,7 @@ func TestAWatcherGetsNoEntryTwiceAndLearnsOfEveryGap(t *testing.T) {
 		var f Feed
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+		f.Reach(1, 0)
 		time.AfterFunc(time.Second, func() {
 			f.Publish(Entry{1, []Command{{}}})
 			f.SkipTo(5)
@@ -66,6 +67,25 @@ func TestAWatcherThatEndsDoesNotPassAnEntryThatItHasNotSeen(t *testing.T) {
 		}}, 0, nil)
 		if err != nil && e.Index != 0 {
 			t.Fatalf("it would continue after entry %d", e.Index)
+		}
+	}
+}
+
+func TestAWatcherLearnsThatTheIndexHasGoneBack(t *testing.T) {
+	for name, goBack := range map[string]func(*Feed){
+		"an earlier snapshot": func(f *Feed) { f.SkipTo(3) },
+		"a lower offset":      func(f *Feed) { f.Reach(6, 0) },
+	} {
+		var f Feed
+		f.Reach(5, 100)
+		waiting := f.watch(105, nil)
+		goBack(&f)
+		for when, w := range map[string]*watcher{"before": waiting, "after": f.watch(105, nil)} {
+			select {
+			case <-w.next:
+			default:
+				t.Errorf("a watcher that asks %s %s stays silent", when, name)
+			}
 		}
 	}
 }

@@ -16,14 +16,14 @@ const (
 	// EntryTick is an entry that a new leader commits to learn that everything
 	// before it is applied. raft's own no-op and barrier entries won't do: they
 	// never reach the state machine, so they would leave gaps in its position.
-	// Its data, if any, is a new Metadata.IndexOffset as a uvarint. That of EntryRestore may end with one too.
+	// Its data, if any, is a new offset as a uvarint; see offset.go.
 	EntryTick
 	EntryMetadata // see metadata.go
 	EntryShared   // several commands; see raftstore/propose_batch.go
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
 	EntryPart    // a part of a state to restore; see raftstore/restore.go
-	EntryRestore // replaces the state with the parts before it; its data, if any, is the cluster's version as a uvarint
+	EntryRestore // replaces the state with the parts before it; see restore.go
 	// EntryMetadata2 replaces EntryMetadata in data format 2, so that releases up to 0.6.0 stop at it.
 	EntryMetadata2
 )

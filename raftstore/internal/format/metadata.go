@@ -33,8 +33,9 @@ type Metadata struct {
 	Voteless []string `json:"voteless,omitempty"`
 	// RecoveredAt is the index of the snapshot that the latest recovery wrote, or 0.
 	RecoveredAt uint64 `json:"recoveredAt,omitempty"`
-	// IndexOffset is added to the indexes that a Replicated shows. Only restores and ticks change it, so Equal ignores it.
-	IndexOffset uint64 `json:"indexOffset,omitempty"`
+	// Offsets lists the places where the indexes of a Replicated skip, in order. Only restores and ticks change it, so Equal
+	// ignores it. Releases up to 0.6.0 drop it.
+	Offsets []Offset `json:"offsets,omitempty"`
 	// DataFormat is the format of a Replicated's commands and states; see typed/FORMAT.md. 0 means 1.
 	DataFormat uint32 `json:"dataFormat,omitempty"`
 	// SwitchedAt is the index of the entry that raised DataFormat, or 0 if the cluster was founded with it. Each node
@@ -54,22 +55,6 @@ func (c *Metadata) Format() uint32 {
 		return Data1
 	}
 	return max(c.DataFormat, Data1)
-}
-
-// Offset returns IndexOffset. c may be nil.
-func (c *Metadata) Offset() uint64 {
-	if c == nil {
-		return 0
-	}
-	return c.IndexOffset
-}
-
-// Shown adds the offset to an index of the log, except to 0, which means none. c may be nil.
-func (c *Metadata) Shown(index uint64) uint64 {
-	if index == 0 {
-		return 0
-	}
-	return index + c.Offset()
 }
 
 // Equal reports whether all fields are equal.

@@ -1,12 +1,17 @@
 package simulation
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // switchDataFormat restarts each node with Config.DataFormat 2, the victim last. All must then complete the switch.
@@ -62,4 +67,57 @@ func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
 			})
 		}
 	}
+}
+
+// lateSwitch is the log of a node. It holds back a switch of data formats until the node has begun another write.
+type lateSwitch struct {
+	slog.Handler
+	awaitWrite func()
+}
+
+func (l lateSwitch) WithAttrs([]slog.Attr) slog.Handler { return l }
+
+func (l lateSwitch) Handle(ctx context.Context, r slog.Record) error {
+	if strings.Contains(r.Message, "switching to data format 2") {
+		l.awaitWrite()
+	}
+	return l.Handler.Handle(ctx, r)
+}
+
+func TestARestoreThatRacesTheSwitchIsRefused(t *testing.T) {
+	racing := func(w *sim.World) sim.Program {
+		p := inFormat1(w).(*program)
+		p.tune = func(cfg *raftstore.Config) {
+			cfg.Logger = slog.New(lateSwitch{cfg.Logger.Handler(), func() {
+				for _, h := range w.Hosts() {
+					if h.ID == cfg.NodeID {
+						w.Happened(h, "about to switch")
+						w.AwaitOn(h, "^write ", time.Second)
+					}
+				}
+			}})
+		}
+		return p
+	}
+	sim.Run(t, 1, sim.Usual, racing, func(w *sim.World) {
+		w.Settle()
+		ctx, cancel := w.Within(time.Minute)
+		defer cancel()
+		var archive bytes.Buffer
+		if err := w.Follower().Process().Store.SaveSnapshot(ctx, &archive); err != nil {
+			w.Failf("the backup: %v", err)
+		}
+		var procedure sync.WaitGroup
+		procedure.Go(func() { w.Inject("data-format", w.Follower(), time.Second) })
+		if h := w.Await(ctx, "about to switch", nil); h == nil {
+			w.Failf("the moment never came")
+		} else {
+			w.Sleep(time.Microsecond) // until the node waits for the write
+			if err := h.Process().Store.RestoreSnapshot(ctx, &archive); err == nil || !strings.Contains(err.Error(), "switched") {
+				w.Failf("RestoreSnapshot returned %v, want a refusal because of the switch", err)
+			}
+		}
+		procedure.Wait()
+		w.Settle()
+	})
 }

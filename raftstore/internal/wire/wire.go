@@ -64,6 +64,8 @@ type Fitness struct {
 	Check     Check
 	// Converted is the index of the switch of data formats, once the node needs nothing from before it.
 	Converted uint64
+	// Offset is what the node adds to its indexes, now that it has applied at least the given entry.
+	AppliedTerm, Applied, Offset uint64
 }
 
 // Check is the result of the program's own checks. It is zero if there are none, or if the node itself is at fault.

@@ -1,0 +1,68 @@
+package format
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// Offset is added to raft's indexes, from one entry on, before users see them. See "Indexes" in raftstore/DESIGN.md.
+type Offset struct {
+	From uint64 `json:"from"`
+	Add  uint64 `json:"add"`
+}
+
+// Offset returns the latest offset. c may be nil.
+func (c *Metadata) Offset() Offset {
+	if c == nil || len(c.Offsets) == 0 {
+		return Offset{}
+	}
+	return c.Offsets[len(c.Offsets)-1]
+}
+
+// Shown returns the index that users see for one of raft's. c may be nil.
+func (c *Metadata) Shown(index uint64) uint64 {
+	if c != nil {
+		for _, o := range slices.Backward(c.Offsets) {
+			if index >= o.From {
+				return index + o.Add
+			}
+		}
+	}
+	return index
+}
+
+// Show replaces each index with what Shown returns.
+func (c *Metadata) Show(indexes ...*uint64) {
+	for _, index := range indexes {
+		*index = c.Shown(*index)
+	}
+}
+
+// WithOffsetOf returns the metadata after an entry, which may raise the offset. c may be nil.
+// Even a restore that is refused does so, because the indexes of a stopped node must be known without its machine.
+func (c *Metadata) WithOffsetOf(l *raft.Log) *Metadata {
+	var add uint64
+	switch EntryKind(l) {
+	case EntryTick:
+		add, _ = binary.Uvarint(l.Data)
+	case EntryRestore:
+		add = DecodeRestore(l.Data).Offset
+	}
+	if c == nil || add <= c.Offset().Add {
+		return c
+	}
+	next := *c
+	next.Offsets = append(slices.Clip(c.Offsets), Offset{From: l.Index, Add: add})
+	return &next
+}
+
+// Tick returns an EntryTick that raises the offset, unless that is 0.
+func Tick(offset uint64) raft.Log {
+	l := raft.Log{Extensions: []byte{EntryTick}}
+	if offset > 0 {
+		l.Data = binary.AppendUvarint(nil, offset)
+	}
+	return l
+}

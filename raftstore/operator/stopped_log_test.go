@@ -1,0 +1,45 @@
+package operator_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestTheCommandsShowTheIndexesOfWatchersAfterAMove(t *testing.T) {
+	s := newService(t, storetest.Options{Nodes: 1})
+	n, old := s.Leader(), storetest.Replicate(t, add, storetest.Options{Nodes: 1}).Leader()
+	early := n.Store().AppliedIndex()
+	var archive bytes.Buffer
+	if err := errors.Join(old.Store().SaveSnapshot(s.Ctx(), &archive), n.Store().RestoreSnapshot(s.Ctx(), &archive)); err != nil {
+		t.Fatal(err)
+	}
+	s.add(20)
+	s.add(300)
+	index, err := n.Inside().ReadWithIndex(s.Ctx(), func(*int) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.online(0, fmt.Sprint(index), "status", "-json")
+	n.Crash()
+	cli := operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	run(t, cli, 0, fmt.Sprintf(`"index":%d,`, early), "log", "-data-dir", n.Dir)
+	files, err := storage.OpenStopped(n.Dir, "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unskipped := index - files.Offsets().Offset().Add
+	files.Close()
+	for _, name := range []string{fmt.Sprint(index), fmt.Sprint(unskipped)} {
+		run(t, cli, 0, fmt.Sprintf(`"index":%d,`, index), "log", "-data-dir", n.Dir, "-index", name)
+		if state := run(t, cli, 0, "", "state", "-data-dir", n.Dir, "-before", name); state != "20\n" {
+			t.Errorf("the state before %s is %q, want 20", name, state)
+		}
+	}
+}
