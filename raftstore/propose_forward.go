@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -108,12 +108,11 @@ func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte,
 		return nil, s.node.NotLeader()
 	}
 	if m := s.applier.typed; m != nil {
-		if slices.ContainsFunc(group, m.LacksTypes) { // a new leader may have yet to apply their description
-			if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
-				return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
-			}
-		}
 		for _, command := range group {
+			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
+			if m.LacksTypes(command) {
+				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, refuse(group, nil)
+			}
 			if err := m.Accept(command); err != nil {
 				return nil, refuse(group, err)
 			}

@@ -77,7 +77,7 @@ func TestCommandsAreDescribedAgainAfterARestore(t *testing.T) {
 	})
 }
 
-func TestANewLeaderAppliesADescriptionBeforeItJudgesACommand(t *testing.T) {
+func TestANewLeaderAsksForADescriptionBeforeItJudgesACommand(t *testing.T) {
 	type push struct {
 		ID     int
 		DryRun bool

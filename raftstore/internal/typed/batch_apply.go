@@ -47,6 +47,16 @@ func (m *Machine) LacksTypes(data []byte) bool {
 	return len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
 }
 
+// AskForTypes returns the answer that makes a writer send a batch again, with its description.
+func AskForTypes(index uint64, data []byte) []byte {
+	b, _ := parseBatch(data)
+	out := beginAnswers(index)
+	for range b.commands {
+		out = appendAnswer(out, undescribed, false)
+	}
+	return out
+}
+
 // decodeBatch appends the commands of a batch to a list. It fails with errs.ErrDataLoss if this release cannot read one of them.
 func (m *Machine) decodeBatch(all []logEntry, b *batch) ([]logEntry, error) {
 	if err := m.types.learn(b.Shape, b.description); err != nil {
@@ -71,13 +81,9 @@ func (m *Machine) decodeBatch(all []logEntry, b *batch) ([]logEntry, error) {
 
 // applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
 func (m *Machine) applyBatch(index uint64, data []byte, b *batch) (out []byte, executed bool, err error) {
-	out = beginAnswers(index)
 	// After a recovery, the writer may know of a switch that the new leader has yet to repeat.
 	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.Announced, b.Shape)) {
-		for range b.commands {
-			out = appendAnswer(out, undescribed, false)
-		}
-		return out, false, nil
+		return AskForTypes(index, data), false, nil
 	}
 	entries, err := m.decodeBatch(make([]logEntry, 0, 1), b)
 	if err != nil {
@@ -89,6 +95,7 @@ func (m *Machine) applyBatch(index uint64, data []byte, b *batch) (out []byte, e
 	if len(b.description) > 0 {
 		m.announce(b.Shape)
 	}
+	out = beginAnswers(index)
 	for i, e := range entries {
 		if len(entries) > 1 || len(b.description) > 0 { // watchers keep each command by itself
 			data = b.alone(i)

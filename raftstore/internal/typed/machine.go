@@ -127,10 +127,10 @@ func (m *Machine) install(value any, b bookkeeping) {
 // Accept returns an error for a command that Apply would fail to read.
 func (m *Machine) Accept(data []byte) error {
 	if IsBatch(data) {
-		if id, _ := typesOf(data); string(id) == m.types.commands.ID || m.LacksTypes(data) { // Apply then asks for the description
+		if id, _ := typesOf(data); string(id) == m.types.commands.ID {
 			return nil
 		}
-	} else if m.described.Load() && isFormat1Command(data) { // likewise
+	} else if m.described.Load() && isFormat1Command(data) { // Apply asks for a batch
 		return nil
 	}
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.Shape())) {
