@@ -29,14 +29,12 @@ type checker struct {
 	suspects map[*Member]string
 	findings []Finding
 	unset    []string // the paths of the fields that were not stored
-	// onlyRemoves says for the path of each conversion whether the new type has nothing that the old one lacks.
-	onlyRemoves map[string]bool
 }
 
 func check(plan *choice) *checker {
 	k := &checker{
-		treatment: treatment{map[*Type]string{}, map[*Member]string{}, map[*Member]bool{}},
-		seen:      map[*choice]bool{}, suspects: map[*Member]string{}, onlyRemoves: map[string]bool{},
+		treatment: treatment{map[*Type][]*choice{}, map[*choice]string{}, map[*Member]string{}, map[*Member]bool{}},
+		seen:      map[*choice]bool{}, suspects: map[*Member]string{},
 	}
 	k.choice(plan, "")
 	return k
@@ -50,9 +48,10 @@ func (k *checker) choice(c *choice, path string) {
 	}
 	k.seen[c] = !c.stored.isScalar() // each field of such a type needs its own remedy
 	n := c.best()
+	k.readings[c.stored] = append(k.readings[c.stored], c)
 	maps.Copy(k.suspects, n.suspects)
 	if n.conversion != nil {
-		k.converted[c.stored], k.onlyRemoves[path] = path, c.onlyRemoves()
+		k.converted[c] = path
 	}
 	switch {
 	case c.doubt != nil:
@@ -69,6 +68,7 @@ func (k *checker) choice(c *choice, path string) {
 	}
 }
 
+// onlyRemoves reports whether the reader's type has nothing that the stored one lacks.
 func (c *choice) onlyRemoves() bool {
 	only := c.all[0].conversions == 0
 	c.all[0].walk(c, func(_ *choice, p *pair) { only = only && len(p.missing) == 0 && !p.isRetyped() })

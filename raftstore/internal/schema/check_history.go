@@ -10,7 +10,8 @@ import (
 
 // treatment is what a plan does to the stored types, beyond reading them.
 type treatment struct {
-	converted map[*Type]string   // with a path to each
+	readings  map[*Type][]*choice
+	converted map[*choice]string // with a path to each
 	dropped   map[*Member]string // likewise
 	kept      map[*Member]bool   // read, and not by a conversion
 }
@@ -19,11 +20,11 @@ type treatment struct {
 // A node's state would then depend on the release that wrote its snapshot.
 func CheckSince(stored, intermediate, reader *Type, kind string) (findings []Finding) {
 	before, now := check(newPlan(stored, intermediate, kind)), check(newPlan(stored, reader, kind))
-	for t, path := range before.converted {
-		if !now.touches(t) {
+	for c, path := range before.converted {
+		if readings := now.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {
 			findings = append(findings, Finding{
-				Path: path, Problem: "was converted by a later release, but would now be read as it is",
-				Remedy: fmt.Sprintf("keep a raftstore.Convert from that %v to today's type", t),
+				Path: path, Problem: "was converted by a later release, but would now miss that conversion",
+				Remedy: fmt.Sprintf("keep a raftstore.Convert from that %v to today's type", c.stored),
 			})
 		}
 	}
@@ -37,27 +38,40 @@ func CheckSince(stored, intermediate, reader *Type, kind string) (findings []Fin
 	return sortedByPath(findings)
 }
 
-// touches reports whether a stored type is converted or dropped, as a whole or in part.
-func (tr treatment) touches(t *Type) bool {
-	for other := range tr.converted {
-		if other.contains(t, map[*Type]bool{}) || t.contains(other, map[*Type]bool{}) {
-			return true
-		}
+// isRepeatedBy reports whether another release still takes the stored type for one from before the conversion that c chooses.
+func (c *choice) isRepeatedBy(now *choice) bool {
+	n := now.best()
+	if n.how == asDropped || (n.conversion != nil && n.misplaced+n.retyped+n.absent+n.foreign == 0) {
+		return true
 	}
-	for m := range tr.dropped {
-		if m.Type.contains(t, map[*Type]bool{}) {
-			return true
-		}
-	}
-	return false
+	seen := map[*pair]*Ref{}
+	e := weigh(n.readAs(seen).Type, c.best().readAs(seen).Type, c.all[0].own)
+	return e.old == e.gone && e.later == 0
 }
 
-func (t *Type) contains(inner *Type, seen map[*Type]bool) bool {
-	if seen[t] {
-		return false
+// readAs returns a pair's own type, with old types wherever a conversion applies within it.
+func (p *pair) readAs(seen map[*pair]*Ref) *Ref {
+	if !p.converts || seen[p] != nil {
+		return cmp.Or(seen[p], &Ref{p.own})
 	}
-	seen[t] = true
-	return t == inner || slices.ContainsFunc(t.parts(), func(part *Ref) bool { return part.contains(inner, seen) })
+	if p.how == asPointer {
+		return p.elem.best().readAs(seen)
+	}
+	t := &Type{Name: p.own.Name, Kind: p.own.Kind, Length: p.own.Length, Members: slices.Clone(p.missing)}
+	seen[p] = &Ref{t}
+	if p.elem != nil {
+		t.Elem = p.elem.best().readAs(seen)
+	}
+	if p.key != nil {
+		t.Key = p.key.best().readAs(seen)
+	}
+	for _, m := range p.members {
+		t.Members = append(t.Members, &Member{Name: m.own.Name, Type: m.best().readAs(seen)})
+	}
+	for _, m := range p.embedded {
+		t.Members = append(t.Members, m.best().readAs(seen).target().Members...)
+	}
+	return seen[p]
 }
 
 // CheckRollback returns the limits within which an earlier type can read a later one.
@@ -73,8 +87,8 @@ func CheckRollback(later, earlier *Type, kind string) []Finding {
 		findings = append(findings, Finding{Path: path, Problem: "is no longer stored, so the previous release must work with zero there"})
 	}
 	forth := check(newPlan(earlier, later, kind))
-	for _, path := range forth.converted {
-		if forth.onlyRemoves[path] {
+	for c, path := range forth.converted {
+		if c.onlyRemoves() {
 			findings = append(findings, Finding{Path: path, Problem: "is converted again by the next upgrade, which must not change it"})
 		} else {
 			findings = append(findings, Finding{Path: path, Problem: "is converted, which the previous release cannot undo", Always: true})

@@ -44,10 +44,7 @@ func (p *planner) choose(c *choice) {
 	}
 	own := c.all[0]
 	others := slices.DeleteFunc(slices.Clone(c.all[1:]), func(n *candidate) bool { return !p.mayUse(c, n) })
-	slices.SortStableFunc(others, func(a, b *candidate) int {
-		return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, a.absent-b.absent,
-			a.conversions-b.conversions, a.renamed-b.renamed)
-	})
+	slices.SortStableFunc(others, c.compare)
 	ahead := 0
 	for ahead < len(others) && others[ahead].beats(own) {
 		ahead++
@@ -56,6 +53,16 @@ func (p *planner) choose(c *choice) {
 	c.doubtAlike()
 	c.doubtOtherUnit()
 	p.doubtScalar(c)
+}
+
+// compare orders two conversions, the better one first.
+func (c *choice) compare(a, b *candidate) int {
+	age := 0
+	if a.absent > 0 && b.absent > 0 { // the data is older than both, so it needs the earlier conversion
+		age = compareAge(a.own, b.own, c.all[0].own)
+	}
+	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age, a.absent-b.absent,
+		a.conversions-b.conversions, a.renamed-b.renamed)
 }
 
 func (n *candidate) measure(c *choice) {
@@ -147,7 +154,8 @@ func (n *candidate) beats(own *candidate) bool {
 	case n.conversions < own.conversions:
 		return true
 	}
-	return !n.isLike(own) && (own.absent > 0 || n.keepsMoreThan(own))
+	differs := !n.isLike(own) || (n.renamed == own.renamed && weigh(own.own, n.own, own.own).came > 0)
+	return differs && (own.absent > 0 || n.keepsMoreThan(own))
 }
 
 func (n *candidate) isLike(other *candidate) bool { return n.own.layout() == other.own.layout() }

@@ -30,6 +30,11 @@ type conversion struct {
 
 // layout returns a hash of a type's whole structure, without the names of types.
 func (t *Type) layout() string {
+	t.hashing.Do(func() { t.hash = t.hashLayout() })
+	return t.hash
+}
+
+func (t *Type) hashLayout() string {
 	// Each round looks one level deeper. So recursion ends, and it doesn't matter which parts are the same Go type.
 	const levels = 24
 	type key struct {

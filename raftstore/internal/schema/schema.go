@@ -13,6 +13,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 )
 
 // Schema is a description. Its JSON is stored, so no field may change its meaning.
@@ -43,8 +44,10 @@ type Type struct {
 	Message  string          `json:"message,omitempty"` // the full name of the protobuf message that it wraps
 	Converts []*conversion   `json:"converts,omitempty"`
 
-	label  string       // its key in Schema.Types
-	goType reflect.Type // nil if it was parsed
+	label   string       // its key in Schema.Types
+	goType  reflect.Type // nil if it was parsed
+	hash    string       // see layout
+	hashing sync.Once
 }
 
 // kind is one of these, or the name of Go's kind, such as int32.

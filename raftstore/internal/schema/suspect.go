@@ -87,11 +87,19 @@ func (n *candidate) suspect(c *choice, why string, matters func(m *Member, retyp
 // doubtAlike looks for a conversion that has lost only because its old type cannot be told from the winner.
 func (c *choice) doubtAlike() {
 	c.doubt = nil
+	best := c.best()
 	for _, n := range c.candidates[1:] {
-		if n.conversion != nil && n.foreign == 0 && n.isLike(c.best()) && (c.best().conversion == nil || n.renamed == c.best().renamed) {
-			c.doubt = &doubt{refuses: n.conversion.Nested, why: fmt.Sprintf("fits %v and %v alike, so the conversion cannot be chosen: "+
-				"give the field whose meaning changes a new name, or a type with a new name while the old type keeps its own",
-				n.own, c.best().own)}
+		remedy := ""
+		switch {
+		case n.conversion == nil || n.foreign > 0:
+		case best.conversion == nil && n.isLike(best):
+			remedy = "give the field whose meaning changes a new name, or a type with a new name while the old type keeps its own"
+		case best.conversion != nil && c.compare(n, best) == 0:
+			remedy = "keep one conversion from exactly the stored type"
+		}
+		if remedy != "" {
+			why := fmt.Sprintf("fits %v and %v alike, so the conversion cannot be chosen: %s", n.own, best.own, remedy)
+			c.doubt = &doubt{why: why, refuses: n.conversion.Nested}
 		}
 	}
 }
