@@ -89,7 +89,7 @@ func (e *evidence) members(own, old, later []*Member) {
 func compareAge(a, b, own *Type) int {
 	progress := func(t, from *Type) int {
 		e := weigh(t, from, own)
-		return e.later + e.discarded + e.gone - e.old
+		return e.later + e.discarded
 	}
 	return progress(a, b) - progress(b, a)
 }

@@ -44,6 +44,16 @@ func (c *choice) isRepeatedBy(now *choice) bool {
 	if n.how == asDropped || (n.conversion != nil && n.misplaced+n.retyped+n.absent+n.foreign == 0) {
 		return true
 	}
+	if was := c.best(); n.conversion != nil && (n.own.Name == "" || n.own.Name != was.own.Name) {
+		if !n.isLike(was) || weigh(n.own, was.own, n.own).came > 0 { // another conversion has taken its place
+			return false
+		}
+	}
+	for _, m := range n.members {
+		if _, wasRead := c.best().keeps[m.stored]; wasRead && m.best().how == asDropped && n.conversion == nil {
+			return false
+		}
+	}
 	seen := map[*pair]*Ref{}
 	e := weigh(n.readAs(seen).Type, c.best().readAs(seen).Type, c.all[0].own)
 	return e.old == e.gone && e.later == 0

@@ -12,6 +12,7 @@ type fit struct {
 	retyped     int  // related types that differ
 	absent      int  // fields that were not stored
 	renamed     int  // scalars with another name, and pointers that were added or removed
+	dropped     int  // fields that it declares as dropped
 	conversions int  // that it needs inside
 	foreign     int  // those whose name is not even derived from the stored one, as statusV1 is from Status
 	mixed       bool // a struct has both a member without a field and a field without a member
@@ -62,7 +63,7 @@ func (c *choice) compare(a, b *candidate) int {
 		age = compareAge(a.own, b.own, c.all[0].own)
 	}
 	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age, a.absent-b.absent,
-		a.conversions-b.conversions, a.renamed-b.renamed)
+		a.conversions-b.conversions, a.renamed-b.renamed, a.dropped-b.dropped)
 }
 
 func (n *candidate) measure(c *choice) {
@@ -98,6 +99,11 @@ func (f *fit) add(p *pair) {
 	}
 	if p.outdatedBy != nil {
 		f.outdated++
+	}
+	for _, m := range p.own.Members {
+		if m.Type.Kind == kindDropped {
+			f.dropped++
+		}
 	}
 	for _, m := range p.members {
 		if m.best().how != asDropped {

@@ -70,6 +70,15 @@ func (h history) conversions() (all []Conversion) {
 	return all
 }
 
+// hidesItsOrder reports whether a field that the first release lacks is converted twice. The types may not show which came first.
+func (h history) hidesItsOrder() bool {
+	times := map[int]int{}
+	return slices.ContainsFunc(h[1:], func(e edition) bool {
+		times[e.converted]++
+		return e.converted >= len(h[0].fields) && times[e.converted] > 1
+	})
+}
+
 // listOf makes a record a nested type.
 func listOf(v reflect.Value) any {
 	return reflect.Append(reflect.Zero(reflect.SliceOf(v.Type())), v).Interface()
@@ -83,7 +92,11 @@ func TestSkippingReleasesGivesTheSameDataOrIsNoticed(t *testing.T) {
 			v := reflect.New(e.typ()).Elem()
 			s, want := store(listOf(v), h[:i+1].conversions()...), listOf(h[i+1:].advance(v))
 			today := reflect.TypeOf(want)
-			if got, findings, err := s.readAs(today, all...); !reflect.DeepEqual(got, want) || len(findings) > 0 {
+			got, findings, err := s.readAs(today, all...)
+			if refused := err != nil && len(findings) > 0; refused && h[i:].hidesItsOrder() {
+				continue
+			}
+			if !reflect.DeepEqual(got, want) || len(findings) > 0 {
 				t.Fatalf("seed %d: release %d is read as %+v, %v, with the findings %v; want %+v", seed, i, got, err, findings, want)
 			}
 			for deleted := range all {
