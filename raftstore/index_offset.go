@@ -99,6 +99,9 @@ func (s *Store) highestOffset(since format.Position) (highest uint64, differ boo
 	for _, srv := range s.node.Servers() {
 		m, _ := s.liveness.Member(string(srv.ID))
 		if f := m.Fitness; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
+			if highest > 0 && f.Offset > 0 { // the higher one may be from before a recovery by 0.6.0
+				return max(highest, f.Offset) + format.Skip(), true
+			}
 			highest, differ = max(highest, f.Offset), true
 		}
 	}

@@ -117,7 +117,7 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 	case errors.Is(refused, errNoParts):
 		return s.node.NotLeader()
 	case errors.Is(refused, errSwitched): // callers know this as a failure that has changed nothing
-		return fmt.Errorf("%w (%w)", refused, s.node.NotLeader())
+		return fmt.Errorf("%w%.0w", refused, s.node.NotLeader()) // without its text
 	default:
 		return refused
 	}

@@ -24,7 +24,7 @@ func CheckSince(stored, intermediate, reader *Type, kind string) (findings []Fin
 		if readings := now.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {
 			findings = append(findings, Finding{
 				Path: path, Problem: "was converted by a later release, but would now miss that conversion",
-				Remedy: fmt.Sprintf("keep a raftstore.Convert from that %v to today's type", c.stored),
+				Remedy: fmt.Sprintf("keep a raftstore.Convert to today's type from %v, exactly as that release had it", c.stored),
 			})
 		}
 	}

@@ -58,12 +58,16 @@ func (p *planner) choose(c *choice) {
 
 // compare orders two conversions, the better one first.
 func (c *choice) compare(a, b *candidate) int {
+	return cmp.Or(c.compareFit(a, b), a.absent-b.absent, a.conversions-b.conversions, a.renamed-b.renamed, a.dropped-b.dropped)
+}
+
+// compareFit is the part of compare that is more than a preference.
+func (c *choice) compareFit(a, b *candidate) int {
 	age := 0
 	if a.absent > 0 && b.absent > 0 { // the data is older than both, so it needs the earlier conversion
 		age = compareAge(a.own, b.own, c.all[0].own)
 	}
-	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age, a.absent-b.absent,
-		a.conversions-b.conversions, a.renamed-b.renamed, a.dropped-b.dropped)
+	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age)
 }
 
 func (n *candidate) measure(c *choice) {

@@ -209,6 +209,8 @@ func TestAConversionIsNeverSkippedSilently(t *testing.T) {
 	refuses[full](t, store(fullV1{Note: "x"}), "Hidden is from a type that is partly like", incomplete)
 	refuses[[]full](t, store([]fullV1{{}}), "Hidden is from a type that is partly like", incomplete)
 	refuses[boxed[product]](t, store(boxed[productV1]{}), "cannot reach inside", listing)
+	refuses[[]holder[bool]](t, store([]struct{}{{}}), "exactly the stored type",
+		convert(func(productV1) holder[bool] { return in(true) }), convert(func(struct{ Listed bool }) holder[bool] { return in(false) }))
 	refuses[boxed[cents]](t, store(boxed[dollars]{5}), "cannot reach inside", pricing)
 	refuses[holder[cents]](t, store(in(5)), "may mean", pricing)
 	refuses[full](t, store(struct{ Hidden bool }{}), "was not in an embedded struct", listing)

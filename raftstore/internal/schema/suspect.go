@@ -94,7 +94,7 @@ func (c *choice) doubtAlike() {
 		case n.conversion == nil || n.foreign > 0:
 		case best.conversion == nil && n.isLike(best):
 			remedy = "give the field whose meaning changes a new name, or a type with a new name while the old type keeps its own"
-		case best.conversion != nil && c.compare(n, best) == 0:
+		case best.conversion != nil && (c.compare(n, best) == 0 || c.cannotOrder(best, n)):
 			remedy = "keep one conversion from exactly the stored type"
 		}
 		if remedy != "" {
@@ -102,6 +102,11 @@ func (c *choice) doubtAlike() {
 			c.doubt = &doubt{why: why, refuses: n.conversion.Nested}
 		}
 	}
+}
+
+// cannotOrder reports whether the data is older than two old types, and nothing shows that the first is the earlier one.
+func (c *choice) cannotOrder(first, second *candidate) bool {
+	return first.absent > 0 && c.compareFit(first, second) == 0 && weigh(first.own, first.own, second.own).gone > 0
 }
 
 // doubtOtherUnit looks for a conversion that reads a member as another named scalar, although today's type has the stored one.
