@@ -151,3 +151,17 @@ func (g *cycleGuard) firstVisit(v reflect.Value) bool {
 	g.visited[referenceOf(v)] = true
 	return len(g.visited) > before
 }
+
+// IsEmpty reports whether v holds no value. It looks inside no collection, because commands may be waiting for the state.
+func (Codec) IsEmpty(v any) bool { return isEmpty(reflect.ValueOf(v).Elem()) }
+
+func isEmpty(v reflect.Value) bool {
+	switch info := infoOf(v.Type()); {
+	case isCollection(v.Type()):
+		return v.Len() == 0
+	case v.Kind() != reflect.Struct || info.encodes || info.time:
+		return v.IsZero()
+	default:
+		return !slices.ContainsFunc(info.fields, func(f field) bool { return !isEmpty(v.Field(f.index)) })
+	}
+}

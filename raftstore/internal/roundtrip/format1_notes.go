@@ -150,6 +150,3 @@ func mayHaveNotes(t reflect.Type, seen map[reflect.Type]bool) bool {
 	}
 	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool { return f.mayBeNoted() || !f.hidden && mayHaveNotes(f.typ, seen) })
 }
-
-// IsEmpty reports whether v holds no value.
-func (Codec) IsEmpty(v any) bool { return !new(usage).holdsValue(reflect.ValueOf(v).Elem()) }
