@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -109,6 +110,22 @@ func TestANestedConversionReachesARestoredArchiveOfFormat1(t *testing.T) {
 		var got string
 		if err := node.Read(c.Ctx(), func(m *market[ware]) { got = fmt.Sprint(m.Wares) }); err != nil || got != "[{true} {true}]" {
 			t.Errorf("got %s and the error %v, want two listed wares", got, err)
+		}
+	})
+}
+
+func TestMovingFieldsIntoAnEmbeddedStructIsNoDifference(t *testing.T) {
+	type embedding struct{ listV1 }
+	inVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, (*listV1).push, lan(storetest.Options{Tune: atVersion2}))
+		do(t, c.Leader().Inside(), pushV1{1})
+		c.Applied()
+		newer, err := upgrade(t, c.Others(c.Leader())[0], (*embedding).push)
+		succeed(t, err)
+		time.Sleep(2 * time.Second)
+		v, err := newer.Verify(c.Ctx())
+		if err != nil || slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs || m.Skipped != "" }) {
+			t.Errorf("got %+v, %v", v, err)
 		}
 	})
 }

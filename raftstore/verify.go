@@ -119,6 +119,7 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.releaseVersion(), Embedded: s.ownEmbeddedVersion(), Routine: routine}
+	q.Flat = s.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
 	if opaque := s.opaqueFields(); s.cfg.VerifyMarshaled {
 		q.Marshaled = len(opaque) > 0
 	} else {
@@ -198,7 +199,7 @@ func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 	}
 	ctx, cancel := s.node.Gate.WhileOpen(ctx)
 	defer cancel()
-	scope := fingerprint.Scope{Marshaled: q.Marshaled}
+	scope := fingerprint.Scope{Marshaled: q.Marshaled, Flat: q.Flat}
 	take := machine.DeterministicSnapshot
 	if b := s.applier.rebuilder; b != nil && q.Routine {
 		take = func() (Snapshot, error) { return b.checksum(ctx, scope), nil }

@@ -9,6 +9,8 @@ import (
 type Scope struct {
 	// Marshaled adds the opaque types, by their JSON. That need not be the same for equal values.
 	Marshaled bool
+	// Flat counts the fields of an embedded struct as those of its parent, as JSON does. So moving them there changes nothing.
+	Flat bool
 }
 
 // IsOpaque reports whether a type holds stored data that only counts with Scope.Marshaled.

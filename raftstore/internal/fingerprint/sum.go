@@ -109,7 +109,9 @@ func (w *walk) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 		return w.elements(v)
 	}
 	for _, f := range info.fields {
-		if s := w.value(v.Field(f.index)); s != 0 {
+		if f.promotes && w.scope.Flat {
+			sum += w.value(reflect.Indirect(v.Field(f.index)))
+		} else if s := w.value(v.Field(f.index)); s != 0 {
 			sum += Combine(f.hash, s)
 		}
 	}

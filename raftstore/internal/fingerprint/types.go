@@ -58,9 +58,10 @@ type typeInfo struct {
 }
 
 type field struct {
-	index int
-	hash  uint64 // of its name in JSON
-	step  string // see Outline
+	index    int
+	hash     uint64 // of its name in JSON
+	step     string // see Outline
+	promotes bool   // it is an embedded struct without a name in JSON
 }
 
 var infos sync.Map // reflect.Type → *typeInfo
@@ -75,7 +76,8 @@ func infoOf(t reflect.Type) *typeInfo {
 		for f := range t.Fields() {
 			if tag := f.Tag.Get("json"); tag != "-" && (f.IsExported() || isInlined(f)) {
 				name, _, _ := strings.Cut(tag, ",")
-				info.fields = append(info.fields, field{f.Index[0], xxhash.Sum64String(cmp.Or(name, f.Name)), "." + f.Name})
+				hash := xxhash.Sum64String(cmp.Or(name, f.Name))
+				info.fields = append(info.fields, field{f.Index[0], hash, "." + f.Name, name == "" && isInlined(f)})
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 const maxReminder = 3 * time.Second
 
-func (p *program) newCommand() command { return command{ID: fmt.Sprint("c", p.commands.Add(1))} }
+func (p *program) newCommand() command { return command{order{ID: fmt.Sprint("c", p.commands.Add(1))}} }
 
 // Work starts requests on random nodes, without waiting for earlier ones, so that no stuck node holds up the others.
 func (p *program) Work(ctx context.Context) {

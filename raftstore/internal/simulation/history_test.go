@@ -28,7 +28,13 @@ type state struct {
 	Timers raftstore.Timers[command]
 }
 
-type command struct {
+// command and transition only embed their fields, so that a later release can add one beside them.
+type (
+	command    struct{ order }
+	transition struct{ digests }
+)
+
+type order struct {
 	raftstore.Timed
 	ID      string
 	Ballast string        `json:",omitempty"`
@@ -36,7 +42,7 @@ type command struct {
 	DueMs   int64         `json:",omitempty"` // in the command of that timer
 }
 
-type transition struct{ From, To digest }
+type digests struct{ From, To digest }
 
 func (s *state) apply(c command) transition { return s.extend(c, s.Timers.Set) }
 
@@ -48,9 +54,9 @@ func (s *chain) extend(c command, setTimer func(string, time.Time, command)) tra
 	}
 	if c.Remind > 0 {
 		due := c.Now.Add(c.Remind)
-		setTimer(c.ID, due, command{ID: reminderOf(c.ID), DueMs: due.UnixMilli()})
+		setTimer(c.ID, due, command{order{ID: reminderOf(c.ID), DueMs: due.UnixMilli()}})
 	}
-	return transition{from, s.Digest}
+	return transition{digests{from, s.Digest}}
 }
 
 func reminderOf(id string) string { return id + "/reminder" }

@@ -19,20 +19,20 @@ type (
 		Note   string
 	}
 	laterCommand struct {
-		command
+		order
 		Note string
 	}
 	laterResult struct {
-		transition
+		digests
 		Note string
 	}
 )
 
 func (p *program) startLater(ctx context.Context, cfg raftstore.Config) (sim.Node, error) {
 	node, err := raftstore.Replicate(ctx, cfg, func(s *laterState, c laterCommand) (laterResult, error) {
-		t := s.extend(c.command, func(name string, due time.Time, c command) { s.Timers.Set(name, due, laterCommand{command: c}) })
-		p.history.executed(cfg.NodeID, c.command, t, true)
-		return laterResult{transition: t}, nil
+		t := s.extend(command{c.order}, func(name string, due time.Time, c command) { s.Timers.Set(name, due, laterCommand{order: c.order}) })
+		p.history.executed(cfg.NodeID, command{c.order}, t, true)
+		return laterResult{digests: t.digests}, nil
 	})
 	if err != nil {
 		return sim.Node{}, err
@@ -98,23 +98,23 @@ type laterNode struct {
 }
 
 func (n laterNode) Do(ctx context.Context, c command) (transition, error) {
-	r, err := n.node.Do(ctx, laterCommand{command: c})
-	return r.transition, err
+	r, err := n.node.Do(ctx, laterCommand{order: c.order})
+	return transition{r.digests}, err
 }
 
 func (n laterNode) DoWithKey(ctx context.Context, key string, c command) (transition, error) {
-	r, err := n.node.DoWithKey(ctx, key, laterCommand{command: c})
-	return r.transition, err
+	r, err := n.node.DoWithKey(ctx, key, laterCommand{order: c.order})
+	return transition{r.digests}, err
 }
 
 func (n laterNode) DoAll(ctx context.Context, commands []command) (all []raftstore.Outcome[transition], err error) {
 	later := make([]laterCommand, len(commands))
 	for i, c := range commands {
-		later[i].command = c
+		later[i].order = c.order
 	}
 	outcomes, err := n.node.DoAll(ctx, later)
 	for _, o := range outcomes {
-		all = append(all, raftstore.Outcome[transition]{Result: o.Result.transition, Err: o.Err})
+		all = append(all, raftstore.Outcome[transition]{Result: transition{o.Result.digests}, Err: o.Err})
 	}
 	return all, err
 }
@@ -140,7 +140,9 @@ func translated(watch iter.Seq2[raftstore.Change[laterCommand, laterResult], err
 		for later, err := range watch {
 			change := raftstore.Change[command, transition]{Index: later.Index}
 			for _, e := range later.Commands {
-				executed := raftstore.Executed[command, transition]{Command: e.Command.command, Result: e.Result.transition, Err: e.Err}
+				executed := raftstore.Executed[command, transition]{
+					Command: command{e.Command.order}, Result: transition{e.Result.digests}, Err: e.Err,
+				}
 				change.Commands = append(change.Commands, executed)
 			}
 			if !yield(change, err) {

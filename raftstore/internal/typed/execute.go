@@ -3,6 +3,7 @@ package typed
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 
@@ -44,7 +45,7 @@ func (m *Machine) run(index uint64, entry []byte, command any, now Times, timer 
 		dropped = m.withoutTimers(apply)
 	}
 	answer, value := m.answer(command, result, err)
-	sum := fingerprint.Sum(value)
+	sum, _ := fingerprint.Scope{Flat: m.described.Load()}.SumUpTo(value, math.MaxInt)
 	if dropped {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", index)
 		answer.Lost = timersTooEarly

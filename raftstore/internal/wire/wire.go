@@ -24,8 +24,8 @@ type Request struct {
 	Embedded uint32        // Checksum: the command set of the embedded machine
 	Fitness  bool          // Position: reply with Fitness; Able: only renew what Position reports
 
-	Marshaled bool // Checksum: include the types with their own JSON or text methods
-
+	Marshaled  bool   // Checksum: include the types with their own JSON or text methods
+	Flat       bool   // Checksum: see fingerprint.Scope; only in data format 2
 	DataFormat uint32 // Admit
 }
 
