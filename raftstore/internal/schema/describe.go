@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -102,7 +103,7 @@ func (d describer) describeParts(t *Type) {
 		t.Length, t.Elem = goType.Len(), d.describe(goType.Elem())
 	case t.Kind == kindPointer, t.Kind == kindSlice:
 		t.Elem = d.describe(goType.Elem())
-	case t.Kind == kindStruct && !isMessage(goType):
+	case t.Kind == kindStruct && !fingerprint.IsProtobuf(goType): // a message has its own rules for changes
 		d.describeFields(t, goType, Member{}, nil)
 		all := slices.Clone(t.Members)
 		t.Members = slices.DeleteFunc(t.Members, func(m *Member) bool { return slices.ContainsFunc(all, m.isShadowedBy) })
@@ -116,12 +117,6 @@ func isBytes(t reflect.Type) bool {
 	}
 	encodes, _, _ := roundtrip.Methods(t.Elem())
 	return !encodes
-}
-
-// isMessage reports whether a type is a protobuf message, which has its own rules for changes.
-func isMessage(t reflect.Type) bool {
-	_, ok := reflect.PointerTo(t).MethodByName("ProtoReflect")
-	return ok
 }
 
 // messageIn returns the name of the generated message that a protovalue.Message holds, or "".
@@ -189,7 +184,7 @@ func canBeQuoted(t reflect.Type) bool {
 
 // leadsToMembers reports whether there is a struct with exported fields within a type.
 func leadsToMembers(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || isMessage(t) {
+	if seen[t] || fingerprint.IsProtobuf(t) {
 		return false
 	}
 	seen[t] = true

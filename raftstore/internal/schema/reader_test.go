@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -264,6 +266,14 @@ func TestSharedMemoryIsNotConvertedAtOnlyOneEnd(t *testing.T) {
 	if got, _, err := store(two[dollars]{price, price}).readAs(reflect.TypeFor[two[cents]](), pricing); err == nil {
 		t.Errorf("got %+v", got)
 	}
+}
+
+func TestAStructThatEmbedsAMessageHasItsMembersDescribed(t *testing.T) {
+	type cached[T any] struct {
+		*wrapperspb.StringValue `json:"-"`
+		V                       T
+	}
+	reads(t, store(cached[productV1]{}), cached[product]{V: onSale}, listing)
 }
 
 func TestKeysMustStayDistinct(t *testing.T) {
