@@ -70,6 +70,7 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a.onHalt = func(error) {}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
+		a.typed.BeforeApply, a.hooks.BeforeApply = a.typed.hook(h.BeforeApply), nil // it runs between the commands of a batch
 	}
 	if c, ok := m.(CommandChecker); ok {
 		a.known = c.CheckCommand
@@ -138,8 +139,14 @@ func (a *applier) Apply(l *raft.Log) any {
 	return result
 }
 
-// progress grows with every command and every entry.
-func (a *applier) progress() uint64 { return a.tally.commands.Load() + a.applied.get() }
+// progress grows while commands or entries are being applied.
+func (a *applier) progress() uint64 {
+	n := a.tally.commands.Load() + a.applied.get()
+	if a.typed != nil {
+		n += a.typed.Stats.Turns.Load()
+	}
+	return n
+}
 
 // advance records the entry that the state has reached.
 func (a *applier) advance(term, index uint64) {
@@ -166,23 +173,20 @@ func (a *applier) command(l *raft.Log, data []byte) []byte {
 	}
 	e := Entry{Index: a.show(l.Index), Term: l.Term, Data: data}
 	if a.hooks.BeforeApply != nil {
-		a.beforeApply(e)
+		a.hooks.BeforeApply(e)
 	}
-	a.tally.commands.Add(1)
+	a.tally.commands.Add(uint64(a.count(data)))
 	a.noteWork(e)
 	return a.machine.Apply(e)
 }
 
-func (a *applier) beforeApply(e Entry) {
-	commands := [][]byte{e.Data}
-	if a.typed != nil {
-		commands = typed.Unbatch(e.Data)
+// count returns how many of the program's commands one call of Machine.Apply executes.
+func (a *applier) count(data []byte) int {
+	if a.typed == nil {
+		return 1
 	}
-	for _, e.Data = range commands {
-		a.hooks.BeforeApply(e)
-	}
+	return typed.Count(data)
 }
-
 func (a *applier) shared(l *raft.Log) [][]byte {
 	results := make([][]byte, 0, proposal.Count(l.Data))
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {

@@ -120,8 +120,8 @@ func (s *Store) DescriptionSizes() (sizes []int, err error) {
 			commands, _ = proposal.Split(l.Data)
 		}
 		for _, c := range commands {
-			if size := len(c) - typed.SizeOf(c); size > 0 {
-				sizes = append(sizes, size)
+			if _, description := typed.TypesOf(c); len(description) > 0 {
+				sizes = append(sizes, len(description))
 			}
 		}
 	}

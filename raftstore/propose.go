@@ -1,12 +1,13 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -20,14 +21,14 @@ import (
 // executed and never will be. ErrOutcomeUnknown (which wraps the cause, for
 // example the ctx error) means that it may be.
 func (s *Store) Propose(ctx context.Context, data []byte) ([]byte, error) {
-	return only(s.propose(ctx, [][]byte{data}, true))
+	return s.propose(ctx, data, true)
 }
 
 // ProposeLocal is Propose for the leader only: other nodes return ErrNotLeader
 // instead of forwarding. Use it for a leader's own decisions, which must not end
 // up in the log as if its successor had made them.
 func (s *Store) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
-	return only(s.propose(ctx, [][]byte{data}, false))
+	return s.propose(ctx, data, false)
 }
 
 // only returns the outcome of a group of one command.
@@ -38,57 +39,68 @@ func only(results [][]byte, err error) ([]byte, error) {
 	return results[0], nil
 }
 
-// propose appends a group of commands to the log, in one entry. With errs.ErrOneByOne, none of them was executed, and
-// the caller should propose them separately.
-func (s *Store) propose(ctx context.Context, group [][]byte, forward bool) (results [][]byte, err error) {
+func (s *Store) propose(ctx context.Context, data []byte, forward bool) ([]byte, error) {
 	if !s.node.Gate.Enter() {
 		return nil, ErrClosed
 	}
 	defer s.node.Gate.Leave()
-	for _, command := range group {
-		if err := s.checkSize(command); err != nil {
-			return nil, refuse(group, err)
-		}
-	}
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(s.checkSize(data), ctx.Err()); err != nil {
 		return nil, err
 	}
-	start := time.Now()
-	way := "local"
-	switch {
-	case s.IsLeader():
-		results, err = s.proposeLocal(ctx, group)
-	case forward:
-		way = "forwarded"
-		results, err = s.forward(ctx, group)
-	default:
+	start, leads := time.Now(), s.IsLeader()
+	if !leads && !forward {
 		return nil, s.node.NotLeader()
 	}
-	if !errors.Is(err, errs.ErrOneByOne) {
-		s.countProposals(len(group), time.Since(start), outcome(err), way)
+	result, err := only(s.route(ctx, proposal.Commands{data}, leads))
+	s.countProposals(leads, err, time.Since(start))
+	return result, err
+}
+
+// proposeGroup appends a group of commands to the log, in one entry. With errs.ErrOneByOne, none of them was executed, and
+// the caller should propose them separately.
+func (s *Store) proposeGroup(ctx context.Context, group proposal.Group, leads bool) ([][]byte, error) {
+	if !s.node.Gate.Enter() {
+		return nil, ErrClosed
 	}
-	return results, err
+	defer s.node.Gate.Leave()
+	return s.route(ctx, group, leads)
+}
+
+func (s *Store) route(ctx context.Context, group proposal.Group, leads bool) ([][]byte, error) {
+	if leads {
+		return s.proposeLocal(ctx, group)
+	}
+	return s.forward(ctx, group)
 }
 
 // maxStorable leaves room for a stamp and for encryption in the largest entry that raft-wal can read back.
 const maxStorable = maxFrame - 1024
 
+// checkSize applies the limit to each command of a Replicated's batch, and to any other command as a whole.
 func (s *Store) checkSize(command []byte) error {
-	limit := s.cfg.MaxCommandBytes
-	if typed.IsBatch(command) && s.applier.typed != nil {
-		limit += len(command) - typed.SizeOf(command)
+	if len(command) > s.cfg.MaxCommandBytes && len(command) <= maxStorable && s.applier.typed != nil {
+		return s.checkLength(typed.Largest(command))
 	}
-	if limit = min(limit, maxStorable); len(command) > limit {
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(command), limit)
+	return s.checkLength(len(command))
+}
+
+func (s *Store) checkLength(bytes int) error {
+	if limit := min(s.cfg.MaxCommandBytes, maxStorable); bytes > limit {
+		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, bytes, limit)
 	}
 	return nil
 }
 
-func (s *Store) countProposals(n int, took time.Duration, outcome, way string) {
-	for range n {
-		s.metrics.proposeTime.Observe(took.Seconds())
+// countProposals records commands with the same outcome, and how long each has taken.
+func (s *Store) countProposals(leads bool, err error, took ...time.Duration) {
+	way := "forwarded"
+	if leads {
+		way = "local"
 	}
-	s.metrics.proposals.WithLabelValues(outcome, way).Add(float64(n))
+	for _, d := range took {
+		s.metrics.proposeTime.Observe(d.Seconds())
+	}
+	s.metrics.proposals.WithLabelValues(outcome(err), way).Add(float64(len(took)))
 }
 
 func outcome(err error) string {

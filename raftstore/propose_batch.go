@@ -14,11 +14,12 @@ import (
 )
 
 // proposeLocal proposes a group of commands if this node leads. It never forwards.
-func (s *Store) proposeLocal(ctx context.Context, group [][]byte) ([][]byte, error) {
-	needsTime := false
-	for _, command := range group {
+func (s *Store) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
+	commands, encoded := group.(proposal.Commands)
+	needsTime := !encoded // a command with a key may yet join it
+	for _, command := range commands {
 		if err := s.applier.known(command); err != nil {
-			return nil, refuse(group, fmt.Errorf("%w: %w", ErrTooOld, err))
+			return nil, s.refuse(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
 		needsTime = needsTime || s.applier.typed != nil && s.applier.typed.NeedsTime(command)
 	}
@@ -35,17 +36,17 @@ func (s *Store) proposeLocal(ctx context.Context, group [][]byte) ([][]byte, err
 }
 
 // refuse returns the error for a group with a command that is not acceptable. The others must not fail because of it.
-func refuse(group [][]byte, why error) error {
-	if len(group) > 1 {
+func (s *Store) refuse(group [][]byte, why error) error {
+	if len(group) > 1 || s.applier.count(group[0]) > 1 {
 		return errs.ErrOneByOne
 	}
 	return why
 }
 
 // submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrOneByOne.
-func (s *Store) submit(ctx context.Context, q *proposal.Queue, group [][]byte) ([][]byte, error) {
+func (s *Store) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
 	results, err := s.await(ctx, q.Add(group))
-	if len(group) == 1 && errors.Is(err, errs.ErrOneByOne) {
+	if errors.Is(err, errs.ErrOneByOne) && group.Size().Commands == 1 {
 		return s.await(ctx, q.Separate().Add(group))
 	}
 	return results, err
@@ -67,11 +68,8 @@ func (s *Store) await(ctx context.Context, t proposal.Ticket) ([][]byte, error) 
 	case errors.Is(why, ErrClosed):
 		return nil, why
 	}
-	return nil, errNotAccepted
+	return nil, errs.ErrNotAccepted
 }
-
-// errNotAccepted is for a command whose context ended while it waited for its turn.
-var errNotAccepted = fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)
 
 // prepareEntry is the proposal.Prepare of the leader: it makes a log entry of a batch.
 func (s *Store) prepareEntry(commands [][]byte) proposal.Send {
@@ -86,7 +84,7 @@ func (s *Store) prepareEntry(commands [][]byte) proposal.Send {
 		if _, stamped := s.applier.machine.(Stamper); !stamped {
 			s.enqueue(entry, finish)
 		} else if !s.leader.stamps.pass(ticket, func() { s.enqueue(entry, finish) }) {
-			finish(nil, errNotAccepted)
+			finish(nil, errs.ErrNotAccepted)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const maxForwarded = 4
 var errCutOff = errors.New("raftstore: a list of commands or results is incomplete")
 
 // forward sends a group of commands to the leader.
-func (s *Store) forward(ctx context.Context, group [][]byte) ([][]byte, error) {
+func (s *Store) forward(ctx context.Context, group proposal.Group) ([][]byte, error) {
 	leader, err := s.otherLeader()
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (s *Store) forward(ctx context.Context, group [][]byte) ([][]byte, error) {
 		return nil, err
 	}
 	results, err := s.submit(ctx, s.toLeader, group)
-	if errors.Is(err, errNotAccepted) { // a forwarded call always says that its context has ended
+	if errors.Is(err, errs.ErrNotAccepted) { // a forwarded call always says that its context has ended
 		err = fmt.Errorf("%w: %w", err, ctx.Err())
 	}
 	return results, err
@@ -98,10 +98,10 @@ func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
 	})
 }
 
-func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte, error) {
+func (s *Store) proposeForwarded(ctx context.Context, group proposal.Commands) ([][]byte, error) {
 	for _, command := range group {
 		if s.checkSize(command) != nil {
-			return nil, refuse(group, ErrTooLarge)
+			return nil, s.refuse(group, ErrTooLarge)
 		}
 	}
 	if !s.IsLeader() {
@@ -111,10 +111,10 @@ func (s *Store) proposeForwarded(ctx context.Context, group [][]byte) ([][]byte,
 		for _, command := range group {
 			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
 			if m.LacksTypes(command) {
-				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, refuse(group, nil)
+				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, s.refuse(group, nil)
 			}
 			if err := m.Accept(command); err != nil {
-				return nil, refuse(group, err)
+				return nil, s.refuse(group, err)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/sender"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -27,14 +27,12 @@ type Replicated[S, C, R any] struct {
 // replicated is all of a Replicated that can do without type parameters, and so is compiled only once.
 type replicated struct {
 	*Store
-	machine   *replicatedMachine
-	writer    string // identifies this Replicated in the log
-	opened    time.Time
-	numbers   typed.Numbers
-	window    *proposal.Window
-	backlog   backlog
-	announcer announcer
-	feed      feed.Feed
+	machine *replicatedMachine
+	opened  time.Time
+	window  *proposal.Window
+	backlog backlog
+	sender  *sender.Sender
+	feed    feed.Feed
 	// latest is a log index at or after every command that was acknowledged before this node started, or by its Do.
 	// It is 0 until the node has heard from a leader.
 	latest  position
@@ -86,13 +84,13 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	own := cfg.withDefaults()
 	own.Logger = own.Logger.With("node", cfg.NodeID)
 	warnOfMapKeys(own.Logger, program)
-	r := &replicated{writer: rand.Text(), opened: time.Now(), window: proposal.NewWindow()}
-	r.announcer.turns = make(chan struct{}, maxAnnouncing)
+	r := &replicated{opened: time.Now(), window: proposal.NewWindow()}
 	r.latest.changed = make(chan struct{})
 	r.machine = newReplicatedMachine(own, program, &r.feed)
 	if r.Store, err = Open(ctx, cfg, r.machine); err != nil {
 		return nil, err
 	}
+	r.sender = r.newSender()
 	r.serve()
 	r.node.Background.Go(r.catchUp)
 	r.node.Background.Go(r.compareResults)
@@ -126,9 +124,9 @@ func checkTypes(p typed.Program) error {
 // Commands that are sent at the same time share log entries, so many callers reach a far higher rate than one. A node works
 // on about 16,000 commands or 64 MiB at a time. Further callers wait for their turn, or until ctx ends.
 func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
-	var result R
-	err := r.inner.do(ctx, &command, &result, nil)
-	return result, err
+	c := &oneCommand[C, R]{command: command}
+	r.inner.execute(ctx, c, 1, "")
+	return c.Result, c.Err
 }
 
 // Outcome is what Do would have returned for a command of DoAll.
@@ -151,15 +149,10 @@ type Outcome[R any] struct {
 // While the leader runs release 0.5.0 or earlier of this package, a follower sends the commands one at a time.
 func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcome[R], error) {
 	outcomes := make([]Outcome[R], len(commands))
+	r.inner.execute(ctx, &manyCommands[C, R]{commands, outcomes}, len(commands), "")
 	var failures firstErrors
-	r.inner.execute(ctx, &request{
-		count:   len(commands),
-		command: func(i int) any { return &commands[i] },
-		deliver: func(i int, answer typed.Answer, err error) {
-			o := &outcomes[i]
-			o.Err = r.inner.decodeResult(&commands[i], answer, err, &o.Result)
-			failures.note(i, o.Err)
-		},
-	})
+	for i := range outcomes {
+		failures.note(i, outcomes[i].Err)
+	}
 	return outcomes, cmp.Or(failures.other, failures.ofApply)
 }

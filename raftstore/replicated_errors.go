@@ -35,7 +35,7 @@ var _ interface{ Unwrap() []error } = lostResult("")
 func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
 func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
-func errorOf(a typed.Answer) error {
+func errorOf(a *typed.Answer) error {
 	switch {
 	case a.Forgotten:
 		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
@@ -57,7 +57,7 @@ func errorOf(a typed.Answer) error {
 }
 
 // decodeResult decodes the result of a command into a zero value, unless the command has failed.
-func (r *replicated) decodeResult(command any, a typed.Answer, failure error, into any) error {
+func (r *replicated) decodeResult(command any, a *typed.Answer, failure error, into any) error {
 	if failure != nil {
 		return failure
 	}

@@ -26,11 +26,15 @@ const maxKeyBytes = 256
 //
 // Errors: ErrInvalidKey; ErrTooOld until all members support keys; and those of Do.
 func (r *Replicated[S, C, R]) DoWithKey(ctx context.Context, key string, command C) (result R, err error) {
-	err = r.inner.doWithKey(ctx, key, &command, &result)
-	return result, err
+	if err := r.inner.checkKey(ctx, key); err != nil {
+		return result, err
+	}
+	c := &oneCommand[C, R]{command: command}
+	r.inner.execute(ctx, c, 1, key)
+	return c.Result, c.Err
 }
 
-func (r *replicated) doWithKey(ctx context.Context, key string, command, result any) error {
+func (r *replicated) checkKey(ctx context.Context, key string) error {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
 		return fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
 	}
@@ -43,8 +47,5 @@ func (r *replicated) doWithKey(ctx context.Context, key string, command, result 
 			return err
 		}
 	}
-	return r.do(ctx, command, result, &typed.Key{
-		Text: key, Shape: r.machine.Commands.Shape(),
-		RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys,
-	})
+	return nil
 }

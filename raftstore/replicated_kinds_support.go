@@ -21,7 +21,8 @@ const askKindsLimit = time.Second
 func (r *replicated) checkKinds(ctx context.Context, q *request) {
 	checked := make([]string, 0, 8)
 	for i := range q.count {
-		name := q.command(i).(*Command).Kind()
+		command, _, _ := q.at(i)
+		name := command.(*Command).Kind()
 		if slices.Contains(checked, name) {
 			continue
 		}

@@ -72,17 +72,17 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 // replicatedMachine is the Machine of a Replicated.
 type replicatedMachine struct {
 	*typed.Machine
-	program    typed.Program
-	changes    *feed.Feed // nil offline and in a copy
-	mistake    error      // only set offline
-	offset     uint64     // of Entry.Index; nodes may differ in it, so it must stay out of the state
-	afterApply func(Entry, func() error)
-	clock      LogClock
-	halt       func(error) // stops the node, which calls Apply no more
-	store      *Store      // nil offline and in a copy
-	advised    sync.Once
-	watchers   atomic.Int64 // calls of Watch
-	outrun     atomic.Int64 // how many of them have ended with ErrTooFarBehind
+	program  typed.Program
+	changes  *feed.Feed // nil offline and in a copy
+	mistake  error      // only set offline
+	offset   uint64     // of Entry.Index; nodes may differ in it, so it must stay out of the state
+	applying Entry      // without its data
+	clock    LogClock
+	halt     func(error) // stops the node, which calls Apply no more
+	store    *Store      // nil offline and in a copy
+	advised  sync.Once
+	watchers atomic.Int64 // calls of Watch
+	outrun   atomic.Int64 // how many of them have ended with ErrTooFarBehind
 }
 
 var _ interface {
@@ -95,7 +95,7 @@ var _ interface {
 } = (*replicatedMachine)(nil)
 
 func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
-	m := &replicatedMachine{program: program, changes: changes, afterApply: cfg.Hooks.AfterApply, clock: LogClock{Clock: cfg.Clock}}
+	m := &replicatedMachine{program: program, changes: changes, clock: LogClock{Clock: cfg.Clock}}
 	m.halt = func(err error) { panic(err) }
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
@@ -111,7 +111,19 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	}
 	inner.Conversions, _ = conversionsFor(program, cfg.Conversions) // completeProgram reports the error
 	m.Machine = typed.NewMachine(inner, program)
+	if after := cfg.Hooks.AfterApply; after != nil {
+		check := func() error { _, err := m.Machine.Snapshot(); return err }
+		m.AfterApply = m.hook(func(e Entry) { after(e, check) })
+	}
 	return m
+}
+
+// hook adapts one of the Hooks, which may be nil.
+func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
+	if call == nil {
+		return nil
+	}
+	return func(data []byte) { call(Entry{Index: m.applying.Index, Term: m.applying.Term, Data: data}) }
 }
 
 func (m *replicatedMachine) Mistake() error { return m.mistake }
@@ -149,14 +161,10 @@ func (m *replicatedMachine) Apply(e Entry) []byte {
 		m.offset = offset
 		return nil
 	}
-	answer, isCommand, err := m.Machine.Apply(e.Index-m.offset, e.Data)
+	m.applying = Entry{Index: e.Index, Term: e.Term}
+	answer, err := m.Machine.Apply(e.Index-m.offset, e.Data)
 	if err != nil {
 		m.halt(err)
-	}
-	if isCommand && m.afterApply != nil {
-		for _, e.Data = range typed.Unbatch(e.Data) {
-			m.afterApply(e, func() error { _, err := m.Machine.Snapshot(); return err })
-		}
 	}
 	return answer
 }

@@ -4,70 +4,78 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/sender"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// request has the commands of one call of Do, DoWithKey or DoAll.
+// Thousands of callers wait in this file, and the collector scans the stack of each. So the way from Do to Ticket.Wait is short.
+
+func (r *replicated) newSender() *sender.Sender {
+	return sender.New(sender.Config{
+		Machine:    r.machine.Machine,
+		Limits:     typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
+		HasFormat2: func() bool { return r.dataFormat() >= format.Data2 },
+		Since:      func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
+		CheckSize:  r.checkSize,
+		Leads:      r.IsLeader,
+		Propose:    r.proposeGroup,
+		Retry:      func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
+		Answered:   r.noteAnswer,
+		Count:      r.countProposals,
+		Release:    r.leaveWindow,
+	})
+}
+
+func (r *replicated) noteAnswer(ctx context.Context, index uint64) {
+	if index == 0 { // the leader's release doesn't report the index; the results are valid even if this fails
+		_ = Retry(ctx, r.Store, func() error {
+			at, err := r.reads.join(ctx, r.Store, false)
+			index = at.Index
+			return err
+		})
+	}
+	r.latest.raise(index)
+}
+
+// commands has the commands of one call of Do, DoWithKey or DoAll, and their outcomes.
+type commands interface {
+	// at returns pointers to a command, to its result and to its error.
+	at(i int) (command, result any, err *error)
+}
+
+type oneCommand[C, R any] struct {
+	command C
+	Outcome[R]
+}
+
+func (c *oneCommand[C, R]) at(int) (command, result any, err *error) {
+	return &c.command, &c.Result, &c.Err
+}
+
+type manyCommands[C, R any] struct {
+	commands []C
+	outcomes []Outcome[R]
+}
+
+func (c *manyCommands[C, R]) at(i int) (command, result any, err *error) {
+	return &c.commands[i], &c.outcomes[i].Result, &c.outcomes[i].Err
+}
+
+// request is such a call. It sends its commands in chunks, one at a time, so that they keep their order when they are repeated.
 type request struct {
-	count   int
-	command func(i int) any // returns a pointer
-	key     *typed.Key
-	// deliver gets the answer or the error of each command, in order.
-	deliver func(i int, answer typed.Answer, err error)
+	commands
+	count int
+	key   string
 	// refusedKinds has the reasons why commands of these kinds cannot be sent.
 	refusedKinds map[string]error
-}
 
-// chunk has consecutive commands of a request, which go into the same log entry if the leader allows that.
-// A request has only one chunk in flight, so its commands keep their order when they are proposed again.
-type chunk struct {
-	entries [][]byte    // of the commands without an outcome
-	numbers typed.Range // zero until it is filled
-	bytes   int
-	// rejected is why the command after the entries cannot be proposed, or nil.
-	rejected error
-	// uncertain is how many of the entries may be in the log from an earlier attempt.
-	uncertain int
-	oneByOne  bool
-}
-
-// do executes one command. It takes pointers to the command and to its result.
-func (r *replicated) do(ctx context.Context, command, result any, key *typed.Key) (err error) {
-	r.execute(ctx, &request{
-		count: 1, key: key,
-		command: func(int) any { return command },
-		deliver: func(_ int, answer typed.Answer, failure error) {
-			err = r.decodeResult(command, answer, failure, result)
-		},
-	})
-	return err
-}
-
-// execute delivers an outcome for every command of a request.
-func (r *replicated) execute(ctx context.Context, q *request) {
-	if r.machine.program.Timers != nil {
-		r.awaitFeature(ctx, typed.FeatureTimers)
-	}
-	if len(r.machine.program.Kinds) > 0 {
-		r.checkKinds(ctx, q)
-	}
-	p := progress{request: q, renewed: -1, chunkSize: firstChunk}
-	for p.next < q.count {
-		err := r.executeChunk(ctx, &p)
-		for err != nil && p.next < q.count {
-			p.fail(err)
-		}
-	}
-}
-
-// progress is how far a request has got.
-type progress struct {
-	*request
 	next      int // the first command without an outcome
-	renewed   int // the latest command that was encoded for a second time; see errRenew
+	renewed   int // the latest command that was sent again under a new number
 	chunkSize int // the most commands in the next chunk
 }
 
@@ -80,194 +88,144 @@ const (
 )
 
 // resize chooses the size of the next chunk from the latest answers.
-func (p *progress) resize(answers [][]byte) {
+func (q *request) resize(chunk []sender.Command) {
 	bytes := 0
-	for _, a := range answers {
-		bytes += len(a)
+	for i := range chunk {
+		bytes += len(chunk[i].Answer)
 	}
-	fitting := chunkAnswerBytes / (bytes/len(answers) + 1)
-	p.chunkSize = max(1, min(fitting, chunkGrowth*len(answers), proposal.MaxCommands))
+	fitting := chunkAnswerBytes / (bytes/len(chunk) + 1)
+	q.chunkSize = max(1, min(fitting, chunkGrowth*len(chunk), proposal.MaxCommands))
 }
 
-// settle delivers the outcome of the next command.
-func (p *progress) settle(a typed.Answer, err error) {
-	p.deliver(p.next, a, err)
-	p.next++
+// settle sets the error of the next command.
+func (q *request) settle(err error) {
+	_, _, into := q.at(q.next)
+	*into = err
+	q.next++
 }
 
-func (p *progress) fail(err error) { p.settle(typed.Answer{}, err) }
+// stop sets the error of all remaining commands.
+func (q *request) stop(err error) {
+	for q.next < q.count {
+		q.settle(err)
+	}
+}
 
-// errRenew means that this node was too far behind to prove that a command is new. Now it knows a later index.
-var errRenew = errors.New("the command needs a new entry")
-
-// executeChunk executes the next commands. An error is the outcome of all commands that have none yet.
-func (r *replicated) executeChunk(ctx context.Context, p *progress) error {
-	var c chunk
-	defer func() {
-		if c.numbers.First != 0 {
-			r.numbers.End(c.numbers)
+// execute gives each command an outcome. The key may be empty.
+func (r *replicated) execute(ctx context.Context, c commands, count int, key string) {
+	q := request{commands: c, count: count, key: key, renewed: -1, chunkSize: firstChunk}
+	if r.machine.program.Timers != nil {
+		r.awaitFeature(ctx, typed.FeatureTimers)
+	}
+	if len(r.machine.program.Kinds) > 0 {
+		r.checkKinds(ctx, &q)
+	}
+	for q.next < q.count {
+		if ticket, sent := r.sendChunk(ctx, &q); sent {
+			r.receiveChunk(ctx, &q, ticket.Wait(ctx))
 		}
-	}()
-	room, err := r.window.Enter(ctx, func() [][]byte {
-		r.fill(&c, p)
-		return c.entries
+	}
+}
+
+// sendChunk sends the next commands, or else gives at least one of them an error.
+func (r *replicated) sendChunk(ctx context.Context, q *request) (ticket sender.Ticket, sent bool) {
+	drafts := make([]typed.Draft, 1)
+	var size proposal.Size
+	room, err := r.window.Enter(ctx, func() proposal.Size {
+		if count := min(q.chunkSize, q.count-q.next); count > 1 {
+			drafts = make([]typed.Draft, count)
+		}
+		size = r.fill(drafts, q)
+		return size
 	})
-	if err != nil {
-		return r.explain(ctx, errNotAccepted)
-	}
-	defer r.leaveWindow(room)
-	for len(c.entries) > 0 && err == nil {
-		err = r.send(ctx, &c, p)
-	}
-	if errors.Is(err, errRenew) {
-		return nil
-	}
-	if err == nil && c.rejected != nil {
-		p.fail(c.rejected)
-	}
-	return err
-}
-
-// fill encodes commands until the chunk is full, or one of them is rejected.
-func (r *replicated) fill(c *chunk, p *progress) {
-	head := typed.EntryHead{Writer: r.writer, Since: max(r.applier.applied.get(), r.latest.get())}
-	size := min(p.chunkSize, p.count-p.next)
-	c.numbers, head.Answered = r.numbers.Reserve(size)
-	c.entries = make([][]byte, 0, size)
-	for i := range size {
-		head.Number = c.numbers.First + uint64(i)
-		entry, err := r.encode(head, p.command(p.next+i), p.request)
-		if err != nil {
-			c.rejected = err
-			return
-		}
-		bytes := len(entry) + proposal.Overhead
-		if c.bytes > 0 && c.bytes+bytes > proposal.MaxBytes {
-			return
-		}
-		c.entries = append(c.entries, entry)
-		c.bytes += bytes
-		if c.bytes+bytes > proposal.MaxBytes { // a similar command would be encoded in vain
-			return
-		}
-	}
-}
-
-func (r *replicated) encode(head typed.EntryHead, command any, q *request) (entry []byte, err error) {
-	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
-		return nil, q.refusedKinds[c.Kind()]
-	}
-	data, err := r.machine.Commands.Encode(command)
-	if err != nil {
-		return nil, fmt.Errorf("%w: in the command, %w", ErrDataLoss, err)
-	}
-	if r.sendsBatches() {
-		entry = r.machine.EncodeBatch(head, q.key, data)
-	} else {
-		entry = r.machine.EncodeFormat1(head, q.key, command, data)
-	}
-	// propose checks this too, but the whole chunk would then be sent one by one.
-	if err := r.checkSize(entry); err != nil {
-		return nil, err
-	}
-	if typed.IsTooDeep(data, q.key) {
-		return nil, fmt.Errorf("%w: the command is nested too deeply to be read again", ErrDataLoss)
-	}
-	return entry, nil
-}
-
-// send settles at least the first entry of a chunk, unless it returns an error or has to describe its types first.
-func (r *replicated) send(ctx context.Context, c *chunk, p *progress) error {
-	var answers [][]byte
-	var last error
-	err := Retry(ctx, r.Store, func() error {
-		answers, last = r.attempt(ctx, c)
-		return last
-	})
-	if err != nil {
-		return r.giveUp(ctx, c, p, err, last)
-	}
-	p.resize(answers)
-	for _, data := range answers {
-		a, err := r.decodeAnswer(ctx, data)
-		if err != nil {
-			p.fail(r.explain(ctx, err))
-		} else if a.Undescribed { // so are the later ones, and an earlier attempt may still have been executed
-			r.announcer.repeat(ctx)
-			return nil
-		} else if a.Forgotten && c.uncertain == 0 && p.renewed != p.next {
-			p.renewed = p.next
-			return errRenew // the later entries cannot prove it either, so none of them was executed
-		} else {
-			p.settle(a, errorOf(a))
-		}
-		c.dropFirst()
-	}
-	return nil
-}
-
-// attempt proposes the entries of a chunk, or only the first if they cannot travel together.
-func (r *replicated) attempt(ctx context.Context, c *chunk) ([][]byte, error) {
-	if !typed.IsBatch(c.entries[0]) && r.sendsBatches() {
-		for i, entry := range c.entries {
-			c.entries[i] = r.machine.AsBatch(entry)
-		}
-	}
-	group := c.entries
-	if c.oneByOne {
-		group = group[:1]
-	}
-	answers, err := r.proposeDescribed(ctx, group)
 	switch {
-	case errors.Is(err, errs.ErrOneByOne):
-		c.oneByOne = true
-		return r.attempt(ctx, c)
-	case errors.Is(err, ErrOutcomeUnknown):
-		c.uncertain = max(c.uncertain, len(group))
+	case err != nil:
+		err, room = errs.ErrNotAccepted, 0
+	case size.Commands == 0:
+		return ticket, false
+	case r.node.Gate.Open.Err() != nil:
+		err = ErrClosed
+	case ctx.Err() != nil:
+		err = ctx.Err()
+	default:
+		return r.sender.Add(drafts[:size.Commands], size, room), true
 	}
-	return answers, err
+	r.window.Leave(room)
+	q.stop(r.explain(ctx, err))
+	return ticket, false
 }
 
-// giveUp handles the error of Retry. last is that of the last attempt.
-func (r *replicated) giveUp(ctx context.Context, c *chunk, p *progress, err, last error) error {
-	refused := errors.Is(last, ErrDataLoss) || errors.Is(last, ErrTooLarge) || errors.Is(last, ErrTooOld)
-	if c.uncertain == 0 && refused && (c.oneByOne || len(c.entries) == 1) { // the leader objects to this command alone
-		p.fail(r.explain(ctx, err))
-		c.dropFirst()
-		return nil
+// fill encodes commands until the chunk is full, or one of them is rejected. That one gets its error when it is the first.
+func (r *replicated) fill(drafts []typed.Draft, q *request) (size proposal.Size) {
+	for i := range drafts {
+		err := r.encode(&drafts[i], q, q.next+i)
+		if err != nil && i == 0 {
+			q.settle(err)
+		}
+		added := sender.SizeOf(&drafts[i])
+		if err != nil || (i > 0 && !size.HasRoomFor(added)) {
+			break
+		}
+		size = size.Plus(added)
+		if !size.HasRoomFor(added) { // a similar command would be encoded in vain
+			break
+		}
 	}
-	if c.uncertain == 0 {
-		return r.explain(ctx, err)
-	}
-	if !errors.Is(err, ErrOutcomeUnknown) {
-		err = errs.Unknown(err)
-	}
-	err = r.explain(ctx, err)
-	for range c.uncertain {
-		p.fail(err)
-	}
-	return r.explain(ctx, errNotSent)
+	return size
 }
 
-var errNotSent = errors.New("raftstore: not executed, because the outcome of an earlier command is unknown")
-
-func (c *chunk) dropFirst() {
-	c.entries = c.entries[1:]
-	c.uncertain = max(0, c.uncertain-1)
+func (r *replicated) encode(draft *typed.Draft, q *request, i int) error {
+	command, _, _ := q.at(i)
+	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
+		return q.refusedKinds[c.Kind()]
+	}
+	if err := r.machine.Encode(draft, command, q.key, r.sender.UsesFormat1()); err != nil {
+		return fmt.Errorf("%w: %w", ErrDataLoss, err)
+	}
+	return r.checkLength(draft.Size())
 }
 
-func (r *replicated) decodeAnswer(ctx context.Context, data []byte) (typed.Answer, error) {
-	a, err := typed.DecodeAnswer(data)
-	if err != nil {
-		return a, errs.Unknown(err)
+// receiveChunk passes the outcomes of a chunk on.
+func (r *replicated) receiveChunk(ctx context.Context, q *request, chunk []sender.Command) {
+	for i := range chunk {
+		if c := &chunk[i]; c.Err != nil {
+			q.settle(r.explain(ctx, c.Err))
+		} else if !r.receive(ctx, q, chunk[i:]) {
+			return
+		}
 	}
-	if a.Index == 0 { // the leader's release doesn't report the index; the result is valid even if this fails
-		_ = Retry(ctx, r.Store, func() error {
-			at, err := r.reads.join(ctx, r.Store, false)
-			a.Index = at.Index
-			return err
-		})
+	switch last := &chunk[len(chunk)-1]; {
+	case q.next == q.count:
+	case last.Err == nil || last.Refused:
+		q.resize(chunk)
+	case errors.Is(last.Err, ErrOutcomeUnknown):
+		q.stop(r.explain(ctx, sender.ErrNotSent))
+	default:
+		q.stop(r.explain(ctx, last.Err))
 	}
-	r.latest.raise(a.Index)
-	return a, nil
+}
+
+// receive settles the first of the remaining commands of a chunk. It returns false if they must be sent again, because this node was
+// too far behind to prove that they are new. Now it knows a later index.
+func (r *replicated) receive(ctx context.Context, q *request, rest []sender.Command) bool {
+	a, err := typed.DecodeAnswer(rest[0].Answer)
+	switch {
+	case err != nil:
+		q.settle(r.explain(ctx, errs.Unknown(err)))
+	case a.Forgotten && q.renewed != q.next && !slices.ContainsFunc(rest, mayHaveRun):
+		q.renewed = q.next
+		return false
+	default:
+		command, result, _ := q.at(q.next)
+		q.settle(r.decodeResult(command, &a, errorOf(&a), result))
+	}
+	return true
+}
+
+func mayHaveRun(c sender.Command) bool {
+	if c.Err != nil {
+		return errors.Is(c.Err, ErrOutcomeUnknown)
+	}
+	a, err := typed.DecodeAnswer(c.Answer)
+	return c.Uncertain || err != nil || !a.Forgotten
 }

@@ -69,3 +69,6 @@ func (e *KeyError) Error() string {
 
 // CannotWrite begins the problem that a node reports to the others while its disk fails.
 const CannotWrite = "it cannot write its log: "
+
+// ErrNotAccepted is for a command whose context ended while it waited for its turn.
+var ErrNotAccepted = fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)

@@ -29,12 +29,25 @@ type Entry struct {
 
 // Command is an executed command. It is encoded, so that each watcher gets a copy that shares nothing with the state.
 type Command struct {
+	*Label
 	Data, Result []byte
-	Shape        string // of the result
-	Err          error
-	Time         time.Time // log time
-	WallTime     time.Time
-	Topics       []string
+}
+
+// Label is what the commands of a batch usually have in common.
+type Label struct {
+	Types, Kind string    // of a command from a batch; without them, Data is a whole entry
+	Shape       string    // of the result
+	Time        time.Time // log time
+	WallTime    time.Time
+	Err         error
+	Topics      []string
+}
+
+// Matches reports whether two commands can share a label.
+func (l *Label) Matches(other *Label) bool {
+	sameTypes := l.Types == other.Types && l.Kind == other.Kind && l.Shape == other.Shape
+	sameTimes := l.Time.Equal(other.Time) && l.WallTime.Equal(other.WallTime)
+	return sameTypes && sameTimes && l.Err == nil && other.Err == nil && slices.Equal(l.Topics, other.Topics)
 }
 
 // Concerns reports whether the command has one of the topics, or there are none.

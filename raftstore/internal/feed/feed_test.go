@@ -3,13 +3,17 @@ package feed
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
+var one = []Command{{Label: new(Label)}}
+
 func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
-	for name, filler := range map[string][]Command{"commands": make([]Command, MaxCommands/2), "bytes": {{Data: make([]byte, MaxBytes/2)}}} {
+	large := []Command{{Label: new(Label), Data: make([]byte, MaxBytes/2)}}
+	for name, filler := range map[string][]Command{"commands": slices.Repeat(one, MaxCommands/2), "bytes": large} {
 		var f Feed
 		idle := f.watch(0, []string{"a", "b"})
 		for i := range uint64(3) {
@@ -21,7 +25,7 @@ func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
 		if e, err := f.Next(t.Context(), 1, nil); e.Index != 2 {
 			t.Errorf("%s: got entry %d and %v, want entry 2", name, e.Index, err)
 		}
-		f.Publish(Entry{4, []Command{{Topics: []string{"a", "b"}}}})
+		f.Publish(Entry{4, []Command{{Label: &Label{Topics: []string{"a", "b"}}}}})
 		if e := <-idle.next; e.Index != 4 || len(f.waiting) > 0 {
 			t.Errorf("%s: the idle watcher got entry %d and left %v, want entry 4 and nothing", name, e.Index, f.waiting)
 		}
@@ -35,7 +39,7 @@ func TestAWatcherGetsNoEntryTwiceAndLearnsOfEveryGap(t *testing.T) {
 		defer cancel()
 		f.Reach(1, 0)
 		time.AfterFunc(time.Second, func() {
-			f.Publish(Entry{1, []Command{{}}})
+			f.Publish(Entry{1, one})
 			f.SkipTo(5)
 		})
 		for _, when := range []string{"while it waits", "before it asks"} {
@@ -62,7 +66,7 @@ func TestAWatcherThatEndsDoesNotPassAnEntryThatItHasNotSeen(t *testing.T) {
 		var f Feed
 		ctx, cancel := context.WithCancel(t.Context())
 		e, err := f.Next(endsLate{ctx, func() {
-			f.Publish(Entry{1, []Command{{}}})
+			f.Publish(Entry{1, one})
 			cancel()
 		}}, 0, nil)
 		if err != nil && e.Index != 0 {

@@ -31,7 +31,7 @@ func recordingQueue() (*Queue, *[]flight) {
 	}), flights
 }
 
-func group(commands string) [][]byte { return bytes.Fields([]byte(commands)) }
+func group(commands string) Commands { return bytes.Fields([]byte(commands)) }
 
 func TestWaitingCommandsTravelTogetherAndGetTheirOwnResults(t *testing.T) {
 	q, flights := recordingQueue()
@@ -57,7 +57,7 @@ func TestWaitingCommandsTravelTogetherAndGetTheirOwnResults(t *testing.T) {
 
 func TestBatchesAreLimitedAndGroupsAreNotSplit(t *testing.T) {
 	q, flights := recordingQueue()
-	for _, g := range [][][]byte{group("first"), make([][]byte, MaxCommands-1), group("a b"), {make([]byte, MaxBytes)}, group("c")} {
+	for _, g := range []Commands{group("first"), make([][]byte, MaxCommands-1), group("a b"), {make([]byte, MaxBytes)}, group("c")} {
 		q.Add(g)
 	}
 	var sizes []int
@@ -74,7 +74,7 @@ func TestOneFullBatchIsSentWithoutWaiting(t *testing.T) {
 	q, flights := recordingQueue()
 	full := make([][]byte, MaxCommands)
 	for i, c := range []struct {
-		group [][]byte
+		group Commands
 		sent  int
 	}{{group("first"), 1}, {full, 1}, {full, 2}, {group("last"), 2}} {
 		q.Add(c.group)
@@ -154,9 +154,9 @@ func TestCallersBeyondTheWindowEncodeNothing(t *testing.T) {
 		var callers sync.WaitGroup
 		for range cap(w.encoders) + 100 {
 			callers.Go(func() {
-				_, err := w.Enter(ctx, func() [][]byte {
+				_, err := w.Enter(ctx, func() Size {
 					encoded.Add(1)
-					return [][]byte{command}
+					return Commands{command}.Size()
 				})
 				if err == nil {
 					inside.Add(1)
@@ -175,4 +175,48 @@ func TestCallersBeyondTheWindowEncodeNothing(t *testing.T) {
 		cancel()
 		callers.Wait()
 	})
+}
+
+// crowd is a growing group whose callers are back when the channel is closed.
+type crowd struct {
+	Commands
+	back chan struct{}
+}
+
+func (c crowd) Size() Size    { return c.Commands.Size().Plus(Size{Growing: true}) }
+func (c crowd) AwaitCallers() { <-c.back }
+
+func TestTheNextBatchWaitsForACrowdToComeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, flights := recordingQueue()
+		first := crowd{group("first"), make(chan struct{})}
+		q.Add(first)
+		q.Add(group("waiting"))
+		(*flights)[0].echo()
+		synctest.Wait()
+		q.Add(group("back"))
+		close(first.back)
+		synctest.Wait()
+		if got := fmt.Sprintf("%s", (*flights)[1].commands); got != "[waiting back]" {
+			t.Errorf("sent %s, want [waiting back]", got)
+		}
+	})
+}
+
+func TestTwoGrowingGroupsDoNotShareABatch(t *testing.T) {
+	q, flights := recordingQueue()
+	for _, g := range []Group{group("first"), crowd{Commands: group("a")}, group("b"), crowd{Commands: group("c")}} {
+		q.Add(g)
+	}
+	if len(*flights) != 2 || len((*flights)[1].commands) != 2 {
+		t.Errorf("sent %v, want a and b in the second batch", *flights)
+	}
+}
+
+func TestAGroupThatHasBecomeEmptyIsNotSent(t *testing.T) {
+	q, flights := recordingQueue()
+	q.Add(group(""))
+	if _, inFlight := q.Load(); len(*flights) != 0 || inFlight != 0 {
+		t.Errorf("sent %v, and %d batches are in flight", *flights, inFlight)
+	}
 }

@@ -35,7 +35,7 @@ type Queue struct {
 	waiting  []*batch // oldest first
 	inFlight int
 	sending  bool // a goroutine is calling a Send, and will then look for the next batch
-	lastSize int  // how many commands the latest batch had
+	lastSize int  // how many groups the latest batch had
 }
 
 // NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
@@ -48,53 +48,49 @@ func (q *Queue) Separate() *Queue { return NewQueue(q.maxInFlight, q.prepare) }
 
 type batch struct {
 	// These are guarded by Queue.mu.
-	commands  [][]byte     // owned by the callers; nil once they have been copied
-	withdrawn map[int]bool // by position in commands
-	bytes     int
-	callers   int
-	cancel    context.CancelFunc // nil until the batch is sent
+	members []member
+	size    Size
+	callers int
+	crowd   Crowd              // the last one among the members, if any
+	cancel  context.CancelFunc // nil until the batch is sent
 
 	done    chan struct{} // closed when results and err are set
-	results [][]byte      // by position in commands
+	results [][]byte
 	err     error
+}
+
+// member is a group in a batch.
+type member struct {
+	group      Group // nil once it is taken or withdrawn
+	size       Size
+	start, end int // of its results
 }
 
 // Ticket stands for a group of commands in a queue.
 type Ticket struct {
-	queue      *Queue
-	batch      *batch
-	start, end int
+	queue    *Queue
+	batch    *batch
+	position int
 }
 
-// Add queues a group of commands, which stay together and in order. The caller must not change them until Done is closed
-// or Leave has returned.
-func (q *Queue) Add(group [][]byte) Ticket {
-	bytes := sizeOf(group)
+// Add queues a group. The caller must not change its bytes until Done is closed or Leave has returned.
+func (q *Queue) Add(group Group) Ticket {
+	size := group.Size()
 	q.mu.Lock()
-	b := q.batchWithRoom(len(group), bytes)
-	t := Ticket{queue: q, batch: b, start: len(b.commands), end: len(b.commands) + len(group)}
-	b.commands = append(b.commands, group...)
-	b.bytes += bytes
+	b := q.batchWithRoom(size)
+	t := Ticket{queue: q, batch: b, position: len(b.members)}
+	b.members = append(b.members, member{group: group, size: size})
+	b.size = b.size.Plus(size)
 	b.callers++
 	q.unlockAndSend()
 	return t
 }
 
-func sizeOf(group [][]byte) (bytes int) {
-	for _, command := range group {
-		bytes += len(command) + Overhead
+func (q *Queue) batchWithRoom(size Size) *batch {
+	if n := len(q.waiting); n > 0 && q.waiting[n-1].size.HasRoomFor(size) {
+		return q.waiting[n-1]
 	}
-	return bytes
-}
-
-func (q *Queue) batchWithRoom(commands, bytes int) *batch {
-	if n := len(q.waiting); n > 0 {
-		last := q.waiting[n-1]
-		if len(last.commands)+commands <= MaxCommands && last.bytes+bytes <= MaxBytes {
-			return last
-		}
-	}
-	b := &batch{commands: make([][]byte, 0, q.lastSize), done: make(chan struct{})}
+	b := &batch{members: make([]member, 0, q.lastSize), done: make(chan struct{})}
 	q.waiting = append(q.waiting, b)
 	return b
 }
@@ -105,24 +101,44 @@ func (q *Queue) unlockAndSend() {
 		b := q.waiting[0]
 		q.waiting = slices.Delete(q.waiting, 0, 1)
 		q.inFlight++
-		send := q.prepare(b.remaining())
-		q.lastSize, b.commands = len(b.commands), nil
+		q.lastSize = len(b.members)
+		send := sendNothing
+		if commands := b.take(); len(commands) > 0 {
+			send = q.prepare(commands)
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		b.cancel, q.sending = cancel, true
 		q.mu.Unlock()
 
 		send(ctx, func(results [][]byte, err error) {
 			cancel()
-			b.finish(results, err)
-			q.mu.Lock()
-			q.inFlight--
-			q.unlockAndSend()
+			b.results, b.err = results, err
+			close(b.done)
+			q.sendAfter(b)
 		})
 
 		q.mu.Lock()
 		q.sending = false
 	}
 	q.mu.Unlock()
+}
+
+// sendAfter makes room for another batch when one has ended. If the next is not full, it first lets a crowd come back to join that.
+// Callers in a loop would otherwise stay in two groups, each of which waits for the other's entry.
+func (q *Queue) sendAfter(ended *batch) {
+	q.mu.Lock()
+	if ended.crowd == nil || ended.err != nil || len(q.waiting) != 1 {
+		q.inFlight--
+		q.unlockAndSend()
+		return
+	}
+	q.mu.Unlock()
+	go func() {
+		ended.crowd.AwaitCallers()
+		q.mu.Lock()
+		q.inFlight--
+		q.unlockAndSend()
+	}()
 }
 
 // ready reports whether the oldest batch should be sent. One that is full gains nothing by waiting, so it may exceed the
@@ -132,32 +148,22 @@ func (q *Queue) ready() bool {
 	return len(q.waiting) > 0 && q.inFlight < q.maxInFlight || full && q.inFlight == q.maxInFlight
 }
 
-// remaining returns the commands that have not been withdrawn.
-func (b *batch) remaining() [][]byte {
-	if len(b.withdrawn) == 0 {
-		return b.commands
-	}
-	var rest [][]byte
-	for i, command := range b.commands {
-		if !b.withdrawn[i] {
-			rest = append(rest, command)
-		}
-	}
-	return rest
-}
+func sendNothing(_ context.Context, finish func([][]byte, error)) { finish(nil, nil) }
 
-func (b *batch) finish(results [][]byte, err error) {
-	defer close(b.done)
-	b.results, b.err = results, err
-	if err != nil || len(b.withdrawn) == 0 {
-		return
-	}
-	b.results = make([][]byte, len(results)+len(b.withdrawn))
-	for i := range b.results {
-		if !b.withdrawn[i] {
-			b.results[i], results = results[0], results[1:]
+// take returns the commands that have not been withdrawn.
+func (b *batch) take() [][]byte {
+	commands := make([][]byte, 0, len(b.members))
+	for i := range b.members {
+		if m := &b.members[i]; m.group != nil {
+			if crowd, ok := m.group.(Crowd); ok {
+				b.crowd = crowd
+			}
+			m.start = len(commands)
+			commands = append(commands, m.group.Take()...)
+			m.end, m.group = len(commands), nil
 		}
 	}
+	return commands
 }
 
 // Done returns a channel that is closed when the commands have an outcome.
@@ -168,7 +174,8 @@ func (t Ticket) Outcome() ([][]byte, error) {
 	if t.batch.err != nil {
 		return nil, t.batch.err
 	}
-	return t.batch.results[t.start:t.end:t.end], nil
+	m := &t.batch.members[t.position]
+	return t.batch.results[m.start:m.end:m.end], nil
 }
 
 // Leave is for a caller that stops waiting. It reports whether its commands have been sent. If not, they never will be.
@@ -185,19 +192,16 @@ func (t Ticket) Leave() (sent bool) {
 	case b.callers == 0:
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *batch) bool { return other == b })
 	default:
-		b.withdraw(t.start, t.end)
+		b.withdraw(&b.members[t.position])
 	}
 	return sent
 }
 
-func (b *batch) withdraw(start, end int) {
-	if b.withdrawn == nil {
-		b.withdrawn = make(map[int]bool)
-	}
-	b.bytes -= sizeOf(b.commands[start:end])
-	for i := start; i < end; i++ {
-		b.commands[i], b.withdrawn[i] = nil, true
-	}
+// withdraw frees the room of a group, except in the count, which also bounds the list of members.
+func (b *batch) withdraw(m *member) {
+	b.size.Bytes -= m.size.Bytes
+	b.size.Growing = b.size.Growing && !m.size.Growing
+	m.group = nil
 }
 
 // Load returns how many commands are waiting, and how many batches are in flight.
@@ -205,7 +209,11 @@ func (q *Queue) Load() (waiting, inFlight int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, b := range q.waiting {
-		waiting += len(b.commands) - len(b.withdrawn)
+		for _, m := range b.members {
+			if m.group != nil {
+				waiting += m.group.Size().Commands
+			}
+		}
 	}
 	return waiting, q.inFlight
 }

@@ -10,7 +10,7 @@ import (
 const (
 	// windowBytes limits the encoded commands that wait for their results.
 	windowBytes = 64 << 20
-	// commandCost is what a command counts besides its bytes. It limits small commands to about 16,000.
+	// commandCost is what a command counts besides its own bytes. It limits small commands to about 16,000.
 	commandCost = 4 << 10
 )
 
@@ -26,9 +26,9 @@ func NewWindow() *Window {
 	return &Window{encoders: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), room: semaphore.NewWeighted(windowBytes)}
 }
 
-// Enter calls encode, and waits for room for the commands that it returns. The caller must pass that room to Leave.
+// Enter calls encode, and waits for room for the commands whose size it returns. The caller must pass that room to Leave.
 // Enter fails only if it has to wait and ctx ends.
-func (w *Window) Enter(ctx context.Context, encode func() [][]byte) (room int64, err error) {
+func (w *Window) Enter(ctx context.Context, encode func() Size) (room int64, err error) {
 	select {
 	case w.encoders <- struct{}{}:
 	default:
@@ -39,10 +39,8 @@ func (w *Window) Enter(ctx context.Context, encode func() [][]byte) (room int64,
 		}
 	}
 	defer func() { <-w.encoders }()
-	for _, command := range encode() {
-		room += int64(len(command)) + commandCost
-	}
-	room = min(room, windowBytes)
+	size := encode()
+	room = min(int64(size.Bytes)+int64(size.Commands)*(commandCost-Overhead), windowBytes)
 	if w.room.TryAcquire(room) {
 		return room, nil
 	}

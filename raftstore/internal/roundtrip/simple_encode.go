@@ -56,7 +56,8 @@ func (s *simple) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 
 func appendTime(b []byte, t time.Time) ([]byte, bool) {
 	b, err := t.AppendText(append(b, '"'))
-	return append(b, '"'), err == nil && t.Location() == time.UTC
+	_, offset := t.Zone()
+	return append(b, '"'), err == nil && offset%60 == 0 // the text has only whole minutes
 }
 
 func appendString(b []byte, text string) ([]byte, bool) {

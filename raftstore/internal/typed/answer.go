@@ -29,14 +29,13 @@ type Answer struct {
 	refused bool // apply has returned the Error
 }
 
-// DecodeAnswer decodes what Apply has returned for one command. The result may share the memory of data.
+// isResult reports whether the answer is nothing but a result and its type.
+func (a *Answer) isResult() bool { return len(a.Result) > 0 && a.Lost == "" && a.Error == nil }
+
+// DecodeAnswer decodes the answer for one command. The result may share the memory of data.
 func DecodeAnswer(data []byte) (Answer, error) {
-	if len(data) > 0 && data[0] == batchMark {
-		all, err := decodeAnswers(make([]Answer, 0, 1), data)
-		if err != nil {
-			return Answer{}, err
-		}
-		return all[0], nil
+	if a, ok := decodeResultAnswer(data); ok {
+		return a, nil
 	}
 	if a, ok := scanAnswer(data); ok {
 		return a, nil

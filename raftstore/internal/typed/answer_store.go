@@ -57,7 +57,7 @@ func (b bookkeeping) withoutUnusedHints() bookkeeping {
 		keep(k.Answer)
 	}
 	for _, w := range b.Writers {
-		for _, a := range w.Results {
+		for _, a := range w.Results.all {
 			keep(&a)
 		}
 	}

@@ -2,15 +2,14 @@ package typed
 
 import (
 	"encoding/binary"
-	"encoding/json"
-	"errors"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// This file encodes batches and their answers. FORMAT.md has the layout.
+// This file encodes batches. FORMAT.md has the layout.
 
 const (
 	batchMark = 2
@@ -25,13 +24,25 @@ const (
 	flagInit
 )
 
-// batch is consecutive commands of one writer. Its Shape is the id of their description, and its Number is that of the first.
-type batch struct {
+// batchHead is the envelope of a batch. Its Shape is the id of the commands' description, and its Number is that of the first.
+type batchHead struct {
 	EntryHead
+	KeyLimits
 	description []byte
-	retentionMs int64
-	maxKeys     int
-	commands    []batched
+}
+
+// batch is consecutive commands of one writer.
+type batch struct {
+	batchHead
+	commands []batched
+	decoded  []any // see decodeBatch
+}
+
+// reset empties a batch, but keeps its lists for the next.
+func (b *batch) reset() {
+	clear(b.commands)
+	clear(b.decoded)
+	*b = batch{commands: b.commands[:0], decoded: b.decoded[:0]}
 }
 
 // batched is a command in a batch.
@@ -39,6 +50,9 @@ type batched struct {
 	kind, key string
 	data      []byte // with a kind, only the arguments
 }
+
+// Size returns the bytes that count towards raftstore.Config.MaxCommandBytes.
+func (c *batched) Size() int { return len(c.kind) + len(c.key) + len(c.data) }
 
 // IsBatch reports whether a command for the machine is a batch.
 func IsBatch(data []byte) bool { return len(data) > stampEnd && data[0] == batchMark }
@@ -48,26 +62,27 @@ func appendText[T string | ~[]byte](b []byte, text T) []byte {
 }
 
 // encode leaves the stamp empty.
-func (b *batch) encode() []byte {
+func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 	size := entryOverhead + len(b.description)
-	for _, c := range b.commands {
-		size += len(c.kind) + len(c.key) + len(c.data) + 8
+	for i := range count {
+		size += command(i).Size() + 6
 	}
 	out := make([]byte, stampEnd, size)
 	out[0] = batchMark
 	out = appendText(appendText(appendText(out, b.Shape), b.description), b.Writer)
-	for _, n := range []uint64{b.Number, b.Answered, b.Since, uint64(b.retentionMs), uint64(b.maxKeys), uint64(len(b.commands))} {
+	for _, n := range []uint64{b.Number, b.Answered, b.Since, uint64(b.RetentionMs), uint64(b.MaxKeys), uint64(count)} {
 		out = binary.AppendUvarint(out, n)
 	}
-	for _, c := range b.commands {
+	for i := range count {
+		c := command(i)
 		out = binary.AppendUvarint(appendText(appendText(out, c.kind), c.key), uint64(len(c.data)))
 		if c.key != "" {
 			out[1] |= flagKeys
 		}
 	}
 	separator := byte('[')
-	for _, c := range b.commands {
-		out, separator = append(append(out, separator), c.data...), ','
+	for i := range count {
+		out, separator = append(append(out, separator), command(i).data...), ','
 	}
 	return append(out, ']')
 }
@@ -107,120 +122,96 @@ func (f *fields) take(n uint64) (part []byte) {
 
 func (f *fields) text() []byte { return f.take(f.number()) }
 
-// typesOf returns the id in a batch, and the description if it has one.
-func typesOf(data []byte) (id, description []byte) {
+// TypesOf returns the id in a batch, and the description if it has one. For other entries, both are nil.
+func TypesOf(data []byte) (id, description []byte) {
+	if !IsBatch(data) {
+		return nil, nil
+	}
 	f := fields{rest: data[stampEnd:]}
 	return f.text(), f.text()
 }
 
-// parseBatch returns a batch that shares the memory of data.
+// head reads a batch up to its table, and returns the number of its commands.
+func (f *fields) head(b *batchHead) (count int) {
+	b.Shape, b.description = string(f.text()), f.text()
+	b.Writer, b.Number = string(f.text()), f.number()
+	b.Answered, b.Since = f.number(), f.number()
+	b.RetentionMs, b.MaxKeys = int64(f.number()), int(f.number())
+	return int(min(f.number(), uint64(len(f.rest))))
+}
+
+// row reads the next row of the table.
+func (f *fields) row() (kind, key []byte, size uint64) { return f.text(), f.text(), f.number() }
+
+// parseBatch returns a batch whose JSON shares the memory of data.
 func parseBatch(data []byte) (b batch, ok bool) {
-	if !IsBatch(data) {
-		return b, false
-	}
+	ok = IsBatch(data) && b.parse(data)
+	return b, ok
+}
+
+// parse fills an empty batch.
+func (b *batch) parse(data []byte) bool {
 	b.stamp = stamp{
 		Timers: data[1]&flagTimers != 0, Init: data[1]&flagInit != 0,
 		TimeMs: int64(binary.BigEndian.Uint64(data[2:])), WallMs: int64(binary.BigEndian.Uint64(data[10:])),
 	}
 	f := fields{rest: data[stampEnd:]}
-	b.Shape, b.description = string(f.text()), f.text()
-	b.Writer, b.Number = string(f.text()), f.number()
-	b.Answered, b.Since = f.number(), f.number()
-	b.retentionMs, b.maxKeys = int64(f.number()), int(f.number())
-	sizes := make([]uint64, 0, 8)
-	for count := f.number(); count > 0 && !f.failed; count-- {
-		b.commands = append(b.commands, batched{kind: string(f.text()), key: string(f.text())})
-		sizes = append(sizes, f.number())
+	count := f.head(&b.batchHead)
+	b.commands = slices.Grow(b.commands, count)[:count]
+	table := f
+	for range b.commands {
+		f.row()
 	}
-	for i, size := range sizes {
+	name := "" // neighbors of the same kind share it
+	for i := range b.commands {
+		kind, key, size := table.row()
+		if string(kind) != name {
+			name = string(kind)
+		}
 		f.take(1) // the bracket or a comma
-		b.commands[i].data = f.take(size)
+		b.commands[i] = batched{kind: name, key: string(key), data: f.take(size)}
 	}
-	return b, !f.failed && len(sizes) > 0 && string(f.rest) == "]"
+	return !f.failed && count > 0 && string(f.rest) == "]"
 }
 
-// entry returns all about command i but its decoded value, and its JSON as Commands.Encode writes it.
-func (b *batch) entry(i int) (e logEntry, command []byte) {
-	c := b.commands[i]
-	e.EntryHead, command = b.EntryHead, c.data
-	e.Number += uint64(i)
-	if c.kind != "" {
-		command = joinKind(c.kind, c.data)
+// Count returns the number of commands in a batch, and 1 for any other entry.
+func Count(data []byte) int {
+	if !IsBatch(data) {
+		return 1
 	}
-	if c.key != "" {
-		e.key = &Key{Text: c.key, Command: xxhash.Sum64(command), Shape: b.Shape, RetentionMs: b.retentionMs, MaxKeys: b.maxKeys}
-		e.body = appendBody(nil, roundtrip.Notes{}, command)
-	}
-	return e, command
+	f := fields{rest: data[stampEnd:]}
+	return max(1, f.head(new(batchHead)))
 }
 
-// alone returns command i in the JSON envelope of format 1, but with the id of its description as the shape.
-func (b *batch) alone(i int) []byte {
-	e, command := b.entry(i)
-	return b.appendTo(encodeWithKey(e.EntryHead, e.key, roundtrip.Notes{Shape: b.Shape}, command))
-}
-
-// Unbatch returns each command of a batch as JSON, for hooks and for people. It returns other entries as they are.
-func Unbatch(data []byte) [][]byte {
+// Largest returns the size of the largest command in a batch, and the length of any other entry.
+func Largest(data []byte) (size int) {
 	b, ok := parseBatch(data)
 	if !ok {
-		return [][]byte{data}
-	}
-	b.Shape = "unknown" // a machine that is given one of them lacks the description
-	entries := make([][]byte, len(b.commands))
-	for i := range entries {
-		entries[i] = b.alone(i)
-	}
-	return entries
-}
-
-// SizeOf returns the size of an entry without the description of types, which is not the caller's.
-func SizeOf(data []byte) int {
-	if !IsBatch(data) {
 		return len(data)
 	}
-	_, description := typesOf(data)
-	var length [binary.MaxVarintLen64]byte
-	return len(data) - len(description) - binary.PutUvarint(length[:], uint64(len(description))) + 1
-}
-
-// The forms of a command's answer.
-const (
-	answerResult = iota
-	answerJSON
-)
-
-func beginAnswers(index uint64) []byte {
-	return binary.AppendUvarint(append(make([]byte, 0, 48), batchMark), index)
-}
-
-// appendAnswer takes whether the result is in the writer's own types.
-func appendAnswer(out []byte, a Answer, own bool) []byte {
-	if own && len(a.Result) > 0 && a.Lost == "" && a.Error == nil {
-		return appendText(append(out, answerResult), a.Result)
+	for _, c := range b.commands {
+		size = max(size, c.Size())
 	}
-	data, _ := json.Marshal(a) // can't fail: its parts are valid
-	return appendText(append(out, answerJSON), data)
+	return size
 }
 
-// decodeAnswers appends the answers for a batch to a list.
-func decodeAnswers(all []Answer, data []byte) ([]Answer, error) {
-	f := fields{rest: data[1:]}
-	index := f.number()
-	for {
-		form := f.number()
-		a := Answer{Result: f.text(), own: true}
-		if form == answerJSON {
-			var parsed Answer
-			f.failed = f.failed || json.Unmarshal(a.Result, &parsed) != nil
-			a = parsed
-		}
-		if f.failed {
-			return nil, errors.New("the answer to a batch is incomplete")
-		}
-		a.Index = index
-		if all = append(all, a); len(f.rest) == 0 {
-			return all, nil
-		}
+// keyOf returns the key of command i and the body that is kept with it, or nils.
+func (b *batch) keyOf(i int) (key *Key, body []byte) {
+	c := &b.commands[i]
+	if c.key == "" {
+		return nil, nil
 	}
+	body = append(make([]byte, 0, len(commandMember)+joinedSize(c.kind, c.data)), commandMember...)
+	body = appendKind(body, c.kind, c.data)
+	return &Key{Text: c.key, Command: xxhash.Sum64(body[len(commandMember):]), Shape: b.Shape, KeyLimits: b.KeyLimits}, body
+}
+
+// unknownShape is for entries that leave the machine. Another machine that is given one lacks the description.
+const unknownShape = "unknown"
+
+// alone returns command i in the JSON envelope of format 1, with that shape.
+func (b *batch) alone(i int, shape string) []byte {
+	head := b.EntryHead
+	head.Number += uint64(i)
+	return b.appendTo(encodeAlone(head, b.commands[i], b.KeyLimits, roundtrip.Notes{Shape: shape}))
 }

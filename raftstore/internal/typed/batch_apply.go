@@ -3,6 +3,7 @@ package typed
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
@@ -10,100 +11,106 @@ import (
 // SwitchEntry is what a machine applies for the metadata of a cluster in format 2. It is not in the log.
 const SwitchEntry = envelopePrefix + `"format":2}`
 
-// maxAnnounced is how many descriptions of commands stay announced. Changing it would change how stored entries replay.
-const maxAnnounced = 16
-
-// undescribed is the answer for a command whose description is not announced.
-var undescribed = Answer{Undescribed: true, Error: new("not executed, because the cluster has switched to data format 2")}
-
-// EncodeBatch returns the batch for one command, which Commands.Encode has encoded. key may be nil.
-func (m *Machine) EncodeBatch(h EntryHead, key *Key, command []byte) []byte {
-	b := batch{EntryHead: h, commands: []batched{{data: command}}}
-	b.Shape = m.types.commands.ID
-	c := &b.commands[0]
-	if len(m.program.Kinds) > 0 {
-		c.kind, c.data, _ = cutKind(command)
-	}
-	if key != nil {
-		c.key = key.Text
-		b.retentionMs, b.maxKeys = key.RetentionMs, key.MaxKeys
-	}
-	return b.encode()
-}
-
-// Announcing returns a copy of one of this machine's batches that has the description of its types.
-func (m *Machine) Announcing(data []byte) []byte {
-	b, _ := parseBatch(data)
-	b.description = m.types.commands.JSON
-	return b.encode()
-}
+const (
+	// maxAnnounced is how many descriptions of commands stay announced. Changing it would change how stored entries replay.
+	maxAnnounced = 16
+	// longestTurn is how long the commands of a batch keep readers out. It has no effect on the state.
+	longestTurn = time.Millisecond
+)
 
 // LacksTypes reports whether Accept cannot judge an entry, because this node has not seen its description.
 func (m *Machine) LacksTypes(data []byte) bool {
-	if !IsBatch(data) {
-		return false
-	}
-	id, description := typesOf(data)
-	return len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
+	id, description := TypesOf(data)
+	return id != nil && len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
 }
 
-// AskForTypes returns the answer that makes a writer send a batch again, with its description.
-func AskForTypes(index uint64, data []byte) []byte {
-	b, _ := parseBatch(data)
-	out := beginAnswers(index)
-	for range b.commands {
-		out = appendAnswer(out, undescribed, false)
-	}
-	return out
-}
-
-// decodeBatch appends the commands of a batch to a list. It fails with errs.ErrDataLoss if this release cannot read one of them.
-func (m *Machine) decodeBatch(all []logEntry, b *batch) ([]logEntry, error) {
+// decodeBatch sets b.decoded. It fails with errs.ErrDataLoss if this release cannot read one of the commands.
+func (m *Machine) decodeBatch(b *batch) error {
 	if err := m.types.learn(b.Shape, b.description); err != nil {
-		return nil, err
+		return err
 	}
-	for i := range b.commands {
-		e, data := b.entry(i)
-		decoded := false
-		if b.Shape == m.types.commands.ID {
-			e.Command, decoded = m.Commands.decodeOwn(data)
+	for _, c := range b.commands {
+		command, err := m.decodeBatched(b.Shape, c.kind, c.data)
+		if err != nil {
+			return err
 		}
-		if !decoded {
-			var err error
-			if e.Command, err = m.Commands.read(data, roundtrip.Notes{Shape: b.Shape}); err != nil {
-				return nil, err
-			}
-		}
-		all = append(all, e)
+		b.decoded = append(b.decoded, command)
 	}
-	return all, nil
+	return nil
+}
+
+// decodeBatched decodes one command of a batch whose description has that id.
+func (m *Machine) decodeBatched(types, kind string, data []byte) (any, error) {
+	if types == m.types.commands.ID {
+		if command, ok := m.Commands.decodeOwnBatched(kind, data); ok {
+			return command, nil
+		}
+	}
+	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{Shape: types})
+}
+
+// batchRun is a batch that is being applied.
+type batchRun struct {
+	*batch
+	index   uint64
+	next    int // the first command without an answer
+	answers answerWriter
 }
 
 // applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
-func (m *Machine) applyBatch(index uint64, data []byte, b *batch) (out []byte, executed bool, err error) {
+func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error) {
 	// After a recovery, the writer may know of a switch that the new leader has yet to repeat.
 	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.Announced, b.Shape)) {
-		return AskForTypes(index, data), false, nil
+		return AskForTypes(index, data), nil
 	}
-	entries, err := m.decodeBatch(make([]logEntry, 0, 1), b)
-	if err != nil {
-		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
+	m.BeforeApply.call(source{batch: b})
+	if err := m.decodeBatch(b); err != nil {
+		return nil, fmt.Errorf("log entry %d: %w", index, err)
 	}
 	if err := m.checkInit(index, b.stamp); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	if len(b.description) > 0 {
 		m.announce(b.Shape)
 	}
-	out = beginAnswers(index)
-	for i, e := range entries {
-		if len(entries) > 1 || len(b.description) > 0 { // watchers keep each command by itself
-			data = b.alone(i)
+	run := batchRun{batch: b, index: index, answers: newAnswerWriter(index, len(b.commands))}
+	for {
+		m.takeTurn(&run)
+		m.AfterApply.call(source{batch: b, position: run.next - 1})
+		if run.next == len(b.commands) {
+			return run.answers.finish(), nil
 		}
-		a := m.applyEntry(index, data, e)
-		out = appendAnswer(out, a, b.Shape == m.types.commands.ID && a.Shape == m.Commands.resultsOf(e.Command).types.ID)
+		m.BeforeApply.call(source{batch: b, position: run.next})
 	}
-	return out, true, nil
+}
+
+// takeTurn locks the state, and applies the rest of a batch. It stops early to let readers or hooks see the state.
+func (m *Machine) takeTurn(run *batchRun) {
+	m.mu.Lock()
+	defer m.endTurn()
+	began := time.Now()
+	now := m.begin(run.index, run.stamp)
+	w := m.writerAt(run.Writer, run.index)
+	for {
+		m.applyNext(run, w, now)
+		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
+			return
+		}
+		if run.Timers { // the command may have set one that is already due
+			m.fire(run.index, now)
+		}
+	}
+}
+
+func (m *Machine) applyNext(run *batchRun, w *writer, now Times) {
+	i := run.next
+	run.next++
+	c := logEntry{EntryHead: run.EntryHead, Command: run.decoded[i]}
+	c.Number += uint64(i)
+	c.key, c.body = run.keyOf(i)
+	answer := m.applyCommand(run.index, w, &c, source{batch: run.batch, position: i}, now)
+	own := run.Shape == m.types.commands.ID && answer.Shape == m.Commands.resultsOf(c.Command).types.ID
+	run.answers.add(&answer, own)
 }
 
 func (m *Machine) announce(id string) {

@@ -27,17 +27,40 @@ func newSumming(t *testing.T, version uint32) *summing {
 
 // batchOf returns a batch in which each command adds its own number.
 func (s *summing) batchOf(first, last uint64) []byte {
-	b := batch{EntryHead: EntryHead{Writer: "w", Number: first, Shape: s.types.commands.ID}}
-	for n := first; n <= last; n++ {
-		b.commands = append(b.commands, batched{data: fmt.Append(nil, n)})
-	}
-	return b.encode()
+	return s.EncodeBatch(EntryHead{Writer: "w", Number: first}, KeyLimits{}, false, int(last-first+1), func(i int) *Draft {
+		return &Draft{batched: batched{data: fmt.Append(nil, first+uint64(i))}}
+	})
+}
+
+var oneKey = KeyLimits{RetentionMs: 1, MaxKeys: 1}
+
+// single returns a batch of one command.
+func (s *summing) single(writer string, number uint64, key, command string) []byte {
+	draft := &Draft{batched: batched{key: key, data: []byte(command)}}
+	return s.EncodeBatch(EntryHead{Writer: writer, Number: number}, oneKey, false, 1, func(int) *Draft { return draft })
+}
+
+func (s *summing) inFormat1(writer string, number uint64, key string, command any) []byte {
+	var draft Draft
+	wantError(s.t, "encode", s.Encode(&draft, command, key, true), nil)
+	return draft.EncodeFormat1(EntryHead{Writer: writer, Number: number}, oneKey)
+}
+
+// announcing adds the description to a batch.
+func (s *summing) announcing(data []byte) []byte {
+	b, _ := parseBatch(data)
+	b.description = s.types.commands.JSON
+	return encodeWhole(b)
+}
+
+func encodeWhole(b batch) []byte {
+	return b.encode(len(b.commands), func(i int) *batched { return &b.commands[i] })
 }
 
 func (s *summing) apply(data []byte) []byte {
 	s.t.Helper()
 	s.index++
-	out, _, err := s.Apply(s.index, data)
+	out, err := s.Apply(s.index, data)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -47,9 +70,10 @@ func (s *summing) apply(data []byte) []byte {
 // want takes the results of a batch, with "?" for a request to describe it.
 func (s *summing) want(data []byte, want string) {
 	s.t.Helper()
-	answers, err := decodeAnswers(nil, s.apply(data))
+	answers, _, err := s.AppendAnswers(nil, s.apply(data), Count(data))
 	var got []string
-	for _, a := range answers {
+	for _, answer := range answers {
+		a := must(DecodeAnswer(answer))
 		got = append(got, map[bool]string{true: "?", false: string(a.Result)}[a.Undescribed])
 	}
 	if err != nil || strings.Join(got, " ") != want {
@@ -70,36 +94,33 @@ func (s *summing) restarted(version uint32) *summing {
 func TestBatchesMayOverlap(t *testing.T) {
 	s := newSumming(t, 1)
 	s.want(s.batchOf(1, 2), "? ?")
-	s.want(s.Announcing(s.batchOf(1, 2)), "1 3")
+	s.want(s.announcing(s.batchOf(1, 2)), "1 3")
 	s.restarted(2).want(s.batchOf(2, 4), "3 6 10")
 }
 
 func TestARetryMayCrossTheSwitch(t *testing.T) {
 	s := newSumming(t, 1)
 	s.described.Store(false)
-	entry := func(n uint64) []byte {
-		return s.EncodeFormat1(EntryHead{Writer: "w", Number: n}, nil, new(5), []byte("5"))
-	}
+	entry := func(n uint64) []byte { return s.inFormat1("w", n, "", new(5)) }
 	s.apply(entry(1))
-	s.want(s.Announcing(s.AsBatch(entry(2))), "?")
+	s.want(s.announcing(s.single("w", 2, "", "5")), "?")
 	s.apply([]byte(SwitchEntry))
 	if a, err := DecodeAnswer(s.apply(entry(3))); err != nil || !a.Undescribed {
 		t.Errorf("a command in format 1 gets %+v, %v", a, err)
 	}
-	s.want(s.Announcing(s.AsBatch(entry(1))), "5")
-	s.want(s.AsBatch(entry(2)), "10")
+	s.want(s.announcing(s.single("w", 1, "", "5")), "5")
+	s.want(s.single("w", 2, "", "5"), "10")
 }
 
 func TestOnlyTheLatestDescriptionsAndThoseOfKeysAreKept(t *testing.T) {
 	s := newSumming(t, 0)
 	keyed := func(writer *summing, number uint64) []byte {
-		key := &Key{Text: "k", RetentionMs: 1, MaxKeys: 1}
-		return writer.Announcing(writer.EncodeBatch(EntryHead{Writer: "v", Number: number}, key, []byte("7")))
+		return writer.announcing(writer.single("v", number, "k", "7"))
 	}
 	s.want(keyed(s, 1), "7")
 	for version := range uint32(2 * maxAnnounced) {
 		writer := newSumming(t, version+1)
-		s.want(writer.Announcing(writer.batchOf(1, 1)), "8")
+		s.want(writer.announcing(writer.batchOf(1, 1)), "8")
 	}
 	s.want(s.batchOf(2, 2), "?") // although it knows its own types
 	next := s.restarted(99)
@@ -113,11 +134,12 @@ func TestOnlyTheLatestDescriptionsAndThoseOfKeysAreKept(t *testing.T) {
 func TestTheLayoutOfABatch(t *testing.T) {
 	const stored = "\x02\x07" + "\x00\x00\x00\x00\x00\x00\x00\x08" + "\x00\x00\x00\x00\x00\x00\x00\x09" + "\x02id\x02{}\x01w" +
 		"\x03\x02\x04\x05\x06" + "\x02" + "\x03add\x01k\x01" + "\x00\x00\x02" + "[1,{}]"
-	want := batch{
+	want := batch{commands: []batched{{"add", "k", []byte("1")}, {data: []byte("{}")}}}
+	want.batchHead = batchHead{
 		EntryHead:   EntryHead{"w", 3, 2, 4, "id", stamp{TimeMs: 8, WallMs: 9, Timers: true, Init: true}},
-		description: []byte("{}"), retentionMs: 5, maxKeys: 6, commands: []batched{{"add", "k", []byte("1")}, {data: []byte("{}")}},
+		description: []byte("{}"), KeyLimits: KeyLimits{5, 6},
 	}
-	data := want.encode()
+	data := encodeWhole(want)
 	want.put(data)
 	if got, ok := parseBatch(data); string(data) != stored || !ok || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, which is read as %+v", data, got)
@@ -136,10 +158,8 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 	type listed struct {
 		Listed bool `json:",omitempty"`
 	}
-	key := Key{Text: "k", RetentionMs: 1, MaxKeys: 1}
 	old := &summing{t: t, Machine: newMachine(Config{}, func(_ *int, h hidden) (hidden, error) { return h, nil })}
-	key.Shape = old.Commands.Shape()
-	old.apply(old.EncodeFormat1(EntryHead{Writer: "v"}, &key, new(hidden), []byte("{}")))
+	old.apply(old.inFormat1("v", 0, "k", new(hidden)))
 	old.apply([]byte(SwitchEntry))
 	cfg := Config{Conversions: []Conversion{Convert(func(h hidden) listed { return listed{!h.Hidden} })}}
 	s := &summing{t: t, Machine: newMachine(cfg, func(*int, listed) (listed, error) { panic("executed again") })}
@@ -148,8 +168,8 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got listed
-	a, err := DecodeAnswer(s.apply(s.Announcing(s.EncodeBatch(EntryHead{Writer: "w"}, &key, []byte(`{"Listed":true}`)))))
-	if err = cmp.Or(err, s.DecodeResult(nil, a, &got)); err != nil || !got.Listed {
+	answers, _, err := s.AppendAnswers(nil, s.apply(s.announcing(s.single("w", 0, "k", `{"Listed":true}`))), 1)
+	if err = cmp.Or(err, s.DecodeResult(nil, new(must(DecodeAnswer(answers[0]))), &got)); err != nil || !got.Listed {
 		t.Errorf("a retry gets %+v, %v", got, err)
 	}
 }

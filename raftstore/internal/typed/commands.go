@@ -8,13 +8,15 @@ import (
 type Commands interface {
 	// Shape identifies the types of this release in format 1; see roundtrip.Notes.
 	Shape() string
-	// Encode fails if the command would lose something.
-	Encode(command any) ([]byte, error)
+	// Encode fails if the command would lose something. With a kind, data has only the arguments.
+	Encode(command any) (kind string, data []byte, err error)
 
 	// notes returns what format 1 stores with a command.
 	notes(command any) roundtrip.Notes
 	// decodeOwn decodes a command of this release's shape quickly. If it fails, read decides.
 	decodeOwn(data []byte) (command any, ok bool)
+	// decodeOwnBatched is decodeOwn for format 2.
+	decodeOwnBatched(kind string, data []byte) (command any, ok bool)
 	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
 	read(data []byte, notes roundtrip.Notes) (any, error)
 	// canonical encodes a decoded command, so that it can be compared with another.
@@ -27,7 +29,6 @@ type Commands interface {
 	resultsOf(command any) *resultFormat
 	// result returns the value within what apply has returned that has this format.
 	result(command, returned any) (value any, ok bool)
-	decodeResult(command any, a Answer, into any) error
 }
 
 // uniform is the Commands of a program with one type for all its commands, and one for all results.
@@ -36,11 +37,16 @@ type uniform struct {
 	results *resultFormat
 }
 
-func (u uniform) Encode(command any) ([]byte, error) { return u.EncodeMessage(command) }
+func (u uniform) Encode(command any) (kind string, data []byte, err error) {
+	data, err = u.EncodeMessage(command)
+	return "", data, err
+}
 
 func (u uniform) notes(command any) roundtrip.Notes { return u.Notes(command) }
 
 func (u uniform) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(data) }
+
+func (u uniform) decodeOwnBatched(_ string, data []byte) (any, bool) { return u.DecodeMessage(data) }
 
 func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
 	if notes.Shape == u.Shape() || u.catalog.isOwn(notes.Shape) {
@@ -58,5 +64,3 @@ func (uniform) argument(command any) any { return command }
 func (u uniform) resultsOf(any) *resultFormat { return u.results }
 
 func (uniform) result(_, returned any) (any, bool) { return returned, true }
-
-func (u uniform) decodeResult(_ any, a Answer, into any) error { return u.results.decode(a, into) }

@@ -23,8 +23,12 @@ type Description struct {
 
 // Describe describes the commands in an entry, which may also be one of another kind of machine.
 func Describe(data []byte) (all []Description) {
-	for _, entry := range Unbatch(data) {
-		all = append(all, describeOne(entry))
+	b, ok := parseBatch(data)
+	if !ok {
+		return []Description{describeOne(data)}
+	}
+	for i := range b.commands {
+		all = append(all, describeOne(b.alone(i, unknownShape)))
 	}
 	return all
 }

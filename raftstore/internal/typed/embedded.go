@@ -41,8 +41,7 @@ func (m *Machine) checkEmbedded(version uint32) error {
 // applyEmbedded applies an entry of the embedded machine, and reports whether that has executed a command of the program.
 func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	defer m.setAlarm()
+	defer m.endTurn()
 	now := m.begin(index, c.stamp)
 	m.use(featureEmbedded)
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
@@ -60,7 +59,7 @@ func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed 
 
 // executeEmbedded returns the error of the program's apply function. A result that cannot be encoded is none.
 func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
-	if a := m.execute(index, m.entryOf(command), command, now, nil); a.refused {
+	if a := m.execute(index, source{entry: m.entryOf(command)}, command, now, nil); a.refused {
 		return errors.New(*a.Error)
 	}
 	return nil
@@ -68,8 +67,8 @@ func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
 
 // entryOf encodes a command that has no log entry of its own, for watchers and tests.
 func (m *Machine) entryOf(command any) []byte {
-	data, _ := m.Commands.Encode(command) // snapshots and watchers report a loss
-	return EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, data)
+	kind, data, _ := m.Commands.Encode(command) // snapshots and watchers report a loss
+	return EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, joinKind(kind, data))
 }
 
 func (m *Machine) embeddedSnapshot() []byte {

@@ -40,7 +40,7 @@ func TestTheCommandSetOfAnEmbeddedMachineNeverFalls(t *testing.T) {
 	m := newTally(d)
 	for i, stamped := range []uint32{2, 1} {
 		index := uint64(i + 1)
-		_, _, err := m.Apply(index, m.Stamp(WrapEmbedded([]byte("x")), true, stamped))
+		_, err := m.Apply(index, m.Stamp(WrapEmbedded([]byte("x")), true, stamped))
 		if err != nil || d.latest.Version != 2 || d.latest.Index != index {
 			t.Errorf("entry %d: got %+v and %v, want command set 2", index, d.latest, err)
 		}

@@ -80,7 +80,7 @@ func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
 		wantError(t, "a snapshot", m.Restore(bytes.NewReader(data)), want)
 		_, err := m.PrepareRestore(true, 0, bytes.NewReader(data))
 		wantError(t, "an archive", err, want)
-		_, _, err = m.Apply(2, entry)
+		_, err = m.Apply(2, entry)
 		wantError(t, "an entry", err, want)
 	}
 }

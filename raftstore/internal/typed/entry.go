@@ -66,10 +66,10 @@ type bookkeeping struct {
 
 // writer holds the results of commands that the writer may still retry.
 type writer struct {
-	Answered uint64            `json:"answered"`
-	Results  map[uint64]Answer `json:"results"`
-	Lost     uint64            `json:"lost"`  // bookkeeping.Lost when this record was created
-	Index    uint64            `json:"index"` // of the latest command
+	Answered uint64  `json:"answered"`
+	Results  results `json:"results"`
+	Lost     uint64  `json:"lost"`  // bookkeeping.Lost when this record was created
+	Index    uint64  `json:"index"` // of the latest command
 }
 
 // snapshot is what a snapshot contains.
@@ -82,12 +82,4 @@ type snapshot struct {
 	// These are set in format 2. Release 0.6.0 takes Fence2 for TimeMs, and so fails.
 	Types  map[string]json.RawMessage `json:"types,omitempty"` // descriptions, by id
 	Fence2 string                     `json:"TIME,omitempty"`
-}
-
-// IsTooDeep reports whether a command is nested too deeply to be read inside its JSON envelope. key may be nil.
-func IsTooDeep(command []byte, key *Key) bool {
-	if key != nil {
-		return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-2)
-	}
-	return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-1)
 }

@@ -20,17 +20,17 @@ type current struct {
 	replaced bool // the state was restored
 }
 
-// execute calls the program's apply function. entry is the encoded command, and timer is the one that it is from, if any.
-func (m *Machine) execute(index uint64, entry []byte, command any, now Times, timer *dueTimer) Answer {
+// execute calls the program's apply function. timer is the one that the command is from, if any.
+func (m *Machine) execute(index uint64, from source, command any, now Times, timer *dueTimer) Answer {
 	if m.cfg.Inspect != nil {
-		return m.inspect(index, entry, command, now, timer)
+		return m.inspect(index, from, command, now, timer)
 	}
-	answer, _, _ := m.run(index, entry, command, now, timer) // the answer has both
+	answer, _, _ := m.run(index, from, command, now, timer) // the answer has both
 	return answer
 }
 
 // run executes a command, and also returns what apply has returned.
-func (m *Machine) run(index uint64, entry []byte, command any, now Times, timer *dueTimer) (Answer, any, error) {
+func (m *Machine) run(index uint64, from source, command any, now Times, timer *dueTimer) (Answer, any, error) {
 	if timer != nil {
 		m.program.Timers(m.value).remove(timer.name)
 	}
@@ -52,13 +52,28 @@ func (m *Machine) run(index uint64, entry []byte, command any, now Times, timer 
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		m.current.commands = append(m.current.commands, feed.Command{
-			Data: entry, Result: answer.Result, Shape: answer.Shape, Err: m.cfg.ErrorOf(answer),
-			Time: now.Log, WallTime: now.Wall, Topics: append(topics, topicsOf(value)...),
-		})
+		m.publish(from, now, &answer, append(topics, topicsOf(value)...))
 	}
-	m.readers.wake()
 	return answer, result, err
+}
+
+// publish collects a command for the feed.
+func (m *Machine) publish(from source, now Times, answer *Answer, topics []string) {
+	c := feed.Command{Data: from.entry, Result: answer.Result}
+	label := feed.Label{Shape: answer.Shape, Time: now.Log, WallTime: now.Wall, Topics: topics}
+	if !answer.isResult() {
+		label.Err = m.cfg.ErrorOf(new(*answer))
+	}
+	if b := from.batch; b != nil {
+		label.Types, label.Kind = b.Shape, b.commands[from.position].kind
+		c.Data = b.commands[from.position].data
+	}
+	if n := len(m.current.commands); n > 0 && m.current.commands[n-1].Matches(&label) {
+		c.Label = m.current.commands[n-1].Label
+	} else {
+		c.Label = new(label)
+	}
+	m.current.commands = append(slices.Grow(m.current.commands, 1+from.following()), c)
 }
 
 func (m *Machine) callApply(index uint64, command any, timer *dueTimer) (any, error) {
@@ -102,8 +117,7 @@ func (m *Machine) answer(command, result any, err error) (answer Answer, value a
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
 func (m *Machine) Reached(index uint64) {
 	done := m.current
-	m.current = current{commands: done.commands[:0]}
-	defer clear(done.commands)
+	m.current = current{}
 	if done.executed {
 		m.resultLog.Add(index, done.sum)
 	}
@@ -112,7 +126,7 @@ func (m *Machine) Reached(index uint64) {
 	case done.replaced:
 		m.cfg.Feed.SkipTo(index)
 	case done.executed:
-		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: slices.Clone(done.commands)})
+		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: done.commands})
 	}
 }
 
@@ -120,8 +134,13 @@ func (m *Machine) Reached(index uint64) {
 func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
 
 // CommandOf decodes a command of the feed.
-func (m *Machine) CommandOf(c feed.Command) (any, error) {
-	entry, err := m.decode(c.Data)
+func (m *Machine) CommandOf(c feed.Command) (command any, err error) {
+	var entry logEntry
+	if c.Types == "" {
+		entry, err = m.decode(c.Data)
+	} else {
+		entry.Command, err = m.decodeBatched(c.Types, c.Kind, c.Data)
+	}
 	if err == nil {
 		m.program.setTime(entry.Command, Times{c.Time, c.WallTime})
 	}

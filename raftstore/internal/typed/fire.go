@@ -65,7 +65,7 @@ func (m *Machine) fire(index uint64, now Times) {
 		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
 			command = stored.Command
 		}
-		if a := m.execute(index, entry, command, now, new(due)); a.Error != nil && m.cfg.TimerFailed != nil {
+		if a := m.execute(index, source{entry: entry}, command, now, new(due)); a.Error != nil && m.cfg.TimerFailed != nil {
 			m.cfg.TimerFailed(due.name, *a.Error)
 		}
 	}

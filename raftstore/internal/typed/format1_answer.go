@@ -15,7 +15,7 @@ const (
 )
 
 func (a *Answer) encode() []byte {
-	if a.Shape == "" || len(a.Result) == 0 || a.Lost != "" || a.Error != nil || a.Index == 0 {
+	if a.Shape == "" || !a.isResult() || a.Index == 0 {
 		b, _ := json.Marshal(*a) // can't fail: its parts are valid
 		return b
 	}

@@ -2,7 +2,6 @@ package typed
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -14,14 +13,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// EncodeFormat1 returns the entry for a command, and its JSON from Commands.Encode. key may be nil.
-func (m *Machine) EncodeFormat1(h EntryHead, key *Key, command any, data []byte) []byte {
-	return encodeWithKey(h, key, m.Commands.notes(command), data)
-}
+const commandMember = `,"command":`
 
-func encodeWithKey(h EntryHead, key *Key, notes roundtrip.Notes, command []byte) []byte {
-	if key != nil {
-		return key.EncodeEntry(h, notes, command)
+func encodeAlone(h EntryHead, c batched, limits KeyLimits, notes roundtrip.Notes) []byte {
+	command := joinKind(c.kind, c.data)
+	if c.key != "" {
+		return Key{Text: c.key, Shape: notes.Shape, KeyLimits: limits}.EncodeEntry(h, notes, command)
 	}
 	return EncodeEntry(h, notes, command)
 }
@@ -77,7 +74,7 @@ func appendBody(b []byte, notes roundtrip.Notes, command []byte) []byte {
 	b = appendNames(b, `,"zero":`, notes.Zero)
 	b = appendNames(b, `,"set":`, notes.Set)
 	b = appendNames(b, `,"binary":`, notes.Binary)
-	return append(append(b, `,"command":`...), command...)
+	return append(append(b, commandMember...), command...)
 }
 
 func appendNames(b []byte, member string, names []string) []byte {
@@ -125,19 +122,4 @@ func isFormat1Command(data []byte) bool {
 		return bytes.HasPrefix(rest, []byte(`"key":`))
 	}
 	return bytes.HasPrefix(data, []byte(`{"shape":"`))
-}
-
-// AsBatch takes what EncodeFormat1 or EncodeBatch has returned.
-func (m *Machine) AsBatch(entry []byte) []byte {
-	if IsBatch(entry) {
-		return entry
-	}
-	var outer struct {
-		rawEntry
-		Key   *Key
-		Entry *rawEntry
-	}
-	_ = json.Unmarshal(entry, &outer) // this machine has written it
-	raw := cmp.Or(outer.Entry, &outer.rawEntry)
-	return m.EncodeBatch(raw.EntryHead, outer.Key, raw.Command)
 }

@@ -30,10 +30,10 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	c.Answered = s.number(`,"answered":`)
 	c.Since = s.number(`,"since":`)
 	if c.key != nil {
-		c.body = s.rest
+		c.body = bytes.Clone(s.rest)
 	}
-	s.upTo(`,"command":`)
-	s.expect(`,"command":`)
+	s.upTo(commandMember)
+	s.expect(commandMember)
 	if s.failed || c.Writer == "" || roundtrip.NestedDeeper(data, roundtrip.MaxDepth) {
 		return c, false
 	}
@@ -110,7 +110,7 @@ func (s *scanner) key(shape string) *Key {
 	if retention > math.MaxInt64 || maxKeys > math.MaxInt {
 		s.failed = true
 	}
-	return &Key{Text: text, Command: command, Shape: shape, RetentionMs: int64(retention), MaxKeys: int(maxKeys)}
+	return &Key{Text: text, Command: command, Shape: shape, KeyLimits: KeyLimits{int64(retention), int(maxKeys)}}
 }
 
 // upTo reads lists of names, up to a member. Quotes within the names are escaped, so they cannot be mistaken for it.

@@ -28,12 +28,12 @@ func machineFor[C any]() *Machine {
 func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string) {
 	t.Helper()
 	notes := m.Commands.notes(command)
-	data, err := m.Commands.Encode(command)
+	_, data, err := m.Commands.Encode(command)
 	if err != nil {
 		t.Fatal(err)
 	}
 	head := EntryHead{Writer: "W", Number: math.MaxUint64, Answered: 7}
-	k := Key{Text: key, Shape: m.Commands.Shape(), RetentionMs: 5, MaxKeys: 6}
+	k := Key{Text: key, Shape: m.Commands.Shape(), KeyLimits: KeyLimits{RetentionMs: 5, MaxKeys: 6}}
 	for _, entry := range [][]byte{EncodeEntry(head, notes, data), k.EncodeEntry(head, notes, data)} {
 		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"wall":3`, `,"timers":true,"init":true,"wall":9,"time":176671`} {
 			all = append(all, string(entry[:len(entry)-1])+stamp+"}")

@@ -45,7 +45,6 @@ func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled:
 // CommandIn returns the JSON of the command in an entry that has been applied.
 func CommandIn(entry []byte) []byte {
 	var e struct{ Command, Entry json.RawMessage }
-	entry = Unbatch(entry)[0]
 	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
 	switch {
 	case e.Entry != nil:
@@ -59,7 +58,8 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, timer *dueTimer) Answer {
+func (m *Machine) inspect(index uint64, from source, command any, now Times, timer *dueTimer) Answer {
+	entry := from.asEntry()
 	answer := refusal(errors.New("apply panicked"))
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(Call{
@@ -72,7 +72,7 @@ func (m *Machine) inspect(index uint64, entry []byte, command any, now Times, ti
 			}
 		},
 		Apply: func() (result any, err error) {
-			answer, result, err = m.run(index, entry, command, now, timer)
+			answer, result, err = m.run(index, from, command, now, timer)
 			return reflect.ValueOf(result).Elem().Interface(), err
 		},
 	})

@@ -10,16 +10,20 @@ import (
 
 // Key is a caller's idempotency key. The limits travel with it, so that all nodes apply the same ones.
 type Key struct {
-	Text        string `json:"text"`
-	Command     uint64 `json:"command"` // its checksum
-	Shape       string `json:"shape"`   // of the command
-	RetentionMs int64  `json:"retention"`
-	MaxKeys     int    `json:"max"`
+	Text    string `json:"text"`
+	Command uint64 `json:"command"` // its checksum
+	Shape   string `json:"shape"`   // of the command
+	KeyLimits
+}
+
+// KeyLimits say when keys are forgotten.
+type KeyLimits struct {
+	RetentionMs int64 `json:"retention"`
+	MaxKeys     int   `json:"max"`
 }
 
 // withKey returns the answer for an entry with a key, and calls execute if the key is new.
-func (m *Machine) withKey(c logEntry, execute func() Answer) Answer {
-	defer m.countKeys()
+func (m *Machine) withKey(c *logEntry, execute func() Answer) Answer {
 	m.expireKeys(m.TimeMs - c.key.RetentionMs)
 	if used := m.findKey(c.key.Text); used != nil {
 		return m.repeat(used, c)
@@ -27,7 +31,7 @@ func (m *Machine) withKey(c logEntry, execute func() Answer) Answer {
 	answer := execute()
 	m.addKey(&usedKey{
 		Text: c.key.Text, Command: c.key.Command, Shape: c.key.Shape, TimeMs: m.TimeMs,
-		Answer: new(m.store(answer)), Body: bytes.Clone(c.body),
+		Answer: new(m.store(answer)), Body: c.body,
 	})
 	for len(m.Keys) > c.key.MaxKeys {
 		m.noteDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
@@ -38,7 +42,7 @@ func (m *Machine) withKey(c logEntry, execute func() Answer) Answer {
 }
 
 // repeat answers a command whose key has been used. It executes nothing, so releases need not agree on the answer.
-func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
+func (m *Machine) repeat(used *usedKey, c *logEntry) Answer {
 	switch same, known := m.isSameCommand(used, c); {
 	case !known:
 		return Answer{Uncompared: true, Lost: "the key was used before an upgrade, for a command that can no longer be compared with this one"}
@@ -53,7 +57,7 @@ func (m *Machine) repeat(used *usedKey, c logEntry) Answer {
 }
 
 // isSameCommand reports whether an entry repeats the command that a key was used for, and whether that can be told.
-func (m *Machine) isSameCommand(used *usedKey, c logEntry) (same, known bool) {
+func (m *Machine) isSameCommand(used *usedKey, c *logEntry) (same, known bool) {
 	switch {
 	case used.Shape != c.key.Shape && used.Body != nil && schema.IsID(used.Shape): // equal JSON may have had another meaning
 		if same, known = m.equalsStored(used, c.Command); known {

@@ -13,7 +13,7 @@ func TestAKeyOutlivesItsDisplacedResult(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(*int, int) (int, error) { return 0, nil })
 	large, executed := make([]byte, maxAnswerBytes/2), 0
 	use := func(key string) Answer {
-		return m.withKey(logEntry{key: &Key{Text: key, MaxKeys: 3}}, func() Answer { executed++; return Answer{Result: large} })
+		return m.withKey(&logEntry{key: &Key{Text: key, KeyLimits: KeyLimits{MaxKeys: 3}}}, func() Answer { executed++; return Answer{Result: large} })
 	}
 	for _, key := range []string{"a", "b", "c", "d"} {
 		use(key)
@@ -37,7 +37,7 @@ func TestAKeyWithoutItsCommandIsComparedAsFarAsPossible(t *testing.T) {
 		"displaced, with another type": {usedKey{Shape: otherType, Displaced: true}, true, false},
 	} {
 		m := newMachine(Config{Version: 5}, func(*int, int) (int, error) { return 0, nil })
-		same, known := m.isSameCommand(&c.used, logEntry{key: &Key{Command: 1, Shape: m.Commands.Shape()}})
+		same, known := m.isSameCommand(&c.used, &logEntry{key: &Key{Command: 1, Shape: m.Commands.Shape()}})
 		if same != c.same || known != c.known {
 			t.Errorf("%s: the same: %v, known: %v; want %v and %v", name, same, known, c.same, c.known)
 		}
@@ -59,7 +59,7 @@ func TestTheOldestCommandsOfKeysAreDisplaced(t *testing.T) {
 func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T) {
 	m := newMachine(Config{}, func(*int, int) (int, error) { return 0, nil })
 	entry := []byte(`{"writer":"w","number":1,"command":0}`)
-	keyed := Key{Text: "k", MaxKeys: 1}.EncodeEntry(EntryHead{Writer: "w", Number: 2}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte("0"))
+	keyed := Key{Text: "k", KeyLimits: KeyLimits{MaxKeys: 1}}.EncodeEntry(EntryHead{Writer: "w", Number: 2}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte("0"))
 	for i, data := range [][]byte{entry, keyed} {
 		m.Apply(uint64(i+1), data)
 		stored, _ := m.Snapshot()
@@ -75,7 +75,7 @@ func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T)
 func TestAKeyWhoseCommandWasDisplacedStillTellsCommandsApart(t *testing.T) {
 	m := withKinds[struct{}](intKind("a"))
 	used := &usedKey{Command: 1, Shape: m.Commands.Shape(), Displaced: true, Answer: &Answer{}}
-	if a := m.repeat(used, logEntry{key: &Key{Command: 2, Shape: used.Shape}}); !a.Reused {
+	if a := m.repeat(used, &logEntry{key: &Key{Command: 2, Shape: used.Shape}}); !a.Reused {
 		t.Errorf("got %+v, want the answer that the key belongs to another command", a)
 	}
 }

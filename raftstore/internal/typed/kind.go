@@ -108,13 +108,15 @@ func (k *Kind) NewCommand(args any) Command {
 	if err != nil {
 		return Command{StoredKind: k.Name, kind: k, args: args, loss: err}
 	}
-	return k.command(data, args)
+	c := Command{StoredKind: k.Name, StoredArgs: data, kind: k}
+	c.addNotes(args)
+	return c
 }
 
-// command returns the command with these arguments, which data encodes.
-func (k *Kind) command(data []byte, args any) Command {
-	notes := k.codec.Notes(args)
-	return Command{StoredKind: k.Name, StoredArgs: data, StoredZero: notes.Zero, StoredSet: notes.Set, StoredBinary: notes.Binary, kind: k}
+// addNotes adds what format 1 stores with the arguments.
+func (c *Command) addNotes(args any) {
+	notes := c.kind.codec.Notes(args)
+	c.StoredZero, c.StoredSet, c.StoredBinary = notes.Zero, notes.Set, notes.Binary
 }
 
 // arguments returns a pointer to the arguments, or nil if the command has no kind.

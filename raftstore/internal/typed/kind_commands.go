@@ -62,23 +62,39 @@ func (b *byKind) formatOf(c *Command) (*kindFormat, error) {
 	return f, c.loss
 }
 
-func (b *byKind) Encode(command any) ([]byte, error) {
+func (b *byKind) Encode(command any) (kind string, data []byte, err error) {
 	c := contentOf(command)
 	if _, err := b.formatOf(c); err != nil {
-		return nil, err
+		return "", nil, err
 	}
-	return joinKind(c.StoredKind, c.StoredArgs), nil
+	return c.StoredKind, c.StoredArgs, nil
 }
 
 func (b *byKind) notes(command any) roundtrip.Notes { return contentOf(command).notes(b.Shape()) }
 
 func (b *byKind) canonical(command any) ([]byte, error) {
 	c := contentOf(command)
-	return b.Encode(b.wrap(c.kind.NewCommand(c.arguments())))
+	kind, data, err := b.Encode(b.wrap(c.kind.NewCommand(c.arguments())))
+	return joinKind(kind, data), err
 }
 
+// joinKind returns the JSON of a whole command. Without a kind, that is args.
 func joinKind(name string, args []byte) []byte {
-	data := make([]byte, 0, len(name)+len(args)+32)
+	if name == "" {
+		return args
+	}
+	return appendKind(make([]byte, 0, joinedSize(name, args)), name, args)
+}
+
+// joinedSize returns the most that appendKind adds.
+func joinedSize(name string, args []byte) int {
+	return len(kindMember+`""`+argsMember+"}") + len(name) + len(args)
+}
+
+func appendKind(data []byte, name string, args []byte) []byte {
+	if name == "" {
+		return append(data, args...)
+	}
 	data = append(append(data, kindMember+`"`...), name...)
 	data = append(append(data, `"`+argsMember...), args...)
 	return append(data, '}')
@@ -100,17 +116,28 @@ func (b *byKind) wrap(c Command) any {
 
 func (b *byKind) decodeOwn(data []byte) (any, bool) {
 	name, encoded, ok := cutKind(data)
+	if !ok {
+		return nil, false
+	}
+	command, ok := b.decodeOwnBatched(name, encoded)
+	if ok {
+		c := contentOf(command)
+		c.addNotes(c.args)
+	}
+	return command, ok
+}
+
+func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 	f := b.kinds[name]
-	if !ok || f == nil {
+	if f == nil {
 		return nil, false
 	}
 	args, ok := f.args.DecodeMessage(encoded)
 	if !ok {
 		return nil, false
 	}
-	c := f.command(bytes.Clone(encoded), args) // apply may put it into a timer
-	c.args = args
-	return b.wrap(c), true
+	encoded = bytes.Clone(encoded) // apply may put it into a timer
+	return b.wrap(Command{StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args}), true
 }
 
 func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {
@@ -179,16 +206,6 @@ func (b *byKind) result(command, returned any) (any, bool) {
 		typed.Elem().Set(value)
 	}
 	return typed.Interface(), true
-}
-
-func (b *byKind) decodeResult(command any, a Answer, into any) error {
-	f := b.kinds[contentOf(command).StoredKind]
-	result := f.results.New()
-	err := f.results.decode(a, result)
-	if err == nil {
-		*into.(*any) = reflect.ValueOf(result).Elem().Interface()
-	}
-	return err
 }
 
 // adoptTimers converts the commands of the timers in a state that was loaded from a snapshot with that shape.

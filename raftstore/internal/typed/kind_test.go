@@ -47,11 +47,11 @@ func TestCommandsAndResultsMustHaveTheTypesOfTheirKind(t *testing.T) {
 	kind := intKind("a")
 	m := withKinds[string](kind)
 	namesake := KindOf("a", func(*agenda, string) (int, error) { return 0, nil })
-	if _, err := m.Commands.Encode(new(namesake.NewCommand(new("x")))); err == nil {
+	if _, _, err := m.Commands.Encode(new(namesake.NewCommand(new("x")))); err == nil {
 		t.Error("a command that no node could read was encoded")
 	}
 	wantError(t, "an entry without a kind", commit(m, 1, []byte(`{"writer":"w","command":{}}`)), errs.ErrDataLoss)
-	out, _, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
+	out, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
 	if err != nil || must(DecodeAnswer(out)).Lost == "" {
 		t.Errorf("a result of another type: got %s and %v, want it to be lost", out, err)
 	}

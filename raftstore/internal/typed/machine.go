@@ -25,12 +25,14 @@ type Machine struct {
 	Commands Commands
 	cfg      Config
 	Stats    Stats
-
-	mu    stateLock
-	value any
+	// BeforeApply and AfterApply stand for those of raftstore.Hooks.
+	BeforeApply, AfterApply Hook
+	mu                      stateLock
+	value                   any
 	bookkeeping
 
 	current   current // only used by the goroutine that applies the log
+	batch     batch   // likewise; its memory is used again
 	readers   readers
 	resultLog resultlog.Log
 	alarm     alarm
@@ -51,7 +53,7 @@ type Config struct {
 	DataDir string
 	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
 	Feed    *feed.Feed
-	ErrorOf func(Answer) error
+	ErrorOf func(*Answer) error
 	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
 	Inspect func(call any)
 	// VerifyMarshaled is passed on to Inspect.
@@ -127,7 +129,7 @@ func (m *Machine) install(value any, b bookkeeping) {
 // Accept returns an error for a command that Apply would fail to read.
 func (m *Machine) Accept(data []byte) error {
 	if IsBatch(data) {
-		if id, _ := typesOf(data); string(id) == m.types.commands.ID {
+		if id, _ := TypesOf(data); string(id) == m.types.commands.ID {
 			return nil
 		}
 	} else if m.described.Load() && isFormat1Command(data) { // Apply asks for a batch
@@ -136,7 +138,13 @@ func (m *Machine) Accept(data []byte) error {
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.Shape())) {
 		return nil
 	}
-	if _, err := m.decode(data); errors.Is(err, errs.ErrDataLoss) {
+	var err error
+	if b, ok := parseBatch(data); ok {
+		err = m.decodeBatch(&b)
+	} else {
+		_, err = m.decode(data)
+	}
+	if errors.Is(err, errs.ErrDataLoss) {
 		return fmt.Errorf("the leader cannot read the command: %w", err)
 	}
 	return nil
@@ -144,15 +152,8 @@ func (m *Machine) Accept(data []byte) error {
 
 var errNotACommand = errors.New("this is not a command of the program, or one that JSON cannot represent")
 
-// decode returns an entry's command, errs.ErrDataLoss or errNotACommand. Of a batch, it returns the first.
+// decode returns the command in a JSON entry, errs.ErrDataLoss or errNotACommand.
 func (m *Machine) decode(data []byte) (logEntry, error) {
-	if b, ok := parseBatch(data); ok {
-		entries, err := m.decodeBatch(nil, &b)
-		if err != nil {
-			return logEntry{}, err
-		}
-		return entries[0], nil
-	}
 	if c, ok := m.scanEntry(data); ok {
 		return c, nil
 	}
@@ -183,14 +184,27 @@ func (m *Machine) parse(data []byte) (c logEntry, err error) {
 }
 
 // Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
-func (m *Machine) Apply(index uint64, data []byte) (out []byte, isCommand bool, err error) {
-	if b, ok := parseBatch(data); ok {
-		return m.applyBatch(index, data, &b)
+func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
+	if b := &m.batch; IsBatch(data) {
+		defer b.reset()
+		if b.parse(data) {
+			return m.applyBatch(index, data, b)
+		}
 	}
 	if string(data) == SwitchEntry {
 		m.switchFormat()
-		return nil, false, nil
+		return nil, nil
 	}
+	m.BeforeApply.call(source{entry: data})
+	out, isCommand, err := m.applyJSON(index, data)
+	if isCommand {
+		m.AfterApply.call(source{entry: data})
+	}
+	return out, err
+}
+
+// applyJSON is Apply for an entry that is not a batch.
+func (m *Machine) applyJSON(index uint64, data []byte) (out []byte, isCommand bool, err error) {
 	var answer Answer
 	if m.described.Load() && isFormat1Command(data) {
 		answer = undescribed
@@ -222,12 +236,8 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.program.Timers != nil {
-		defer m.setAlarm()
-	}
+	defer m.endTurn()
 	now := m.begin(index, c.stamp)
-	execute := func() Answer { return m.execute(index, data, c.Command, now, nil) }
 	switch {
 	case c.fire:
 		return Answer{}
@@ -236,11 +246,19 @@ func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 			m.use(FeatureOfKind(name))
 		}
 		return Answer{}
-	case c.key != nil:
-		m.use(FeatureKeys)
-		return m.once(index, c.EntryHead, func() Answer { return m.withKey(c, execute) })
 	}
-	return m.once(index, c.EntryHead, execute)
+	return m.applyCommand(index, m.writerAt(c.Writer, index), &c, source{entry: data}, now)
+}
+
+// endTurn unlocks the state after commands, and tells those who wait for a change.
+func (m *Machine) endTurn() {
+	defer m.mu.Unlock()
+	m.setAlarm()
+	m.countKeys()
+	m.Stats.Turns.Add(1)
+	if m.current.executed {
+		m.readers.wake()
+	}
 }
 
 // begin fires the timers that are due before an entry, and returns the times for its commands.

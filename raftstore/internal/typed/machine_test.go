@@ -27,7 +27,7 @@ func (stoppedClock) Reset(time.Time)   {}
 // Release 87dd0c1 skips an entry that encoding/json refuses, even if nothing would be lost.
 func TestAnEntryWithoutNotesIsSkippedAsBefore(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(n *int, _ struct{ Ref int }) (int, error) { *n++; return *n, nil })
-	if out, _, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value.(*int) != 0 {
+	if out, _ := m.Apply(1, []byte(`{"writer":"w","number":1,"command":{"Ref":""}}`)); *m.value.(*int) != 0 {
 		t.Errorf("it was executed: %s", out)
 	}
 }
@@ -56,7 +56,7 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		index++
-		out, _, _ := m.Apply(index, data)
+		out, _ := m.Apply(index, data)
 		answer := regexp.MustCompile(`"shape":"\w+",`).ReplaceAllString(string(out), "")
 		return strings.Replace(answer, fmt.Sprint(`,"index":`, index), "", 1)
 	}

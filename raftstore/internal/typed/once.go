@@ -1,44 +1,42 @@
 package typed
 
-import "maps"
-
 // maxWriters is how many writers are remembered. A node becomes a new writer each time it starts.
 const maxWriters = 1000
 
-// once executes a command, unless it has been executed already.
-func (m *Machine) once(index uint64, c EntryHead, execute func() Answer) Answer {
-	w := m.Writers[c.Writer]
+// writerAt returns what is known of the writer of the entry at an index.
+func (m *Machine) writerAt(id string, index uint64) *writer {
+	w := m.Writers[id]
 	if w == nil {
 		m.forgetWriter()
-		w = &writer{Results: make(map[uint64]Answer), Lost: m.Lost}
-		m.Writers[c.Writer] = w
+		w = &writer{Lost: m.Lost}
+		m.Writers[id] = w
 	}
 	w.Index = index
-	if before, done := w.Results[c.Number]; done {
-		return m.recall(before)
+	return w
+}
+
+// applyCommand executes a command, unless it has been executed already.
+func (m *Machine) applyCommand(index uint64, w *writer, c *logEntry, from source, now Times) (answer Answer) {
+	if c.key != nil {
+		m.use(FeatureKeys)
+	}
+	if before := w.Results.find(c.Number); before != nil {
+		return m.recall(before.answer())
 	}
 	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or its caller has given up
 		return Answer{Forgotten: true}
 	}
-	w.forgetBelow(c.Answered)
-	answer := execute()
-	w.Results[c.Number] = m.store(answer)
-	return answer
-}
-
-// forgetBelow drops the results that the writer has received. Its cost doesn't grow with the results that remain.
-func (w *writer) forgetBelow(answered uint64) {
-	if answered <= w.Answered {
-		return
+	if c.Answered > w.Answered {
+		w.Answered = c.Answered
+		w.Results.dropBelow(c.Answered)
 	}
-	if answered-w.Answered > uint64(len(w.Results)) {
-		maps.DeleteFunc(w.Results, func(n uint64, _ Answer) bool { return n < answered })
+	if c.key == nil {
+		answer = m.execute(index, from, c.Command, now, nil)
 	} else {
-		for n := w.Answered; n < answered; n++ {
-			delete(w.Results, n)
-		}
+		answer = m.withKey(c, func() Answer { return m.execute(index, from, c.Command, now, nil) })
 	}
-	w.Answered = answered
+	w.Results.add(c.Number, m.store(answer), from.following())
+	return answer
 }
 
 // forgetWriter makes room for one more writer.

@@ -8,8 +8,8 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 		forgotten     bool
 	}{{5, 3, false}, {4, 3, true}, {5, 2, true}} {
 		m := newTally(nil)
-		m.Writers["w"] = &writer{Results: make(map[uint64]Answer), Lost: 5, Answered: 3}
-		got := m.once(9, EntryHead{Writer: "w", Since: c.since, Number: c.number}, func() Answer { return Answer{} })
+		w := &writer{Lost: 5, Answered: 3}
+		got := m.applyCommand(9, w, &logEntry{EntryHead: EntryHead{Since: c.since, Number: c.number}, Command: new(1)}, source{}, Times{})
 		if got.Forgotten != c.forgotten {
 			t.Errorf("%+v: got %+v", c, got)
 		}

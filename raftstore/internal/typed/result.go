@@ -41,14 +41,14 @@ func (f *resultFormat) answer(result any, described bool) Answer {
 
 // decode decodes a result of any release into a zero value. Unlike a command or a state, a result may lose a value,
 // because no node builds on it. But it must not arrive as zero in a field that had a value under another name.
-func (f *resultFormat) decode(a Answer, into any) error {
+func (f *resultFormat) decode(a *Answer, into any) error {
 	if a.own || a.Shape == f.types.ID || a.Shape == f.Shape() {
 		if f.DecodeSimple(a.Result, into) {
 			return nil
 		}
 		return json.Unmarshal(a.Result, into)
 	}
-	result, err := f.readOther(a)
+	result, err := f.readOther(*a)
 	if err != nil {
 		return fmt.Errorf("it is from another release of the program, and %w. "+
 			"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)
@@ -72,6 +72,15 @@ func (f *resultFormat) readOther(a Answer) (any, error) {
 }
 
 // DecodeResult decodes the result of a command into a zero value of the program's result type.
-func (m *Machine) DecodeResult(command any, a Answer, into any) error {
-	return m.Commands.decodeResult(command, a, into)
+func (m *Machine) DecodeResult(command any, a *Answer, into any) error {
+	f := m.Commands.resultsOf(command)
+	if len(m.program.Kinds) == 0 {
+		return f.decode(a, into)
+	}
+	result := f.New()
+	err := f.decode(a, result)
+	if err == nil {
+		*into.(*any) = reflect.ValueOf(result).Elem().Interface()
+	}
+	return err
 }

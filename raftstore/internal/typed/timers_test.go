@@ -43,7 +43,7 @@ func must[T any](v T, err error) T {
 // commit applies an entry as a leader would stamp it.
 func commit(m *Machine, index uint64, entry []byte) error {
 	known, _ := m.EmbeddedVersions()
-	_, _, err := m.Apply(index, m.Stamp(entry, m.program.Timers != nil, known))
+	_, err := m.Apply(index, m.Stamp(entry, m.program.Timers != nil, known))
 	return err
 }
 

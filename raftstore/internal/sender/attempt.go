@@ -1,0 +1,141 @@
+package sender
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// attempt is the proposal.Crowd of one attempt. It is encoded at the last moment, so callers can come and go while it waits.
+type attempt struct {
+	*flight
+	began time.Duration
+	over  chan struct{} // closed when it has ended
+	final bool          // it has settled the whole batch
+	// These are set by Take.
+	spans     []span
+	count     int
+	format1   bool
+	describes bool
+	tooLarge  error // nothing was sent then
+}
+
+// span has the positions of commands that share an envelope.
+type span struct{ start, count int }
+
+// Take implements proposal.Group.
+func (a *attempt) Take() (entries [][]byte) {
+	s := a.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.seal()
+	a.format1 = s.UsesFormat1()
+	a.describes = !a.format1 && !s.announced.Load()
+	a.findSpans()
+	for i, span := range a.spans {
+		entry := a.encode(span, a.describes && i == 0)
+		if a.tooLarge = s.cfg.CheckSize(entry); a.tooLarge != nil { // because of its envelope
+			if a.count > 1 {
+				a.tooLarge = errs.ErrOneByOne
+			}
+			return nil
+		}
+		entries = append(entries, entry)
+	}
+	for _, c := range a.pending {
+		c.inFlight = true
+	}
+	return entries
+}
+
+// AwaitCallers implements proposal.Crowd.
+func (a *attempt) AwaitCallers() {
+	if <-a.over; a.final {
+		a.asleep.Wait()
+	}
+}
+
+// findSpans leaves out the commands that have been withdrawn. The others keep their numbers.
+func (a *attempt) findSpans() {
+	a.spans, a.count = nil, 0
+	end := -1
+	for i := range a.pending {
+		if i != end || a.format1 {
+			a.spans = append(a.spans, span{start: i})
+		}
+		a.spans[len(a.spans)-1].count++
+		a.count++
+		end = i + 1
+	}
+}
+
+func (a *attempt) encode(span span, describe bool) []byte {
+	cfg, commands := &a.sender.cfg, a.commands[span.start:]
+	head := a.head
+	head.Number += uint64(span.start)
+	if a.format1 {
+		return commands[0].draft.EncodeFormat1(head, cfg.Limits)
+	}
+	return cfg.Machine.EncodeBatch(head, cfg.Limits, describe, span.count, func(i int) *typed.Draft { return &commands[i].draft })
+}
+
+// answers takes the result for each span, and returns that for each command.
+func (a *attempt) answers(ctx context.Context, results [][]byte) (answers [][]byte, err error) {
+	s := a.sender
+	var index uint64
+	if answers = results; !a.format1 {
+		answers = make([][]byte, 0, a.count)
+		for i, span := range a.spans {
+			if answers, index, err = s.cfg.Machine.AppendAnswers(answers, results[i], span.count); err != nil {
+				return nil, errs.Unknown(err)
+			}
+		}
+	}
+	// All are from the same log entry, so the first speaks for the others. If it is unreadable, its caller says so.
+	first, _ := typed.DecodeAnswer(answers[0])
+	s.cfg.Answered(ctx, max(index, first.Index))
+	if first.Undescribed {
+		return nil, errUndescribed
+	}
+	if a.describes {
+		s.announced.Store(true)
+	}
+	return answers, nil
+}
+
+// end records the outcome, and returns how long each command has waited for it.
+func (a *attempt) end(answers [][]byte, err error) (waits []time.Duration) {
+	s := a.sender
+	now, unknown := s.now(), errors.Is(err, errs.ErrOutcomeUnknown)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.final = err == nil && !a.alone
+	close(a.over)
+	a.close() // a later caller may get another error
+	waits = make([]time.Duration, 0, a.count)
+	for _, c := range a.pending {
+		waits = append(waits, now-max(c.added, a.began))
+		c.Uncertain = c.Uncertain || (c.inFlight && unknown)
+		c.inFlight = false
+	}
+	if err == nil {
+		a.deliver(answers)
+	} else if !isRoutine(err) && !isRefusal(err) {
+		a.lastErr = err
+	}
+	return waits
+}
+
+func (a *attempt) deliver(answers [][]byte) {
+	for _, span := range a.spans {
+		for i := range span.count {
+			if c := &a.commands[span.start+i]; !c.settled {
+				c.settle(answers[i], nil)
+			}
+		}
+		answers = answers[span.count:]
+	}
+}

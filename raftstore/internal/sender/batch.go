@@ -1,0 +1,152 @@
+package sender
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// ErrNotSent is for the commands that follow one with an unknown outcome.
+var ErrNotSent = errors.New("raftstore: not executed, because the outcome of an earlier command is unknown")
+
+// Command is a command in a batch. Once it is settled, it never changes.
+type Command struct {
+	draft typed.Draft
+	added time.Duration // see Sender.now
+
+	// Answer is for typed.DecodeAnswer, unless there is an Err.
+	Answer []byte
+	Err    error
+	// Refused means that Err concerns only this command, so the caller may send more.
+	Refused bool
+	// Uncertain means that an attempt with an unknown outcome had this command.
+	Uncertain bool
+
+	continues bool // the one before it is from the same call
+	inFlight  bool // it is in an attempt that can no longer be withdrawn
+	settled   bool
+}
+
+func (c *Command) settle(answer []byte, err error) {
+	c.Answer, c.Err = answer, err
+	c.draft, c.settled = typed.Draft{}, true
+}
+
+// fail settles a command with an error that says whether it may have been executed.
+func (c *Command) fail(err error) {
+	switch mayRun, unknown := c.Uncertain || c.inFlight, errors.Is(err, errs.ErrOutcomeUnknown); {
+	case mayRun && !unknown:
+		err = errs.Unknown(err)
+	case unknown && !mayRun:
+		err = ErrNotSent
+	}
+	c.settle(nil, err)
+}
+
+// batch has the commands of callers that arrived at about the same time. It accepts more until its first attempt is sent or fails.
+type batch struct {
+	sender *Sender
+	cancel context.CancelFunc // called when all callers have left
+	done   chan struct{}      // closed when all commands are settled
+	asleep sync.WaitGroup     // the callers whose Wait has not returned
+
+	commands []Command
+	size     proposal.Size
+	room     int64
+	callers  int
+	lastErr  error // of the latest attempt
+	ended    bool
+
+	// head is set when the first attempt is sent, and is the same for all later ones.
+	head typed.EntryHead
+}
+
+// close makes later commands start another batch.
+func (b *batch) close() {
+	if s := b.sender; s.open == b {
+		s.open, s.lastSize = nil, len(b.commands)
+	}
+}
+
+// seal closes the batch and numbers its commands, unless it has done so before.
+func (b *batch) seal() {
+	if s := b.sender; b.head.Number == 0 {
+		b.close()
+		b.head.Number, b.head.Answered = s.numbers.reserve(len(b.commands))
+		b.head.Writer, b.head.Since = s.writer, s.cfg.Since()
+	}
+}
+
+func (b *batch) run(ctx context.Context) {
+	defer b.cancel()
+	whole := flight{batch: b}
+	_ = whole.run(ctx) // its commands have the error
+
+	s := b.sender
+	s.mu.Lock()
+	s.numbers.end(b.head.Number)
+	b.ended = true
+	s.mu.Unlock()
+	s.cfg.Release(b.room)
+	close(b.done)
+}
+
+// Ticket stands for the commands of one call of Add.
+type Ticket struct {
+	batch      *batch
+	start, end int
+	room       int64
+}
+
+// Wait returns the commands when they are settled. If ctx ends first, it withdraws those that are not.
+func (t Ticket) Wait(ctx context.Context) []Command {
+	defer t.batch.asleep.Done()
+	select {
+	case <-t.batch.done:
+		return t.batch.commands[t.start:t.end]
+	case <-ctx.Done():
+		return t.leave(ctx.Err())
+	}
+}
+
+func (t Ticket) leave(why error) []Command {
+	b, s := t.batch, t.batch.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own := b.commands[t.start:t.end]
+	if b.ended {
+		return own
+	}
+	for i := range own {
+		if c := &own[i]; !c.settled {
+			c.fail(b.reasonFor(c, why))
+			s.cfg.Count(s.cfg.Leads(), c.Err, s.now()-c.added)
+		}
+	}
+	b.room -= t.room
+	s.cfg.Release(t.room)
+	if b.callers--; b.callers == 0 {
+		b.close()
+		b.cancel()
+	}
+	return own
+}
+
+// reasonFor returns what has kept a command from its answer, for a caller whose context has ended.
+func (b *batch) reasonFor(c *Command, ctxErr error) error {
+	switch {
+	case c.inFlight:
+		return ctxErr
+	case c.Uncertain:
+		return cmp.Or(b.lastErr, ctxErr)
+	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // that of another command
+		return errs.ErrNotAccepted
+	}
+	return cmp.Or(b.lastErr, errs.ErrNotAccepted)
+}

@@ -1,0 +1,154 @@
+package sender
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// rig has a sender, and a machine that lists its commands and returns each as its result.
+type rig struct {
+	*Sender
+	t       *testing.T
+	propose func(ctx context.Context, group proposal.Group) ([][]byte, error)
+	room    atomic.Int64
+
+	applying sync.Mutex
+	index    uint64
+}
+
+type stoppedClock struct{}
+
+func (stoppedClock) Now() time.Time    { return time.UnixMilli(1) }
+func (stoppedClock) Observe(time.Time) {}
+func (stoppedClock) Reset(time.Time)   {}
+
+var errLost = errs.Unknown(errors.New("the answer was lost"))
+
+func withRig(t *testing.T, format2 bool, test func(g *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &rig{t: t}
+		g.Sender = New(Config{
+			Machine: typed.NewMachine(typed.Config{Clock: stoppedClock{}}, typed.ProgramOf(func(list *[]int, n int) (int, error) {
+				*list = append(*list, n)
+				return n, nil
+			})),
+			HasFormat2: func() bool { return format2 },
+			Since:      func() uint64 { return 0 },
+			CheckSize:  func([]byte) error { return nil },
+			Leads:      func() bool { return true },
+			Propose: func(ctx context.Context, group proposal.Group, _ bool) ([][]byte, error) {
+				return g.propose(ctx, group)
+			},
+			Retry:    repeat,
+			Answered: func(context.Context, uint64) {},
+			Count:    func(bool, error, ...time.Duration) {},
+			Release:  func(room int64) { g.room.Add(-room) },
+		})
+		if format2 {
+			g.apply([]byte(typed.SwitchEntry))
+		}
+		test(g)
+		time.Sleep(time.Minute)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if room := g.room.Load(); room != 0 || len(g.numbers.pending) > 0 || g.open != nil {
+			t.Errorf("left over: the room of %d commands, the numbers %v, and the open batch %v", room, g.numbers.pending, g.open)
+		}
+	})
+}
+
+func repeat(ctx context.Context, try func() error) error {
+	for {
+		err := try()
+		if temporary := errors.Is(err, errLost) || errors.Is(err, errs.ErrNoLeader); !temporary || !retry.Sleep(ctx, time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// apply applies one log entry.
+func (g *rig) apply(commands ...[]byte) (results [][]byte) {
+	g.applying.Lock()
+	defer g.applying.Unlock()
+	g.index++
+	for _, command := range commands {
+		result, err := g.cfg.Machine.Apply(g.index, command)
+		if err != nil {
+			g.t.Error(err)
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+func (g *rig) executed() []int {
+	g.applying.Lock()
+	defer g.applying.Unlock()
+	return slices.Clone(*g.cfg.Machine.State().(*[]int))
+}
+
+func (g *rig) add(commands ...int) Ticket {
+	drafts := make([]typed.Draft, len(commands))
+	var size proposal.Size
+	for i := range commands {
+		if err := g.cfg.Machine.Encode(&drafts[i], &commands[i], "", g.UsesFormat1()); err != nil {
+			g.t.Error(err)
+		}
+		size = size.Plus(SizeOf(&drafts[i]))
+	}
+	g.room.Add(int64(len(commands)))
+	return g.Add(drafts, size, int64(len(commands)))
+}
+
+func (g *rig) wait(t Ticket, limit time.Duration) []Command {
+	ctx, cancel := context.WithTimeout(g.t.Context(), limit)
+	defer cancel()
+	return t.Wait(ctx)
+}
+
+// want checks the errors of a ticket's commands. Only errs.ErrOutcomeUnknown itself matches an unknown outcome.
+func (g *rig) want(t Ticket, limit time.Duration, want ...error) {
+	g.t.Helper()
+	for i, c := range g.wait(t, limit) {
+		if !errors.Is(c.Err, want[i]) || errors.Is(c.Err, errs.ErrOutcomeUnknown) != errors.Is(want[i], errs.ErrOutcomeUnknown) {
+			g.t.Errorf("command %d: got the error %v, want %v", i, c.Err, want[i])
+		}
+	}
+}
+
+func (g *rig) wantExecuted(want ...int) {
+	g.t.Helper()
+	if got := g.executed(); !slices.Equal(got, want) {
+		g.t.Errorf("executed %v, want %v", got, want)
+	}
+}
+
+// play makes each attempt wait a second, and then end with the next error. Attempts with errLost or without an error are applied.
+// It returns how many envelopes each attempt has had.
+func (g *rig) play(outcomes ...error) (envelopes *[]int) {
+	envelopes = new([]int)
+	g.propose = func(_ context.Context, group proposal.Group) (results [][]byte, err error) {
+		time.Sleep(time.Second)
+		commands := group.Take()
+		*envelopes = append(*envelopes, len(commands))
+		if len(outcomes) > 0 {
+			err, outcomes = outcomes[0], outcomes[1:]
+		}
+		if err == nil || errors.Is(err, errLost) {
+			results = g.apply(commands...)
+		}
+		return results, err
+	}
+	return envelopes
+}

@@ -1,0 +1,146 @@
+package sender
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// describePause precedes an attempt for which the log has asked for a description. The leader may have yet to switch.
+const describePause = 5 * time.Millisecond
+
+// errUndescribed ends an attempt that has executed nothing. An earlier one may have, so the numbers stay.
+var errUndescribed = errors.New("the log lacks the description of the commands")
+
+// flight sends a whole batch, or one of its commands, until that is settled.
+type flight struct {
+	*batch
+	alone    bool
+	position int // of the command that is sent alone
+}
+
+// pending yields the flight's commands that are not settled, with their positions in the batch. The sender must be locked.
+func (f *flight) pending(yield func(int, *Command) bool) {
+	end := len(f.commands)
+	if f.alone {
+		end = f.position + 1
+	}
+	for i := f.position; i < end; i++ {
+		if !f.commands[i].settled && !yield(i, &f.commands[i]) {
+			return
+		}
+	}
+}
+
+// run returns an error if the later commands of the same call must not be sent.
+func (f *flight) run(ctx context.Context) error {
+	s := f.sender
+	for {
+		var last error
+		err := s.cfg.Retry(ctx, func() error {
+			last = f.try(ctx)
+			return last
+		})
+		switch {
+		case last == nil:
+			return nil
+		case errors.Is(last, errUndescribed):
+			s.switched.Store(true)
+			s.announced.Store(false)
+			retry.Sleep(ctx, describePause)
+		case errors.Is(last, errs.ErrOneByOne) && !f.alone:
+			f.sendOneByOne(ctx)
+			return nil
+		default:
+			return f.giveUp(err, last)
+		}
+	}
+}
+
+// try makes one attempt. Unless that fails, the flight's commands are settled.
+func (f *flight) try(ctx context.Context) error {
+	s := f.sender
+	a := &attempt{flight: f, began: s.now(), over: make(chan struct{})}
+	leads := s.cfg.Leads()
+	results, err := s.cfg.Propose(ctx, a, leads)
+	if err = cmp.Or(a.tooLarge, err); err == nil && len(results) > 0 {
+		results, err = a.answers(ctx, results)
+	}
+	waits := a.end(results, err)
+	if !isRoutine(err) {
+		s.cfg.Count(leads, err, waits...)
+	}
+	return err
+}
+
+// isRoutine reports whether an attempt must only be repeated in another form.
+func isRoutine(err error) bool {
+	return errors.Is(err, errs.ErrOneByOne) || errors.Is(err, errUndescribed)
+}
+
+// isRefusal reports whether the leader objects to a single command. For several, it returns errs.ErrOneByOne.
+func isRefusal(err error) bool {
+	return errors.Is(err, errs.ErrDataLoss) || errors.Is(err, errs.ErrTooLarge) || errors.Is(err, errs.ErrTooOld)
+}
+
+// giveUp handles the error of Retry. last is that of the last attempt.
+func (f *flight) giveUp(err, last error) (stop error) {
+	refused := isRefusal(last) && f.Size().Commands == 1
+	f.sender.mu.Lock()
+	defer f.sender.mu.Unlock()
+	for _, c := range f.pending {
+		c.Refused = refused && !c.Uncertain
+		if c.fail(err); !c.Refused {
+			stop = c.Err
+		}
+	}
+	return stop
+}
+
+// sendOneByOne gives each command its own attempts, and so its own error. Calls don't wait for each other.
+func (b *batch) sendOneByOne(ctx context.Context) {
+	var calls sync.WaitGroup
+	for end := 0; end < len(b.commands); { // the batch is closed
+		start := end
+		for end++; end < len(b.commands) && b.commands[end].continues; {
+			end++
+		}
+		count := end - start
+		calls.Go(func() { b.sendInOrder(ctx, start, count) })
+	}
+	calls.Wait()
+}
+
+func (b *batch) sendInOrder(ctx context.Context, start, count int) {
+	var stop error
+	for i := range count {
+		if f := (&flight{batch: b, alone: true, position: start + i}); stop != nil {
+			_ = f.giveUp(stop, nil) // it stays the reason for the rest
+		} else if f.Size().Commands > 0 {
+			stop = f.run(ctx)
+		}
+	}
+}
+
+// Size implements proposal.Group.
+func (f *flight) Size() proposal.Size {
+	f.sender.mu.Lock()
+	defer f.sender.mu.Unlock()
+	size := proposal.Size{Growing: f.sender.open == f.batch}
+	for _, c := range f.pending {
+		size = size.Plus(SizeOf(&c.draft))
+	}
+	return size
+}
+
+// SizeOf returns what a command counts towards the limits of a batch.
+func SizeOf(d *typed.Draft) proposal.Size {
+	return proposal.Size{Commands: 1, Bytes: d.Size() + proposal.Overhead}
+}

@@ -1,0 +1,94 @@
+// Package sender executes the commands of a Replicated exactly once. Callers only add their commands to the open batch, and wait.
+// One goroutine for each batch numbers it, proposes it, and repeats it if necessary. See typed/DESIGN.md.
+package sender
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Config connects a Sender with its node.
+type Config struct {
+	Machine *typed.Machine
+	Limits  typed.KeyLimits
+	// HasFormat2 reports whether this node knows that the cluster has data format 2.
+	HasFormat2 func() bool
+	// Since returns a log index that is committed.
+	Since func() uint64
+	// CheckSize returns an error for an entry or a batch that the leader would refuse.
+	CheckSize func(data []byte) error
+	// Leads reports whether this node is the leader. Otherwise, commands are forwarded.
+	Leads func() bool
+	// Propose makes one attempt, and Retry is raftstore.Retry.
+	Propose func(ctx context.Context, group proposal.Group, leads bool) (results [][]byte, err error)
+	Retry   func(ctx context.Context, try func() error) error
+	// Answered gets the log index of answers before any caller does. It is 0 if the leader's release doesn't report it.
+	Answered func(ctx context.Context, index uint64)
+	// Count gets the outcome of an attempt, and how long each command has waited for it.
+	Count func(leads bool, err error, waits ...time.Duration)
+	// Release gets the room of commands that have ended.
+	Release func(room int64)
+}
+
+// Sender is one writer. It is safe for concurrent use.
+type Sender struct {
+	cfg       Config
+	writer    string // identifies it in the log
+	started   time.Time
+	switched  atomic.Bool // to data format 2
+	announced atomic.Bool // the log is believed to have the description of the types
+
+	mu       sync.Mutex // also guards all batches
+	open     *batch     // nil unless one accepts more commands
+	lastSize int        // how many commands the latest batch had
+	numbers  numbers
+}
+
+// New returns a new writer.
+func New(cfg Config) *Sender { return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now()} }
+
+// UsesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
+func (s *Sender) UsesFormat1() bool {
+	if !s.switched.Load() && s.cfg.HasFormat2() {
+		s.switched.Store(true)
+	}
+	return !s.switched.Load()
+}
+
+func (s *Sender) now() time.Duration { return time.Since(s.started) }
+
+// Add sends commands, which are executed in order. size is theirs, and room is passed to Config.Release in the end.
+// The caller must call Wait.
+func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, room int64) Ticket {
+	now := s.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open == nil || !s.open.size.HasRoomFor(size) {
+		s.openBatch(len(drafts))
+	}
+	b := s.open
+	t := Ticket{batch: b, start: len(b.commands), end: len(b.commands) + len(drafts), room: room}
+	for i := range drafts {
+		b.commands = append(b.commands, Command{draft: drafts[i], added: now, continues: i > 0})
+	}
+	b.size = b.size.Plus(size)
+	b.room += room
+	b.callers++
+	b.asleep.Add(1)
+	return t
+}
+
+func (s *Sender) openBatch(commands int) {
+	if s.open != nil {
+		s.open.close()
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.open = &batch{sender: s, commands: make([]Command, 0, max(commands, s.lastSize)), cancel: cancel, done: make(chan struct{})}
+	go s.open.run(ctx)
+}

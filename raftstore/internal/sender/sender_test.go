@@ -1,0 +1,145 @@
+package sender
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+func TestCallersComeAndGoUntilTheirBatchIsSent(t *testing.T) {
+	withRig(t, true, func(g *rig) {
+		envelopes := g.play()
+		first, second := g.add(1), g.add(2, 3)
+		g.want(g.add(4), time.Second/2, errs.ErrNotAccepted)
+		g.want(g.add(5), time.Hour, nil)
+		g.want(first, time.Hour, nil)
+		g.want(second, time.Hour, nil, nil)
+		g.wantExecuted(1, 2, 3, 5)
+		if !slices.Equal(*envelopes, []int{2}) {
+			g.t.Errorf("the attempts had %v envelopes, want one attempt that is split at the gap", *envelopes)
+		}
+	})
+}
+
+func TestACallerThatLeavesBetweenAttemptsLearnsWhatTheyMayHaveDone(t *testing.T) {
+	for outcome, executed := range map[error][]int{errLost: {1, 2}, errs.ErrNoLeader: {2}} {
+		withRig(t, true, func(g *rig) {
+			g.play(outcome)
+			leaves, stays := g.add(1), g.add(2)
+			g.want(leaves, 3*time.Second/2, outcome)
+			g.want(stays, time.Hour, nil)
+			g.wantExecuted(executed...)
+		})
+	}
+}
+
+func TestARefusedCommandDoesNotStopItsCallButAnUnknownOneDoes(t *testing.T) {
+	withRig(t, true, func(g *rig) {
+		g.play(errs.ErrOneByOne, errs.ErrDataLoss, nil, errLost, errs.ErrDataLoss)
+		g.want(g.add(1, 2, 3, 4), time.Hour, errs.ErrDataLoss, nil, errs.ErrOutcomeUnknown, ErrNotSent)
+		g.wantExecuted(2, 3)
+	})
+}
+
+func TestACommandWhoseEnvelopeIsTooLargeFailsAlone(t *testing.T) {
+	withRig(t, false, func(g *rig) {
+		g.play()
+		g.cfg.CheckSize = func(entry []byte) error {
+			return map[string]error{"2": errs.ErrTooLarge}[string(typed.CommandIn(entry))]
+		}
+		g.want(g.add(1, 2, 3), time.Hour, nil, errs.ErrTooLarge, nil)
+		g.wantExecuted(1, 3)
+	})
+}
+
+func TestTheLowestPendingNumberIsAlwaysTheStartOfARange(t *testing.T) {
+	var n numbers
+	reserve := func(count int, wantFirst, wantLowest uint64) {
+		t.Helper()
+		if first, lowest := n.reserve(count); first != wantFirst || lowest != wantLowest {
+			t.Fatalf("reserve(%d) = %d, %d, want %d, %d", count, first, lowest, wantFirst, wantLowest)
+		}
+	}
+	reserve(10, 1, 1)
+	reserve(1, 11, 1)
+	n.end(11)
+	reserve(5, 12, 1)
+	n.end(1)
+	reserve(1, 17, 12)
+	n.end(17)
+	n.end(12)
+	reserve(1, 18, 18)
+}
+
+// playRandomly loses, delays and refuses attempts.
+func (g *rig) playRandomly(dice *rand.Rand) {
+	var mu sync.Mutex
+	g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
+		mu.Lock()
+		fault, pause := dice.IntN(9), time.Duration(dice.IntN(5))*time.Millisecond
+		mu.Unlock()
+		time.Sleep(pause)
+		if fault == 0 {
+			return nil, errs.ErrNoLeader
+		}
+		commands := group.Take()
+		time.Sleep(pause)
+		switch {
+		case fault == 1:
+			return nil, errs.ErrNoLeader
+		case fault == 2:
+			time.AfterFunc(4*pause, func() { g.apply(commands...) })
+			return nil, errLost
+		case fault == 3 && group.Size().Commands > 1:
+			return nil, errs.ErrOneByOne
+		case fault == 4:
+			g.apply(commands...)
+			return nil, errLost
+		}
+		return g.apply(commands...), nil
+	}
+}
+
+func TestEveryOutcomeIsTrueUnderRandomFaults(t *testing.T) {
+	const calls, perCall = 60, 3
+	for seed := range uint64(100) {
+		withRig(t, seed%2 == 0, func(g *rig) {
+			dice := rand.New(rand.NewPCG(seed, 0))
+			g.playRandomly(rand.New(rand.NewPCG(seed, 1)))
+			time.AfterFunc(20*time.Millisecond, func() { g.apply([]byte(typed.SwitchEntry)) })
+			outcomes := make([]Command, calls*perCall)
+			var callers sync.WaitGroup
+			for n := 0; n < len(outcomes); n += perCall {
+				limit := time.Duration(dice.IntN(30)) * time.Millisecond
+				callers.Go(func() { copy(outcomes[n:], g.wait(g.add(n, n+1, n+2), limit)) })
+				time.Sleep(time.Duration(dice.IntN(2)) * time.Millisecond)
+			}
+			callers.Wait()
+			time.Sleep(time.Second)
+			executed := g.executed()
+			for n, c := range outcomes {
+				at := slices.Index(executed, n)
+				answer, _ := typed.DecodeAnswer(c.Answer)
+				switch {
+				case slices.Contains(executed[at+1:], n):
+					t.Errorf("seed %d: %d was executed twice", seed, n)
+				case c.Err == nil && (at < 0 || string(answer.Result) != strconv.Itoa(n)):
+					t.Errorf("seed %d: %d has the answer %q and the position %d", seed, n, c.Answer, at)
+				case c.Err != nil && at >= 0 && !errors.Is(c.Err, errs.ErrOutcomeUnknown):
+					t.Errorf("seed %d: %d was executed despite %v", seed, n, c.Err)
+				case at >= 0 && n%perCall > 0 && !slices.Contains(executed[:at], n-1):
+					t.Errorf("seed %d: %d has overtaken the command before it", seed, n)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,93 @@
+package typed
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
+)
+
+// This file encodes the answer to a batch. FORMAT.md has the layout.
+
+// A command's answer starts with one of these, or else is an Answer as JSON.
+const (
+	ownResult     = 0
+	foreignResult = 1
+)
+
+// undescribed is the answer for a command whose description is not announced.
+var undescribed = Answer{Undescribed: true, Error: new("not executed, because the cluster has switched to data format 2")}
+
+// answerWriter builds the answer to a batch.
+type answerWriter struct {
+	out          []byte
+	described    []string // ids
+	descriptions []byte
+}
+
+func newAnswerWriter(index uint64, count int) answerWriter {
+	return answerWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMark), index)}
+}
+
+// add takes whether the result is in the writer's own types.
+func (w *answerWriter) add(a *Answer, own bool) {
+	switch {
+	case a.isResult() && own:
+		w.out = binary.AppendUvarint(w.out, uint64(1+len(a.Result)))
+		w.out = append(append(w.out, ownResult), a.Result...)
+	case a.isResult() && schema.IsID(a.Shape):
+		w.out = appendText(w.out, append(appendText([]byte{foreignResult}, a.Shape), a.Result...))
+		if !slices.Contains(w.described, a.Shape) {
+			w.described = append(w.described, a.Shape)
+			w.descriptions = appendText(appendText(w.descriptions, a.Shape), a.Hints)
+		}
+	default:
+		data, _ := json.Marshal(*a) // can't fail: its parts are valid
+		w.out = appendText(w.out, data)
+	}
+}
+
+func (w *answerWriter) finish() []byte { return append(w.out, w.descriptions...) }
+
+// AskForTypes returns the answer that makes a writer send a batch again, with its description.
+func AskForTypes(index uint64, data []byte) []byte {
+	count := Count(data)
+	w := newAnswerWriter(index, count)
+	for range count {
+		w.add(&undescribed, false)
+	}
+	return w.finish()
+}
+
+var errIncompleteAnswer = errors.New("the answer to a batch is incomplete")
+
+// AppendAnswers appends the answer for each command of a batch to a list, and learns the descriptions that these refer to.
+func (m *Machine) AppendAnswers(answers [][]byte, data []byte, count int) (_ [][]byte, index uint64, err error) {
+	f := fields{rest: data}
+	mark, index := f.number(), f.number()
+	for range count {
+		answers = append(answers, f.text())
+	}
+	for len(f.rest) > 0 && !f.failed {
+		_ = m.types.learn(string(f.text()), f.text()) // only the results of that type are lost then
+	}
+	if mark != batchMark || f.failed {
+		return nil, 0, errIncompleteAnswer
+	}
+	return answers, index, nil
+}
+
+// decodeResultAnswer decodes a command's answer, unless that is JSON.
+func decodeResultAnswer(data []byte) (a Answer, ok bool) {
+	if len(data) == 0 || data[0] > foreignResult {
+		return a, false
+	}
+	f := fields{rest: data[1:]}
+	if a.own = data[0] == ownResult; !a.own {
+		a.Shape = string(f.text())
+	}
+	a.Result = f.rest
+	return a, !f.failed
+}

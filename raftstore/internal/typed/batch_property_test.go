@@ -1,0 +1,103 @@
+package typed
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+// Batches overlap, arrive out of order, repeat keys, fail and set timers that are already due.
+func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
+	start := func() *Machine {
+		m := newTally(nil)
+		apply := m.program.apply
+		m.program.apply = func(state, command any) (any, error) {
+			if *command.(*int) == 0 {
+				return nil, errors.New("zero")
+			}
+			return apply(state, command)
+		}
+		must(m.Apply(1, []byte(SwitchEntry)))
+		return m
+	}
+	draft := rapid.Custom(func(t *rapid.T) Draft {
+		key, n := rapid.SampledFrom([]string{"", "", "a", "b"}).Draw(t, "key"), rapid.IntRange(-2, 3).Draw(t, "command")
+		return Draft{batched: batched{key: key, data: []byte(strconv.Itoa(n))}}
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		together, apart := start(), start()
+		for index := range uint64(8) {
+			apply := func(m *Machine, head EntryHead, drafts []Draft) [][]byte {
+				entry := m.EncodeBatch(head, KeyLimits{MaxKeys: 2}, true, len(drafts), func(i int) *Draft { return &drafts[i] })
+				answers, _, err := m.AppendAnswers(nil, must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
+				return must(answers, err)
+			}
+			drafts := rapid.SliceOfN(draft, 1, 6).Draw(t, "commands")
+			head := EntryHead{Writer: "w", Number: rapid.Uint64Range(1, 20).Draw(t, "number")}
+			head.Answered = rapid.Uint64Range(1, head.Number).Draw(t, "answered")
+			got := apply(together, head, drafts)
+			var want [][]byte
+			for one := range slices.Chunk(drafts, 1) {
+				want = append(want, apply(apart, head, one)...)
+				head.Number++
+				must(0, apart.Restore(bytes.NewReader(must(apart.Snapshot()))))
+			}
+			if a, b := must(together.Snapshot()), must(apart.Snapshot()); !reflect.DeepEqual(got, want) || !bytes.Equal(a, b) {
+				t.Fatalf("together: %q and %s\napart: %q and %s", got, a, want, b)
+			}
+		}
+	})
+}
+
+func TestASlowBatchLetsReadersIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &summing{t: t, Machine: newMachine(Config{}, func(last *int, n int) (int, error) {
+			time.Sleep(time.Second)
+			*last = n
+			return n, nil
+		})}
+		s.apply([]byte(SwitchEntry))
+		go s.apply(s.announcing(s.batchOf(1, 9)))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		wantError(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)
+		if turns := s.Stats.Turns.Load(); turns < 2 {
+			t.Errorf("the batch has shown progress %d times", turns)
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestAQuickBatchHasOneLockAndOneRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSumming(t, 1)
+		s.apply(s.announcing(s.batchOf(1, 100)))
+		if turns, records := s.Stats.Turns.Load(), len(s.Writers["w"].Results); turns != 1 || records != 1 {
+			t.Errorf("got %d turns and %d records", turns, records)
+		}
+	})
+}
+
+func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
+	writer, leader := newSumming(t, 1), newSumming(t, 2)
+	out := leader.apply(writer.announcing(writer.batchOf(1, 3)))
+	if n := bytes.Count(out, leader.Commands.resultsOf(nil).types.JSON); n != 1 {
+		t.Errorf("%q has %d descriptions", out, n)
+	}
+	answers, _, err := writer.AppendAnswers(nil, out, 3)
+	wantError(t, "the answers", err, nil)
+	var last int
+	if err := writer.DecodeResult(nil, new(must(DecodeAnswer(answers[2]))), &last); err != nil || last != 6 {
+		t.Errorf("the last result is %d, %v", last, err)
+	}
+	_, _, err = writer.AppendAnswers(nil, out[:len(out)-1], 3)
+	wantError(t, "an answer that is cut off", err, errIncompleteAnswer)
+}

@@ -1,0 +1,53 @@
+package typed
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// Draft is an encoded command that has no envelope yet.
+type Draft struct {
+	batched
+	notes *roundtrip.Notes // for format 1
+}
+
+// Encode fills a draft with a command, and fails if that would lose something. The key may be empty. format1 says whether
+// the draft may be passed to EncodeFormat1.
+func (m *Machine) Encode(d *Draft, command any, key string, format1 bool) (err error) {
+	d.key = key
+	if d.kind, d.data, err = m.Commands.Encode(command); err != nil {
+		return fmt.Errorf("in the command, %w", err)
+	}
+	if isTooDeep(d.data, key != "") {
+		return errors.New("the command is nested too deeply to be read again")
+	}
+	if format1 {
+		d.notes = new(m.Commands.notes(command))
+	}
+	return nil
+}
+
+// isTooDeep reports whether a command is nested too deeply to be read inside its JSON envelope.
+func isTooDeep(command []byte, hasKey bool) bool {
+	if hasKey {
+		return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-2)
+	}
+	return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-1)
+}
+
+// EncodeFormat1 returns the entry for one command.
+func (d *Draft) EncodeFormat1(h EntryHead, limits KeyLimits) []byte {
+	return encodeAlone(h, d.batched, limits, *d.notes)
+}
+
+// EncodeBatch returns a batch of count commands with consecutive numbers. describe adds the description of their types.
+func (m *Machine) EncodeBatch(h EntryHead, limits KeyLimits, describe bool, count int, draft func(i int) *Draft) []byte {
+	head := batchHead{EntryHead: h, KeyLimits: limits}
+	head.Shape = m.types.commands.ID
+	if describe {
+		head.description = m.types.commands.JSON
+	}
+	return head.encode(count, func(i int) *batched { return &draft(i).batched })
+}

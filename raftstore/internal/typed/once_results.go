@@ -1,0 +1,101 @@
+package typed
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"sort"
+)
+
+// results has the answers that a writer may ask for again, in order of their numbers. Snapshots list them by number.
+type results []record
+
+// record has the answers to consecutive commands, usually those of one batch.
+type record struct {
+	first   uint64
+	answers []keptAnswer
+}
+
+// keptAnswer is small, because the answers of a batch usually differ only in their results.
+type keptAnswer struct {
+	result []byte
+	rest   *Answer
+}
+
+func (k keptAnswer) answer() Answer {
+	a := *k.rest
+	a.Result = k.result
+	return a
+}
+
+func (r *record) end() uint64 { return r.first + uint64(len(r.answers)) }
+
+// search returns the position of the first record that has this number or a higher one.
+func (rs *results) search(number uint64) int {
+	all := *rs
+	if len(all) == 0 || all[len(all)-1].end() <= number {
+		return len(all)
+	}
+	return sort.Search(len(all), func(i int) bool { return all[i].end() > number })
+}
+
+// find returns nil for a command without an answer.
+func (rs *results) find(number uint64) *keptAnswer {
+	if at := rs.search(number); at < len(*rs) && (*rs)[at].first <= number {
+		r := &(*rs)[at]
+		return &r.answers[number-r.first]
+	}
+	return nil
+}
+
+// add keeps the first answer for a number. more is how many commands follow in its batch.
+func (rs *results) add(number uint64, a Answer, more int) {
+	at := rs.search(number) - 1
+	if at < 0 || (*rs)[at].end() != number || len((*rs)[at].answers) == cap((*rs)[at].answers) {
+		at++
+		*rs = slices.Insert(*rs, at, record{first: number, answers: make([]keptAnswer, 0, 1+more)})
+	}
+	(*rs)[at].add(a)
+}
+
+func (r *record) add(a Answer) {
+	kept := keptAnswer{result: a.Result}
+	if n := len(r.answers); n > 0 && a.isResult() && r.answers[n-1].rest.isResult() && r.answers[n-1].rest.Shape == a.Shape {
+		kept.rest = r.answers[n-1].rest
+	} else {
+		kept.rest = new(a)
+	}
+	r.answers = append(r.answers, kept)
+}
+
+// dropBelow forgets the answers for lower numbers.
+func (rs *results) dropBelow(number uint64) {
+	at := rs.search(number)
+	clear((*rs)[:at])
+	if *rs = (*rs)[at:]; len(*rs) > 0 && (*rs)[0].first < number {
+		r := &(*rs)[0]
+		clear(r.answers[:number-r.first])
+		*r = record{first: number, answers: r.answers[number-r.first:]}
+	}
+}
+
+func (rs *results) all(yield func(number uint64, a Answer) bool) {
+	for _, r := range *rs {
+		for i, kept := range r.answers {
+			if !yield(r.first+uint64(i), kept.answer()) {
+				return
+			}
+		}
+	}
+}
+
+func (rs *results) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(rs.all)) }
+
+func (rs *results) UnmarshalJSON(data []byte) error {
+	var byNumber map[uint64]Answer
+	err := json.Unmarshal(data, &byNumber)
+	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
+		rs.add(number, byNumber[number], 0)
+	}
+	return err
+}
