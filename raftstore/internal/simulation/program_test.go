@@ -79,7 +79,9 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 	cfg.Version = 2 // for the timers
 	cfg.DataFormat = p.dataFormat.Load()
 	p.tune(&cfg)
-	cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(p.replayEnd(process.Host))) }
+	if end := p.replayEnd(process.Host); time.Now().Before(end) { // with a hook, a node unlocks the state after each command
+		cfg.Hooks.BeforeApply = func(raftstore.Entry) { time.Sleep(time.Until(end)) }
+	}
 	if _, upgraded := p.upgraded.Load(cfg.NodeID); upgraded {
 		return p.startLater(process.Ctx, cfg)
 	}
