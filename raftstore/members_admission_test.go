@@ -240,6 +240,20 @@ func TestASoleMemberGoesOnWithAShortenedLog(t *testing.T) {
 	})
 }
 
+func TestASoleMemberKeepsLeadingIfANodeJoinsRightAfterItsRestart(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Peers = g.config.Peers[:1]
+		for range 2 {
+			g.open()
+			g.awaitOffice()
+		}
+		epoch, _, _ := g.node.Leadership.Watch()
+		g.want("Join", g.Join(g.ctx(), g.n2.Peer, true), nil)
+		synctest.Wait()
+		g.want("the leadership", epoch.Ctx.Err(), nil)
+	})
+}
+
 // That is how a member finds out that it has come back with an old copy of its disk.
 func TestANodeTellsEachMemberTheLongestLogThatItWasSeenWith(t *testing.T) {
 	asLeader(t, func(g *rig) {

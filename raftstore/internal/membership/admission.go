@@ -28,6 +28,7 @@ const DisabledTimeout = 1000 * time.Hour
 // Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
 // this node is the first of the peers.
 func (m *Manager) Start(ctx context.Context) error {
+	m.startedAlone.Store(len(m.node.Servers()) == 1)
 	if m.dir.Info().Status() == storage.Member {
 		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
 			return err

@@ -54,6 +54,7 @@ type Manager struct {
 	changing      longlock.Mutex        // held while the metadata or the members change
 	entering      longlock.Mutex        // held while this node is admitted to a cluster, or begins to found one
 	participating atomic.Bool           // raft's timers run, and its connections are accepted
+	startedAlone  atomic.Bool           // it was the only member at the start
 	bootstrapErr  atomic.Pointer[error] // why this node can't found a cluster yet
 	// removed is this node's log position when a member last rejected it as a non-member.
 	removed atomic.Pointer[format.Position]

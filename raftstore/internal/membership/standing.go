@@ -118,9 +118,9 @@ func (m *Manager) noteProgress() {
 }
 
 // justRestarted reports whether an announcement may not have reached this member yet. If all members have moved to new
-// addresses, the old hosts find none missing.
+// addresses, the old hosts find none missing. The members at the start count, or a join would end the leadership of a sole member.
 func (m *Manager) justRestarted() bool {
-	return m.logEnd > 0 && time.Since(m.cfg.Listening) < liveness.MaxRedialRefused+m.callTime()/2 && len(m.node.Servers()) > 1
+	return m.logEnd > 0 && time.Since(m.cfg.Listening) < liveness.MaxRedialRefused+m.callTime()/2 && !m.startedAlone.Load()
 }
 
 // callTime is the time allowed for another node's call to arrive, once it has dialed.
