@@ -47,7 +47,7 @@ type applier struct {
 	// node applies nothing more, but still responds to raft, whose goroutines would otherwise block forever.
 	halted atomic.Pointer[error]
 	onHalt func(error)
-	log    raft.LogStore // for the parts of a restore
+	log    raft.LogStore // for stubs, and the parts of a restore
 	// snapshotErr is the machine's error from the latest attempt to take a snapshot, or nil.
 	snapshotErr atomic.Pointer[error]
 	// restoreErr is the machine's error from the latest failed attempt to restore a snapshot.
@@ -97,6 +97,7 @@ func (a *applier) whyHalted() error {
 func (a *applier) Apply(l *raft.Log) any {
 	a.applying.Store(true)
 	defer a.applying.Store(false)
+	l = a.load(l)
 	a.exclusive()
 	defer a.release()
 	if a.whyHalted() != nil {

@@ -227,7 +227,8 @@ func (s *Store) openRaft() (err error) {
 	}()
 	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.abort), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots.OnlyLatest(), transport)
+	log := workaround.StubbingLog{Log: s.raftLog} // raft must call it directly
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, s.storage.Snapshots.OnlyLatest(), transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
