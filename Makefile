@@ -177,7 +177,8 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 	  done; \
 	done
 
-TABLES := Requests Failover Idle Scale LargeCluster Executors Tasks Upload Shuffle TLSShuffle Library Framework
+TABLES := Requests Failover Idle Scale LargeCluster Executors Tasks Upload Shuffle TLSShuffle Framework \
+  Library LibrarySnapshots LibraryCommands LibraryCallers LibraryLatency LibraryOverload
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
 	HA_DISPATCHER_REAL=1 go test -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \

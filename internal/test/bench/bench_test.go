@@ -5,6 +5,7 @@
 package bench_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -24,7 +25,7 @@ import (
 var (
 	turns   = flag.Int("turns", 1, "measurements of each figure; the median counts")
 	length  = flag.Duration("time", 200*time.Millisecond, "duration of each load")
-	against = flag.String("against", "etcd,raft,spark", "systems that TestRealRequests compares with")
+	against = flag.String("against", "etcd,raft,spark", "systems that TestRealRequests compares with, or absolute paths of other builds")
 	drivers = flag.Int("drivers", 1200, "the largest number of drivers in TestRealScale")
 	others  = flag.Float64("others", 10, "the largest share of the processors, in percent, that other work may take if a table is to be written")
 	write   = flag.String("write", "", "Markdown file in which to replace the tables")
@@ -78,7 +79,7 @@ const tooSmall = "cpus:0.1;mem:16;disk:64"
 func start(t *testing.T, opts devcluster.Options) cluster {
 	t.Helper()
 	fixture.Require(t, func() (string, error) { return program, nil })
-	opts.Binary, opts.DataDir = program, t.TempDir()
+	opts.Binary, opts.DataDir = cmp.Or(opts.Binary, program), t.TempDir()
 	opts.Conf = append(opts.Conf, "spark.mesos.maxDrivers=10000000", "spark.mesos.retainedDrivers=10000000", "spark.mesos.dispatcher.driverMaster=local[1]")
 	if opts.Resources == "" {
 		opts.Resources = tooSmall

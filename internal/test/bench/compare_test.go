@@ -12,7 +12,7 @@ import (
 // Rates vary from one second to the next, so many short turns give a steadier median than a few long ones.
 var (
 	loadTurns = flag.Int("load-turns", 1, "measurements of each rate of requests; the median counts")
-	loadTime  = flag.Duration("load-time", 200*time.Millisecond, "duration of each of these")
+	loadTime  = flag.Duration("load-time", 200*time.Millisecond, "duration of each of these, and of each load of callers")
 )
 
 // system is a running system that responds to requests.
@@ -41,7 +41,7 @@ func compare(t *testing.T, systems []system, loads []load) [][]any {
 			for k := range systems {
 				at := (k + turn) % len(systems)
 				s, duration := systems[at], *loadTime
-				if turn == 0 { // to warm up; a JVM needs time for that
+				if turn == 0 && strings.HasPrefix(s.name, "Spark") { // this turn is to warm up; a JVM needs time for that
 					duration = 3 * *length
 				}
 				before := processorTime(s.pids)

@@ -2,6 +2,7 @@ package bench_test
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"io"
 	"slices"
@@ -33,6 +34,12 @@ func (c *bareCounters) Apply(l *raft.Log) any {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var value int64
+	if l.Data[0] == '{' { // an amount begins with 0
+		var i invoice
+		must(json.Unmarshal(l.Data, &i))
+		value, _ = c.bill(i) // never fails
+		return value
+	}
 	for command := range slices.Chunk(l.Data, commandSize) {
 		value, _ = c.add(string(command[amountSize:]), int64(binary.BigEndian.Uint64(command))) // never fails
 	}
@@ -75,6 +82,10 @@ func withRaft(at counterPlace) counterNode {
 		senders: map[string]func(int) int{
 			"Apply": func(n int) int {
 				must(node.Apply(bareCommand(n), 0).Error())
+				return 1
+			},
+			"Invoice": func(n int) int {
+				must(node.Apply(bareInvoice(n), 0).Error())
 				return 1
 			},
 			"Share": func(n int) int {

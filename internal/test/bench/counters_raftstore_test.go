@@ -52,7 +52,7 @@ func withLogTime(at counterPlace) counterNode {
 // importSize is the number of commands in a call of DoAll.
 const importSize = 10_000
 
-func replicateCounters[C any](at counterPlace, apply func(*counters, C) (int64, error), command func(n int) C) counterNode {
+func replicateCounters[C, R any](at counterPlace, apply func(*counters, C) (R, error), command func(n int) C) counterNode {
 	ctx := context.Background()
 	idOf := func(address string) string { return "n" + strconv.Itoa(slices.Index(at.all, address)) }
 	cfg := raftstore.Config{NodeID: idOf(at.address), DataDir: at.dir, Version: 2} // keys need that version
@@ -85,6 +85,10 @@ func replicateCounters[C any](at counterPlace, apply func(*counters, C) (int64, 
 				_, err := node.DoWithKey(ctx, cfg.NodeID+"-"+strconv.FormatInt(keys.Add(1), 10), command(n))
 				must(err)
 				return 1
+			},
+			"Read": func(int) int {
+				must(node.Read(ctx, func(*counters) {}))
+				return 0
 			},
 			"DoAll": func(n int) int {
 				commands := make([]C, importSize)

@@ -29,7 +29,7 @@ type counterNode struct {
 	// term and voters are nil for plain raft.
 	term   func() uint64
 	voters func() int
-	// senders add 1 to counters, starting with the nth. They return how many commands that took.
+	// senders add 1 to counters, starting with the nth. They return how many commands that took. "Read" only reads.
 	senders map[string]func(n int) int
 }
 
@@ -46,7 +46,9 @@ func counterName(n int) string { return counterNames[n%len(counterNames)] }
 // serveCounters never returns. The arguments are a directory, the address for clients, this node's address for the
 // others, and those of all nodes.
 func serveCounters() {
-	systems := map[string]func(counterPlace) counterNode{"raftstore": withRaftstore, "timed": withLogTime, "raft": withRaft}
+	systems := map[string]func(counterPlace) counterNode{
+		"raftstore": withRaftstore, "timed": withLogTime, "invoices": withInvoices, "raft": withRaft,
+	}
 	s := systems[os.Getenv(counterSystem)](counterPlace{dir: os.Args[1], address: os.Args[3], all: os.Args[4:]})
 	http.HandleFunc("POST /leader", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.leads())) })
 	http.HandleFunc("POST /total", func(w http.ResponseWriter, _ *http.Request) { must(json.NewEncoder(w).Encode(s.total())) })
@@ -58,6 +60,13 @@ func serveCounters() {
 		duration, err := time.ParseDuration(r.PathValue("duration"))
 		must(err)
 		must(json.NewEncoder(w).Encode(s.load(s.senders[r.PathValue("sender")], callers, duration)))
+	})
+	http.HandleFunc("POST /latencies/{case}/{duration}", func(w http.ResponseWriter, r *http.Request) {
+		i, err := strconv.Atoi(r.PathValue("case"))
+		must(err)
+		duration, err := time.ParseDuration(r.PathValue("duration"))
+		must(err)
+		must(json.NewEncoder(w).Encode(s.latencies(latencyCases[i], duration)))
 	})
 	must(http.ListenAndServe(os.Args[2], nil))
 }

@@ -8,7 +8,7 @@ import (
 // TestRealIdle compares the CPU time of three idle nodes with that of etcd.
 func TestRealIdle(t *testing.T) {
 	table := newTable(t, "idle")
-	systems := []system{ours(t), etcd(t)}
+	systems := []system{ours(t, "", 0), etcd(t, 0)}
 	time.Sleep(3 * *length) // the work of starting ends
 	used := make([][]float64, len(systems))
 	for range *turns {

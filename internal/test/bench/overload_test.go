@@ -18,7 +18,7 @@ func TestRealLibraryOverload(t *testing.T) {
 	fixture.Require(t, os.Executable)
 	table := newTable(t, "library-overload")
 	rows := [][]any{{"call", "callers", "killed", "per second", "elections", "wait for the killed node after the load, s",
-		"peak memory, MiB: the sender", "the killed node"}}
+		"peak memory, MiB: the sender", "the killed node", "the third node"}}
 	for _, c := range []struct {
 		sender  string
 		callers int
@@ -33,9 +33,10 @@ func TestRealLibraryOverload(t *testing.T) {
 }
 
 func overload(t *testing.T, call string, callers int, killLeader bool) (cells []any) {
-	s := startCounters(t, "raftstore")
+	s := startCounters(t, "raftstore", 0)
 	sender := s.leader(t)
 	victim := (sender + 1) % len(s.urls)
+	third := (sender + 2) % len(s.urls)
 	if killLeader {
 		sender, victim = victim, sender
 	}
@@ -66,6 +67,7 @@ func overload(t *testing.T, call string, callers int, killLeader bool) (cells []
 			t.Errorf("node %d has executed %d commands, but %d were acknowledged", node, total, report.Commands)
 		}
 	}
+	peak := func(node int) int { return mebibytes(s.pids[node], "VmHWM") }
 	return []any{figure(float64(report.Commands) / report.Took.Seconds()), number(sender, "term") - term,
-		fmt.Sprintf("%.1f", catchUp.Seconds()), mebibytes(s.pids[sender], "VmHWM"), mebibytes(s.pids[victim], "VmHWM")}
+		fmt.Sprintf("%.1f", catchUp.Seconds()), peak(sender), peak(victim), peak(third)}
 }

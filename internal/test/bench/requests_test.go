@@ -2,6 +2,7 @@ package bench_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,6 +10,8 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
@@ -32,12 +36,43 @@ const (
 // Spark's own dispatcher, and counts the acknowledged submissions that are lost.
 func TestRealRequests(t *testing.T) {
 	table := newTable(t, "requests")
-	systems := map[string]func(*testing.T) system{"etcd": etcd, "raft": bare, "spark": sparks}
-	all := []system{ours(t)}
+	rows := make([][]any, 1)
+	eachSyncDelay(t, func(t *testing.T, delay time.Duration) {
+		loads := []load{{submission, 1}, {submission, 64}}
+		if delay == 0 { // reads alone need no sync
+			loads = append(loads, load{read, 64})
+		}
+		all := requestSystems(t, delay)
+		part := compare(t, all, loads)
+		rows[0] = part[0]
+		for _, row := range append(part[1:], losses(t, all)...) {
+			row[0] = withDelay(row[0], delay)
+			rows = append(rows, row)
+		}
+	})
+	table.publish(rows)
+}
+
+// requestSystems starts ours and those of -against. With slow syncs, it leaves out the bare raft and Spark, to save time.
+func requestSystems(t *testing.T, delay time.Duration) []system {
+	onFastDisks := map[string]func(*testing.T) system{"raft": bare, "spark": sparks}
+	all := []system{ours(t, "", delay)}
 	for name := range strings.SplitSeq(*against, ",") {
-		all = append(all, systems[name](t))
+		switch {
+		case name == "etcd":
+			all = append(all, etcd(t, delay))
+		case filepath.IsAbs(name):
+			all = append(all, ours(t, name, delay))
+		case onFastDisks[name] == nil:
+			t.Fatalf("-against has %q; use etcd, raft, spark, or the absolute path of a build of ha-dispatcher", name)
+		case delay == 0:
+			all = append(all, onFastDisks[name](t))
+		}
 	}
-	rows := compare(t, all, []load{{submission, 1}, {submission, 64}, {read, 64}})
+	return all
+}
+
+func losses(t *testing.T, all []system) (rows [][]any) {
 	for _, s := range all {
 		if s.verify != nil {
 			v, err := s.verify()
@@ -45,7 +80,7 @@ func TestRealRequests(t *testing.T) {
 			rows = append(rows, []any{"lost, of the last acknowledged submissions", "", s.name, fmt.Sprintf("%d of %d", v.Lost, v.Acknowledged)})
 		}
 	}
-	table.publish(rows)
+	return rows
 }
 
 // dispatcher returns a system with Spark's submission protocol.
@@ -69,9 +104,11 @@ func dispatcher(t *testing.T, name string, url func() string, pids ...int) syste
 	}}
 }
 
-func ours(t *testing.T) system {
-	c := start(t, devcluster.Options{})
-	return dispatcher(t, "ha-dispatcher", func() string { return c.rest(c.leader()) }, c.pids()...)
+// ours runs a build of ha-dispatcher, by default that of this tree, with a delay for each sync.
+func ours(t *testing.T, build string, delay time.Duration) system {
+	place := func(int) (string, []string) { return "127.0.0.1", fixture.SlowSyncs(delay) }
+	c := start(t, devcluster.Options{Binary: build, Place: place})
+	return dispatcher(t, cmp.Or(build, "ha-dispatcher"), func() string { return c.rest(c.leader()) }, c.pids()...)
 }
 
 // sparks is Spark's own dispatcher, with a real Mesos and ZooKeeper.
@@ -94,9 +131,9 @@ func bare(t *testing.T) system {
 }
 
 // etcd is Debian's etcd-server.
-func etcd(t *testing.T) system {
+func etcd(t *testing.T, delay time.Duration) system {
 	leader, pids := three(t, func(i int, peers, clients []string) int {
-		return run(t, nil, etcdCommand(t, i, peers, clients)...)
+		return run(t, nil, slices.Concat(fixture.SlowSyncs(delay), etcdCommand(t, i, peers, clients))...)
 	}, etcdLeads)
 	c := &etcdClient{url: leader + "/etcdserverpb.KV/"}
 	c.http.Transport = &http.Transport{Protocols: new(http.Protocols)}
