@@ -188,6 +188,7 @@ func (a *applier) count(data []byte) int {
 	}
 	return typed.Count(data)
 }
+
 func (a *applier) shared(l *raft.Log) [][]byte {
 	results := make([][]byte, 0, proposal.Count(l.Data))
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {

@@ -16,12 +16,17 @@ import (
 // proposeLocal proposes a group of commands if this node leads. It never forwards.
 func (s *Store) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
 	commands, encoded := group.(proposal.Commands)
+	count := 0
 	needsTime := !encoded // a command with a key may yet join it
 	for _, command := range commands {
 		if err := s.applier.known(command); err != nil {
 			return nil, s.refuse(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
 		needsTime = needsTime || s.applier.typed != nil && s.applier.typed.NeedsTime(command)
+		count += s.applier.count(command)
+	}
+	if count > len(commands) {
+		group = batches{commands, count}
 	}
 	if err := s.membership.MayServe(ctx); err != nil {
 		return nil, err
@@ -35,6 +40,16 @@ func (s *Store) proposeLocal(ctx context.Context, group proposal.Group) ([][]byt
 	return s.submit(ctx, s.toLog, group)
 }
 
+// batches is a group with batches of a Replicated. Each of their commands counts towards the limit of an entry.
+type batches struct {
+	proposal.Commands
+	count int
+}
+
+func (b batches) Size() proposal.Size {
+	return proposal.Size{Commands: b.count, Bytes: b.Commands.Size().Bytes}
+}
+
 // refuse returns the error for a group with a command that is not acceptable. The others must not fail because of it.
 func (s *Store) refuse(group [][]byte, why error) error {
 	if len(group) > 1 || s.applier.count(group[0]) > 1 {
@@ -46,7 +61,7 @@ func (s *Store) refuse(group [][]byte, why error) error {
 // submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrOneByOne.
 func (s *Store) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
 	results, err := s.await(ctx, q.Add(group))
-	if errors.Is(err, errs.ErrOneByOne) && group.Size().Commands == 1 {
+	if errors.Is(err, errs.ErrOneByOne) { // another group may be the cause
 		return s.await(ctx, q.Separate().Add(group))
 	}
 	return results, err

@@ -110,8 +110,10 @@ func (s *Store) proposeForwarded(ctx context.Context, group proposal.Commands) (
 	if m := s.applier.typed; m != nil {
 		for _, command := range group {
 			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
-			if m.LacksTypes(command) {
-				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, s.refuse(group, nil)
+			if lacks := m.LacksTypes(command); lacks && len(group) > 1 {
+				return nil, errs.ErrOneByOne
+			} else if lacks {
+				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, nil
 			}
 			if err := m.Accept(command); err != nil {
 				return nil, s.refuse(group, err)

@@ -17,29 +17,28 @@ import (
 
 func (r *replicated) newSender() *sender.Sender {
 	return sender.New(sender.Config{
-		Machine:    r.machine.Machine,
-		Limits:     typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
-		HasFormat2: func() bool { return r.dataFormat() >= format.Data2 },
-		Since:      func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
-		CheckSize:  r.checkSize,
-		Leads:      r.IsLeader,
-		Propose:    r.proposeGroup,
-		Retry:      func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
-		Answered:   r.noteAnswer,
-		Count:      r.countProposals,
-		Release:    r.leaveWindow,
+		Machine:              r.machine.Machine,
+		Limits:               typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
+		HasFormat2:           func() bool { return r.dataFormat() >= format.Data2 },
+		Since:                func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
+		CheckSize:            r.checkSize,
+		Leads:                r.IsLeader,
+		Propose:              r.proposeGroup,
+		Retry:                func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
+		Answered:             r.latest.raise,
+		AnsweredWithoutIndex: r.askForIndex,
+		Count:                r.countProposals,
+		Release:              r.leaveWindow,
 	})
 }
 
-func (r *replicated) noteAnswer(ctx context.Context, index uint64) {
-	if index == 0 { // the leader's release doesn't report the index; the results are valid even if this fails
-		_ = Retry(ctx, r.Store, func() error {
-			at, err := r.reads.join(ctx, r.Store, false)
-			index = at.Index
-			return err
-		})
-	}
-	r.latest.raise(index)
+// askForIndex brings r.latest up to date. The results of commands are valid even if that fails.
+func (r *replicated) askForIndex(ctx context.Context) {
+	_ = Retry(ctx, r.Store, func() error {
+		at, err := r.reads.join(ctx, r.Store, false)
+		r.latest.raise(at.Index)
+		return err
+	})
 }
 
 // commands has the commands of one call of Do, DoWithKey or DoAll, and their outcomes.
@@ -179,9 +178,10 @@ func (r *replicated) encode(draft *typed.Draft, q *request, i int) error {
 	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
 		return q.refusedKinds[c.Kind()]
 	}
-	if err := r.machine.Encode(draft, command, q.key, r.sender.UsesFormat1()); err != nil {
+	if err := r.machine.Encode(draft, command, q.key); err != nil {
 		return fmt.Errorf("%w: %w", ErrDataLoss, err)
 	}
+	r.sender.Complete(draft, command)
 	return r.checkLength(draft.Size())
 }
 

@@ -1,7 +1,6 @@
 package sender
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -12,19 +11,28 @@ import (
 // attempt is the proposal.Crowd of one attempt. It is encoded at the last moment, so callers can come and go while it waits.
 type attempt struct {
 	*flight
-	began time.Duration
-	over  chan struct{} // closed when it has ended
-	final bool          // it has settled the whole batch
+	began      time.Duration
+	over       chan struct{} // closed when it has ended
+	final      bool          // it has settled the whole batch, and wakes its callers at once
+	lacksIndex bool          // see Config.AnsweredWithoutIndex
 	// These are set by Take.
-	spans     []span
+	spans     []span // each has one envelope
 	count     int
 	format1   bool
 	describes bool
 	tooLarge  error // nothing was sent then
 }
 
-// span has the positions of commands that share an envelope.
+// span has the positions of consecutive commands.
 type span struct{ start, count int }
+
+func (f *flight) begin() *attempt {
+	s := f.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f.began, f.resting = s.now(), false
+	return &attempt{flight: f, began: f.began, over: make(chan struct{})}
+}
 
 // Take implements proposal.Group.
 func (a *attempt) Take() (entries [][]byte) {
@@ -32,7 +40,7 @@ func (a *attempt) Take() (entries [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.seal()
-	a.format1 = s.UsesFormat1()
+	a.format1 = s.usesFormat1()
 	a.describes = !a.format1 && !s.announced.Load()
 	a.findSpans()
 	for i, span := range a.spans {
@@ -53,7 +61,8 @@ func (a *attempt) Take() (entries [][]byte) {
 
 // AwaitCallers implements proposal.Crowd.
 func (a *attempt) AwaitCallers() {
-	if <-a.over; a.final {
+	<-a.over
+	if a.final {
 		a.asleep.Wait()
 	}
 }
@@ -83,7 +92,7 @@ func (a *attempt) encode(span span, describe bool) []byte {
 }
 
 // answers takes the result for each span, and returns that for each command.
-func (a *attempt) answers(ctx context.Context, results [][]byte) (answers [][]byte, err error) {
+func (a *attempt) answers(results [][]byte) (answers [][]byte, err error) {
 	s := a.sender
 	var index uint64
 	if answers = results; !a.format1 {
@@ -96,10 +105,12 @@ func (a *attempt) answers(ctx context.Context, results [][]byte) (answers [][]by
 	}
 	// All are from the same log entry, so the first speaks for the others. If it is unreadable, its caller says so.
 	first, _ := typed.DecodeAnswer(answers[0])
-	s.cfg.Answered(ctx, max(index, first.Index))
 	if first.Undescribed {
 		return nil, errUndescribed
 	}
+	index = max(index, first.Index)
+	s.cfg.Answered(index)
+	a.lacksIndex = index == 0
 	if a.describes {
 		s.announced.Store(true)
 	}
@@ -112,9 +123,10 @@ func (a *attempt) end(answers [][]byte, err error) (waits []time.Duration) {
 	now, unknown := s.now(), errors.Is(err, errs.ErrOutcomeUnknown)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a.final = err == nil && !a.alone
+	a.final = err == nil && a.part.count == 0 && !a.lacksIndex
 	close(a.over)
-	a.close() // a later caller may get another error
+	a.resting = true
+	a.stopGrowing() // a later caller may get another error
 	waits = make([]time.Duration, 0, a.count)
 	for _, c := range a.pending {
 		waits = append(waits, now-max(c.added, a.began))

@@ -52,23 +52,26 @@ func (c *Command) fail(err error) {
 // batch has the commands of callers that arrived at about the same time. It accepts more until its first attempt is sent or fails.
 type batch struct {
 	sender *Sender
-	cancel context.CancelFunc // called when all callers have left
-	done   chan struct{}      // closed when all commands are settled
-	asleep sync.WaitGroup     // the callers whose Wait has not returned
+	cancel context.CancelFunc    // called when all callers have left
+	done   chan struct{}         // closed when all commands are settled, or when the batch is split
+	calls  map[int]chan struct{} // after a split, by the position of each call; closed when that is settled
+	asleep sync.WaitGroup        // the callers whose Wait has not returned
 
 	commands []Command
 	size     proposal.Size
 	room     int64
 	callers  int
-	lastErr  error // of the latest attempt
+	began    time.Duration // when the latest attempt did
+	resting  bool          // that attempt has ended
+	lastErr  error         // of the latest attempt
 	ended    bool
 
 	// head is set when the first attempt is sent, and is the same for all later ones.
 	head typed.EntryHead
 }
 
-// close makes later commands start another batch.
-func (b *batch) close() {
+// stopGrowing makes later commands start another batch.
+func (b *batch) stopGrowing() {
 	if s := b.sender; s.open == b {
 		s.open, s.lastSize = nil, len(b.commands)
 	}
@@ -77,7 +80,7 @@ func (b *batch) close() {
 // seal closes the batch and numbers its commands, unless it has done so before.
 func (b *batch) seal() {
 	if s := b.sender; b.head.Number == 0 {
-		b.close()
+		b.stopGrowing()
 		b.head.Number, b.head.Answered = s.numbers.reserve(len(b.commands))
 		b.head.Writer, b.head.Since = s.writer, s.cfg.Since()
 	}
@@ -86,15 +89,17 @@ func (b *batch) seal() {
 func (b *batch) run(ctx context.Context) {
 	defer b.cancel()
 	whole := flight{batch: b}
-	_ = whole.run(ctx) // its commands have the error
-
+	if errors.Is(whole.run(ctx), errs.ErrOneByOne) { // the commands have any other error
+		b.split(ctx)
+	} else {
+		defer close(b.done)
+	}
 	s := b.sender
 	s.mu.Lock()
 	s.numbers.end(b.head.Number)
 	b.ended = true
 	s.mu.Unlock()
 	s.cfg.Release(b.room)
-	close(b.done)
 }
 
 // Ticket stands for the commands of one call of Add.
@@ -109,10 +114,16 @@ func (t Ticket) Wait(ctx context.Context) []Command {
 	defer t.batch.asleep.Done()
 	select {
 	case <-t.batch.done:
-		return t.batch.commands[t.start:t.end]
+		if t.batch.calls == nil {
+			return t.batch.commands[t.start:t.end]
+		}
+		select {
+		case <-t.batch.calls[t.start]:
+		case <-ctx.Done():
+		}
 	case <-ctx.Done():
-		return t.leave(ctx.Err())
 	}
+	return t.leave(ctx.Err())
 }
 
 func (t Ticket) leave(why error) []Command {
@@ -124,15 +135,21 @@ func (t Ticket) leave(why error) []Command {
 		return own
 	}
 	for i := range own {
-		if c := &own[i]; !c.settled {
-			c.fail(b.reasonFor(c, why))
-			s.cfg.Count(s.cfg.Leads(), c.Err, s.now()-c.added)
+		c := &own[i]
+		if c.settled {
+			continue
+		}
+		c.fail(b.reasonFor(c, why))
+		if !b.resting {
+			s.cfg.Count(s.cfg.Leads(), c.Err, s.now()-max(c.added, b.began))
 		}
 	}
 	b.room -= t.room
 	s.cfg.Release(t.room)
-	if b.callers--; b.callers == 0 {
-		b.close()
+	b.callers--
+	if b.callers == 0 {
+		b.stopGrowing()
+		s.numbers.end(b.head.Number) // now, so that the caller's next command cannot be followed by this one
 		b.cancel()
 	}
 	return own

@@ -51,7 +51,7 @@ func withRig(t *testing.T, format2 bool, test func(g *rig)) {
 				return g.propose(ctx, group)
 			},
 			Retry:    repeat,
-			Answered: func(context.Context, uint64) {},
+			Answered: func(uint64) {},
 			Count:    func(bool, error, ...time.Duration) {},
 			Release:  func(room int64) { g.room.Add(-room) },
 		})
@@ -102,9 +102,10 @@ func (g *rig) add(commands ...int) Ticket {
 	drafts := make([]typed.Draft, len(commands))
 	var size proposal.Size
 	for i := range commands {
-		if err := g.cfg.Machine.Encode(&drafts[i], &commands[i], "", g.UsesFormat1()); err != nil {
+		if err := g.cfg.Machine.Encode(&drafts[i], &commands[i], ""); err != nil {
 			g.t.Error(err)
 		}
+		g.Complete(&drafts[i], &commands[i])
 		size = size.Plus(SizeOf(&drafts[i]))
 	}
 	g.room.Add(int64(len(commands)))

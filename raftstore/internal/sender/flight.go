@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -19,27 +18,26 @@ const describePause = 5 * time.Millisecond
 // errUndescribed ends an attempt that has executed nothing. An earlier one may have, so the numbers stay.
 var errUndescribed = errors.New("the log lacks the description of the commands")
 
-// flight sends a whole batch, or one of its commands, until that is settled.
+// flight sends a whole batch, or a part of it, until that is settled.
 type flight struct {
 	*batch
-	alone    bool
-	position int // of the command that is sent alone
+	part span // zero for the whole batch
 }
 
 // pending yields the flight's commands that are not settled, with their positions in the batch. The sender must be locked.
 func (f *flight) pending(yield func(int, *Command) bool) {
 	end := len(f.commands)
-	if f.alone {
-		end = f.position + 1
+	if f.part.count > 0 {
+		end = f.part.start + f.part.count
 	}
-	for i := f.position; i < end; i++ {
+	for i := f.part.start; i < end; i++ {
 		if !f.commands[i].settled && !yield(i, &f.commands[i]) {
 			return
 		}
 	}
 }
 
-// run returns an error if the later commands of the same call must not be sent.
+// run returns an error if the later commands of the same call must not be sent. With errs.ErrOneByOne, it has settled nothing.
 func (f *flight) run(ctx context.Context) error {
 	s := f.sender
 	for {
@@ -55,9 +53,8 @@ func (f *flight) run(ctx context.Context) error {
 			s.switched.Store(true)
 			s.announced.Store(false)
 			retry.Sleep(ctx, describePause)
-		case errors.Is(last, errs.ErrOneByOne) && !f.alone:
-			f.sendOneByOne(ctx)
-			return nil
+		case errors.Is(last, errs.ErrOneByOne) && f.part.count != 1:
+			return last
 		default:
 			return f.giveUp(err, last)
 		}
@@ -67,15 +64,18 @@ func (f *flight) run(ctx context.Context) error {
 // try makes one attempt. Unless that fails, the flight's commands are settled.
 func (f *flight) try(ctx context.Context) error {
 	s := f.sender
-	a := &attempt{flight: f, began: s.now(), over: make(chan struct{})}
+	a := f.begin()
 	leads := s.cfg.Leads()
 	results, err := s.cfg.Propose(ctx, a, leads)
 	if err = cmp.Or(a.tooLarge, err); err == nil && len(results) > 0 {
-		results, err = a.answers(ctx, results)
+		results, err = a.answers(results)
 	}
 	waits := a.end(results, err)
 	if !isRoutine(err) {
 		s.cfg.Count(leads, err, waits...)
+	}
+	if a.lacksIndex {
+		s.cfg.AnsweredWithoutIndex(ctx)
 	}
 	return err
 }
@@ -97,36 +97,12 @@ func (f *flight) giveUp(err, last error) (stop error) {
 	defer f.sender.mu.Unlock()
 	for _, c := range f.pending {
 		c.Refused = refused && !c.Uncertain
-		if c.fail(err); !c.Refused {
+		c.fail(err)
+		if !c.Refused {
 			stop = c.Err
 		}
 	}
 	return stop
-}
-
-// sendOneByOne gives each command its own attempts, and so its own error. Calls don't wait for each other.
-func (b *batch) sendOneByOne(ctx context.Context) {
-	var calls sync.WaitGroup
-	for end := 0; end < len(b.commands); { // the batch is closed
-		start := end
-		for end++; end < len(b.commands) && b.commands[end].continues; {
-			end++
-		}
-		count := end - start
-		calls.Go(func() { b.sendInOrder(ctx, start, count) })
-	}
-	calls.Wait()
-}
-
-func (b *batch) sendInOrder(ctx context.Context, start, count int) {
-	var stop error
-	for i := range count {
-		if f := (&flight{batch: b, alone: true, position: start + i}); stop != nil {
-			_ = f.giveUp(stop, nil) // it stays the reason for the rest
-		} else if f.Size().Commands > 0 {
-			stop = f.run(ctx)
-		}
-	}
 }
 
 // Size implements proposal.Group.

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// Config connects a Sender with its node.
+// Config connects a Sender with its node. Only the functions with a context may block: the others can run while the Sender is locked.
 type Config struct {
 	Machine *typed.Machine
 	Limits  typed.KeyLimits
@@ -28,8 +28,10 @@ type Config struct {
 	// Propose makes one attempt, and Retry is raftstore.Retry.
 	Propose func(ctx context.Context, group proposal.Group, leads bool) (results [][]byte, err error)
 	Retry   func(ctx context.Context, try func() error) error
-	// Answered gets the log index of answers before any caller does. It is 0 if the leader's release doesn't report it.
-	Answered func(ctx context.Context, index uint64)
+	// Answered gets the log index of answers before any caller does.
+	Answered func(index uint64)
+	// AnsweredWithoutIndex follows if the leader's release doesn't report it. Callers whose context ends don't wait for it.
+	AnsweredWithoutIndex func(ctx context.Context)
 	// Count gets the outcome of an attempt, and how long each command has waited for it.
 	Count func(leads bool, err error, waits ...time.Duration)
 	// Release gets the room of commands that have ended.
@@ -53,8 +55,15 @@ type Sender struct {
 // New returns a new writer.
 func New(cfg Config) *Sender { return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now()} }
 
-// UsesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
-func (s *Sender) UsesFormat1() bool {
+// Complete adds what the cluster's data format needs to the draft of a command. Call it before Add.
+func (s *Sender) Complete(draft *typed.Draft, command any) {
+	if s.usesFormat1() {
+		s.cfg.Machine.PrepareFormat1(draft, command, s.writer, s.cfg.Limits)
+	}
+}
+
+// usesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
+func (s *Sender) usesFormat1() bool {
 	if !s.switched.Load() && s.cfg.HasFormat2() {
 		s.switched.Store(true)
 	}
@@ -86,7 +95,7 @@ func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, room int64) Ticke
 
 func (s *Sender) openBatch(commands int) {
 	if s.open != nil {
-		s.open.close()
+		s.open.stopGrowing()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.open = &batch{sender: s, commands: make([]Command, 0, max(commands, s.lastSize)), cancel: cancel, done: make(chan struct{})}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,7 +45,8 @@ func TestACallerThatLeavesBetweenAttemptsLearnsWhatTheyMayHaveDone(t *testing.T)
 
 func TestARefusedCommandDoesNotStopItsCallButAnUnknownOneDoes(t *testing.T) {
 	withRig(t, true, func(g *rig) {
-		g.play(errs.ErrOneByOne, errs.ErrDataLoss, nil, errLost, errs.ErrDataLoss)
+		split := errs.ErrOneByOne
+		g.play(split, split, split, errs.ErrDataLoss, nil, split, errLost, errs.ErrDataLoss)
 		g.want(g.add(1, 2, 3, 4), time.Hour, errs.ErrDataLoss, nil, errs.ErrOutcomeUnknown, ErrNotSent)
 		g.wantExecuted(2, 3)
 	})
@@ -58,6 +60,82 @@ func TestACommandWhoseEnvelopeIsTooLargeFailsAlone(t *testing.T) {
 		}
 		g.want(g.add(1, 2, 3), time.Hour, nil, errs.ErrTooLarge, nil)
 		g.wantExecuted(1, 3)
+	})
+}
+
+func TestCallsDoNotWaitForEachOtherAfterASplit(t *testing.T) {
+	withRig(t, true, func(g *rig) {
+		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
+			time.Sleep(time.Second)
+			if group.Size().Commands > 1 {
+				return nil, errs.ErrOneByOne
+			}
+			return g.apply(group.Take()...), nil
+		}
+		began := time.Now()
+		long := g.add(1, 2, 3)
+		g.want(g.add(4), time.Hour, nil)
+		if took := time.Since(began); took != 2*time.Second {
+			g.t.Errorf("the short call took %v, want two attempts", took)
+		}
+		g.want(long, time.Hour, nil, nil, nil)
+		g.wantExecuted(4, 1, 2, 3)
+	})
+}
+
+func TestAnAbandonedCommandIsNotExecutedAfterItsCallersNextOne(t *testing.T) {
+	withRig(t, true, func(g *rig) {
+		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
+			commands := group.Take()
+			if string(typed.Describe(commands[0])[0].Command) == "1" {
+				time.Sleep(10 * time.Second)
+			}
+			return g.apply(commands...), nil
+		}
+		g.want(g.add(1), time.Second, errs.ErrOutcomeUnknown)
+		g.want(g.add(2), time.Second, nil)
+		time.Sleep(time.Minute)
+		g.wantExecuted(2)
+	})
+}
+
+func TestAResultIsNotHeldBackByTheSearchForItsIndex(t *testing.T) {
+	withRig(t, false, func(g *rig) {
+		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
+			group.Take()
+			return [][]byte{[]byte(`{"result":1}`)}, nil
+		}
+		g.cfg.AnsweredWithoutIndex = func(ctx context.Context) { <-ctx.Done() }
+		began := time.Now()
+		g.want(g.add(1), time.Second, nil)
+		if time.Since(began) == 0 {
+			g.t.Error("the caller has not waited for the index")
+		}
+	})
+}
+
+func TestEachAttemptAtACommandIsCountedOnce(t *testing.T) {
+	for limit, want := range map[time.Duration]int{time.Second / 2: 1, time.Second + time.Microsecond: 1, 3 * time.Second / 2: 2} {
+		withRig(t, true, func(g *rig) {
+			g.play(errs.ErrNoLeader, errs.ErrNoLeader)
+			var counted atomic.Int64
+			g.cfg.Count = func(_ bool, _ error, waits ...time.Duration) { counted.Add(int64(len(waits))) }
+			g.want(g.add(1), limit, errs.ErrNoLeader)
+			time.Sleep(time.Minute)
+			if got := int(counted.Load()); got != want {
+				g.t.Errorf("a caller that left after %v was counted %d times, want %d", limit, got, want)
+			}
+		})
+	}
+}
+
+func TestAnIncompleteAnswerLeavesTheOutcomeUnknown(t *testing.T) {
+	withRig(t, true, func(g *rig) {
+		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
+			answer := g.apply(group.Take()...)[0]
+			return [][]byte{answer[:len(answer)-1]}, nil
+		}
+		g.want(g.add(1, 2), time.Hour, errs.ErrOutcomeUnknown, errs.ErrOutcomeUnknown)
 	})
 }
 

@@ -51,8 +51,7 @@ type batched struct {
 	data      []byte // with a kind, only the arguments
 }
 
-// Size returns the bytes that count towards raftstore.Config.MaxCommandBytes.
-func (c *batched) Size() int { return len(c.kind) + len(c.key) + len(c.data) }
+func (c *batched) size() int { return len(c.kind) + len(c.key) + len(c.data) }
 
 // IsBatch reports whether a command for the machine is a batch.
 func IsBatch(data []byte) bool { return len(data) > stampEnd && data[0] == batchMark }
@@ -65,7 +64,7 @@ func appendText[T string | ~[]byte](b []byte, text T) []byte {
 func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 	size := entryOverhead + len(b.description)
 	for i := range count {
-		size += command(i).Size() + 6
+		size += command(i).size() + 6
 	}
 	out := make([]byte, stampEnd, size)
 	out[0] = batchMark
@@ -190,7 +189,7 @@ func Largest(data []byte) (size int) {
 		return len(data)
 	}
 	for _, c := range b.commands {
-		size = max(size, c.Size())
+		size = max(size, c.size())
 	}
 	return size
 }

@@ -42,7 +42,8 @@ func (s *summing) single(writer string, number uint64, key, command string) []by
 
 func (s *summing) inFormat1(writer string, number uint64, key string, command any) []byte {
 	var draft Draft
-	wantError(s.t, "encode", s.Encode(&draft, command, key, true), nil)
+	wantError(s.t, "encode", s.Encode(&draft, command, key), nil)
+	s.PrepareFormat1(&draft, command, writer, oneKey)
 	return draft.EncodeFormat1(EntryHead{Writer: writer, Number: number}, oneKey)
 }
 

@@ -15,7 +15,7 @@ type Commands interface {
 	notes(command any) roundtrip.Notes
 	// decodeOwn decodes a command of this release's shape quickly. If it fails, read decides.
 	decodeOwn(data []byte) (command any, ok bool)
-	// decodeOwnBatched is decodeOwn for format 2.
+	// decodeOwnBatched is decodeOwn for the parts that Encode returns.
 	decodeOwnBatched(kind string, data []byte) (command any, ok bool)
 	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
 	read(data []byte, notes roundtrip.Notes) (any, error)

@@ -10,21 +10,30 @@ import (
 // Draft is an encoded command that has no envelope yet.
 type Draft struct {
 	batched
-	notes *roundtrip.Notes // for format 1
+	format1 *format1Draft
 }
 
-// Encode fills a draft with a command, and fails if that would lose something. The key may be empty. format1 says whether
-// the draft may be passed to EncodeFormat1.
-func (m *Machine) Encode(d *Draft, command any, key string, format1 bool) (err error) {
+type format1Draft struct {
+	notes roundtrip.Notes
+	size  int // of the whole entry, if its numbers are short
+}
+
+// Size returns the bytes that count towards raftstore.Config.MaxCommandBytes.
+func (d *Draft) Size() int {
+	if d.format1 != nil {
+		return d.format1.size
+	}
+	return d.size()
+}
+
+// Encode fills a draft with a command, and fails if that would lose something. The key may be empty.
+func (m *Machine) Encode(d *Draft, command any, key string) (err error) {
 	d.key = key
 	if d.kind, d.data, err = m.Commands.Encode(command); err != nil {
 		return fmt.Errorf("in the command, %w", err)
 	}
 	if isTooDeep(d.data, key != "") {
 		return errors.New("the command is nested too deeply to be read again")
-	}
-	if format1 {
-		d.notes = new(m.Commands.notes(command))
 	}
 	return nil
 }
@@ -37,9 +46,16 @@ func isTooDeep(command []byte, hasKey bool) bool {
 	return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-1)
 }
 
+// PrepareFormat1 adds what EncodeFormat1 needs to the draft of a command.
+func (m *Machine) PrepareFormat1(d *Draft, command any, writer string, limits KeyLimits) {
+	notes := m.Commands.notes(command)
+	envelope := encodeAlone(EntryHead{Writer: writer}, batched{kind: d.kind, key: d.key}, limits, notes)
+	d.format1 = &format1Draft{notes: notes, size: len(envelope) + len(d.data)}
+}
+
 // EncodeFormat1 returns the entry for one command.
 func (d *Draft) EncodeFormat1(h EntryHead, limits KeyLimits) []byte {
-	return encodeAlone(h, d.batched, limits, *d.notes)
+	return encodeAlone(h, d.batched, limits, d.format1.notes)
 }
 
 // EncodeBatch returns a batch of count commands with consecutive numbers. describe adds the description of their types.

@@ -13,7 +13,8 @@ func TestAKeyOutlivesItsDisplacedResult(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(*int, int) (int, error) { return 0, nil })
 	large, executed := make([]byte, maxAnswerBytes/2), 0
 	use := func(key string) Answer {
-		return m.withKey(&logEntry{key: &Key{Text: key, KeyLimits: KeyLimits{MaxKeys: 3}}}, func() Answer { executed++; return Answer{Result: large} })
+		entry := &logEntry{key: &Key{Text: key, KeyLimits: KeyLimits{MaxKeys: 3}}}
+		return m.withKey(entry, func() Answer { executed++; return Answer{Result: large} })
 	}
 	for _, key := range []string{"a", "b", "c", "d"} {
 		use(key)
@@ -59,7 +60,8 @@ func TestTheOldestCommandsOfKeysAreDisplaced(t *testing.T) {
 func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T) {
 	m := newMachine(Config{}, func(*int, int) (int, error) { return 0, nil })
 	entry := []byte(`{"writer":"w","number":1,"command":0}`)
-	keyed := Key{Text: "k", KeyLimits: KeyLimits{MaxKeys: 1}}.EncodeEntry(EntryHead{Writer: "w", Number: 2}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte("0"))
+	key := Key{Text: "k", KeyLimits: KeyLimits{MaxKeys: 1}}
+	keyed := key.EncodeEntry(EntryHead{Writer: "w", Number: 2}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte("0"))
 	for i, data := range [][]byte{entry, keyed} {
 		m.Apply(uint64(i+1), data)
 		stored, _ := m.Snapshot()

@@ -75,6 +75,8 @@ type Command struct {
 	args any `json:"-"`
 	// loss is why StoredArgs cannot hold the arguments, or nil.
 	loss error `json:"-"`
+	// lacksNotes is set in a decoded command, which needs them only if it is stored or sent again.
+	lacksNotes bool `json:"-"`
 	// ask, unless it is nil, makes ApplyKind report the kinds instead of executing anything.
 	ask *[]*Kind `json:"-"`
 }
@@ -85,8 +87,12 @@ func (c *Command) notes(shape string) roundtrip.Notes {
 
 type comparedByArgs = fingerprint.Encoded //nolint:unused // found by reflection
 
-// detach makes a command forget its decoded arguments, which apply may change, unless it has no others.
+// detach prepares a command for being stored. It forgets the decoded arguments, which apply may change, unless it has no others.
 func (c *Command) detach() {
+	if c.lacksNotes {
+		c.args = nil
+		c.addNotes(c.arguments())
+	}
 	if c.loss == nil {
 		c.args = nil
 	}
@@ -116,7 +122,10 @@ func (k *Kind) NewCommand(args any) Command {
 // addNotes adds what format 1 stores with the arguments.
 func (c *Command) addNotes(args any) {
 	notes := c.kind.codec.Notes(args)
-	c.StoredZero, c.StoredSet, c.StoredBinary = notes.Zero, notes.Set, notes.Binary
+	c.StoredZero = notes.Zero
+	c.StoredSet = notes.Set
+	c.StoredBinary = notes.Binary
+	c.lacksNotes = false
 }
 
 // arguments returns a pointer to the arguments, or nil if the command has no kind.

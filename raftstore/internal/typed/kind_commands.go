@@ -70,7 +70,11 @@ func (b *byKind) Encode(command any) (kind string, data []byte, err error) {
 	return c.StoredKind, c.StoredArgs, nil
 }
 
-func (b *byKind) notes(command any) roundtrip.Notes { return contentOf(command).notes(b.Shape()) }
+func (b *byKind) notes(command any) roundtrip.Notes {
+	c := *contentOf(command)
+	c.detach()
+	return c.notes(b.Shape())
+}
 
 func (b *byKind) canonical(command any) ([]byte, error) {
 	c := contentOf(command)
@@ -119,12 +123,7 @@ func (b *byKind) decodeOwn(data []byte) (any, bool) {
 	if !ok {
 		return nil, false
 	}
-	command, ok := b.decodeOwnBatched(name, encoded)
-	if ok {
-		c := contentOf(command)
-		c.addNotes(c.args)
-	}
-	return command, ok
+	return b.decodeOwnBatched(name, encoded)
 }
 
 func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
@@ -137,7 +136,7 @@ func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 		return nil, false
 	}
 	encoded = bytes.Clone(encoded) // apply may put it into a timer
-	return b.wrap(Command{StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args}), true
+	return b.wrap(Command{StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args, lacksNotes: true}), true
 }
 
 func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {

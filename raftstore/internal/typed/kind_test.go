@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 	"time"
 
@@ -54,5 +55,19 @@ func TestCommandsAndResultsMustHaveTheTypesOfTheirKind(t *testing.T) {
 	out, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
 	if err != nil || must(DecodeAnswer(out)).Lost == "" {
 		t.Errorf("a result of another type: got %s and %v, want it to be lost", out, err)
+	}
+}
+
+func TestADecodedCommandGetsItsNotesWhenItIsStoredOrSentAgain(t *testing.T) {
+	type args struct{ Flag *bool }
+	kind := KindOf("a", func(*agenda, args) (int, error) { return 0, nil })
+	m := withKinds[string](kind)
+	sent := kind.NewCommand(&args{new(false)})
+	decoded, _ := m.Commands.decodeOwnBatched("a", sent.StoredArgs)
+	contentOf(decoded).args.(*args).Flag = nil // as apply may
+	var timers Timers[Command]
+	SetTimer(&timers, "t", time.UnixMilli(1), *contentOf(decoded))
+	if stored, notes := timers.Pending["t"].Command, m.Commands.notes(decoded); !reflect.DeepEqual(stored, sent) || len(notes.Set) != 1 {
+		t.Errorf("the timer has %+v, want %+v; the notes are %+v", stored, sent, notes)
 	}
 }

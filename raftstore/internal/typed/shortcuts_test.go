@@ -24,7 +24,8 @@ func BenchmarkShortcuts(b *testing.B) {
 	m := machineFor[order]()
 	command := order{"customer-0001", time.Unix(1_800_000_000, 0).UTC(), slices.Repeat([]item{{"article-0001", 2, 1299}}, 5)}
 	var draft Draft
-	must(0, m.Encode(&draft, &command, "", true))
+	must(0, m.Encode(&draft, &command, ""))
+	m.PrepareFormat1(&draft, &command, "w", KeyLimits{})
 	list := must(json.Marshal(slices.Repeat([]order{command}, count)))
 	entry := draft.EncodeFormat1(EntryHead{Writer: "w", Number: 1}, KeyLimits{})
 	answer := Answer{Shape: m.Commands.Shape(), Result: []byte("12345"), Index: 1}
