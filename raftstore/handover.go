@@ -176,6 +176,8 @@ func (s *Store) diskFailed(err error) {
 	}
 	s.node.Background.Go(func() {
 		defer s.node.Gate.Leave()
+		// The followers may still be writing the same entries. One that lacks them would not get the others' votes.
+		time.Sleep(min(2*s.storage.Log.Syncs.Expected(), s.cfg.Profile.Heartbeat/2))
 		best := s.election.Successor(context.Background())
 		if addr := s.node.AddrOf(best); addr != "" {
 			if err := s.timeoutNow(raftnode.Peer{ID: best, Addr: addr}); err != nil {

@@ -182,9 +182,10 @@ func (s *Store) connectParts(listening time.Time) {
 
 	s.transport = workaround.NewTransport(s.node, workaround.Config{
 		Stream: s.mux.StreamLayer(), Log: s.storage.Log, Snapshots: s.storage.Snapshots.OnlyLatest(), MaxCommandBytes: s.cfg.MaxCommandBytes,
-		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease,
+		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: s.cfg.CommitTimeout,
 		Stored: s.liveness.Logs.Record, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
 	})
+	s.node.OnCommit = s.transport.Committed
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.applier.applied.get,
@@ -248,7 +249,7 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(cfg.NodeID)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.Lease
-	c.CommitTimeout = cfg.CommitTimeout
+	c.CommitTimeout = min(cfg.CommitTimeout, workaround.OfferAfter) // raft refuses less
 	// Callers have their own timeouts, so raft's enqueue timeout needn't be exact.
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
@@ -273,6 +274,7 @@ func (s *Store) start() {
 	s.election.Start()
 	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
 	s.node.Background.Go(s.node.AwaitFutures)
+	s.node.Background.Go(s.raftLog.Run)
 	s.node.Background.Go(s.compact)
 	s.node.Background.Go(s.convertAfterSwitch)
 	s.node.Background.Go(s.watchSetAside)

@@ -116,7 +116,11 @@ func (s *Store) readIndex(local bool) (format.Position, error) {
 		// A read has no side effects, so its outcome doesn't matter. And the deadline was not the reader's.
 		return format.Position{}, ErrNoLeader
 	}
-	return format.Position{Term: reply.Term, Index: reply.Index}, err
+	at := format.Position{Term: reply.Term, Index: reply.Index}
+	if err == nil {
+		s.inbox.NoteCommit(leader, at)
+	}
+	return at, err
 }
 
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority

@@ -95,6 +95,7 @@ func (g *rig) tryOpen(ctx context.Context) error {
 
 func (g *rig) write(_ DiskOp, write func() error) error {
 	if g.diskFull.Load() {
+		time.Sleep(time.Microsecond) // so that all followers get the entry of a leader, in every run
 		return syscall.ENOSPC
 	}
 	return write()

@@ -49,13 +49,16 @@ func (s *Store) watchCommits() {
 // whyNotCommitted describes which voters lack the entry at index.
 func (s *Store) whyNotCommitted(index uint64) string {
 	var lack []string
+	if s.node.DurableIndex() < index {
+		lack = append(lack, s.cfg.NodeID)
+	}
 	for _, v := range s.node.Voters() {
 		if id := string(v.ID); id != s.cfg.NodeID && s.liveness.Logs.Of(id).Index < index {
 			lack = append(lack, id)
 		}
 	}
 	var l raft.Log
-	_ = s.storage.Log.GetLog(index, &l) // on error, only the reported size is wrong
+	_ = s.raftLog.GetLog(index, &l) // on error, only the reported size is wrong
 	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
 }
 

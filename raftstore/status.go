@@ -99,7 +99,7 @@ func (s *Store) Status() Status {
 	st := Status{
 		NodeID: s.cfg.NodeID, Role: role(s.node.State()), Ready: ep != nil,
 		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
-		LastIndex: s.node.Raft.LastIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
+		LastIndex: s.node.DurableIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: string(id), LeaderAddr: string(addr),
 	}
 	s.applier.metadata.Load().Show(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)

@@ -21,7 +21,8 @@ type Host struct {
 	raftstore.Peer
 	Disk *simdisk.Disk
 
-	world *World
+	world   *World
+	logFull atomic.Bool // appends fail, but votes, which need no new room, are saved
 	// The rest is guarded by World.mu.
 	founders []raftstore.Peer // its Config.Peers
 	process  *Process         // the latest
@@ -142,6 +143,10 @@ func (p *Process) run() {
 	h.locked(func() { cfg.Peers = h.founders })
 	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
 		w.Happened(h, "write "+op.Kind)
+		if op.Kind == "append" && h.logFull.Load() {
+			time.Sleep(w.setup.SyncTime)
+			return syscall.ENOSPC
+		}
 		return write()
 	}
 	w.trace.add(h.ID, "starts")

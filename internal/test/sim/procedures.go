@@ -26,6 +26,7 @@ var procedures = []Fault{
 	{Name: "undone-repair", Procedure: true, Inject: undoneRepair},
 	{Name: "recovery", Procedure: true, Inject: recovery},
 	{Name: "overwritten", Procedure: true, Inject: overwritten},
+	{Name: "unwritten", Procedure: true, Inject: unwritten},
 	{Name: "deposed", Procedure: true, Inject: deposed},
 	{Name: "lagging", Procedure: true, Inject: lagging},
 }

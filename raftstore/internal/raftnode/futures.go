@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ const enqueueLimit = 10 * time.Second
 
 // pending is an entry that raft has accepted.
 type pending struct {
+	term   uint64
 	future raft.ApplyFuture
 	then   func(result any, err error)
 }
@@ -27,7 +29,7 @@ type NotApplied struct{}
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
-	p := pending{n.Raft.ApplyLog(l, enqueueLimit), then}
+	p := pending{n.Raft.CurrentTerm(), n.Raft.ApplyLog(l, enqueueLimit), then}
 	select {
 	case n.futures <- p:
 	default: // the caller may be a callback, and so the channel's only reader
@@ -43,11 +45,14 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 // a context. They complete in log order, so one goroutine is enough.
 func (n *Node) AwaitFutures() {
 	for p := range n.futures {
-		if err := n.Wait(p.future); err != nil {
+		if err := n.Wait(p.future); errors.Is(err, raft.ErrLeadershipLost) {
+			p.then(nil, cmp.Or(n.Resigned(p.term), err))
+		} else if err != nil {
 			p.then(nil, err)
 		} else if _, halted := p.future.Response().(NotApplied); halted {
 			p.then(nil, raft.ErrRaftShutdown)
 		} else {
+			n.OnCommit()
 			p.then(p.future.Response(), nil)
 		}
 	}

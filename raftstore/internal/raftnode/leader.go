@@ -9,10 +9,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// State returns raft's state, except that a suspended leader is a follower.
+// State returns raft's state, except that a leader that is suspended or has resigned is a follower.
 func (n *Node) State() raft.RaftState {
 	state := n.Raft.State()
-	if state == raft.Leader && n.suspended.Load() != nil {
+	if state == raft.Leader && (n.suspended.Load() != nil || n.Resigned(n.Raft.CurrentTerm()) != nil) {
 		return raft.Follower
 	}
 	return state

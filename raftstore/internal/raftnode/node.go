@@ -21,14 +21,18 @@ type Node struct {
 	Renewals   chan struct{} // see RenewEpoch
 	// RedirectTo returns a raftstore.NotLeaderError.
 	RedirectTo func(leader Peer) error
+	// OnCommit is called when an entry from Enqueue has been applied, before its callback.
+	OnCommit func()
 
 	Gate       Gate           // running calls; closed first
 	Closing    chan struct{}  // when closed, waiting callers give up
 	Stopped    chan struct{}  // when closed, background goroutines end
 	Background sync.WaitGroup // those goroutines
 
-	futures       chan pending              // read by AwaitFutures
-	suspended     atomic.Pointer[successor] // nil unless it is
+	futures       chan pending                // read by AwaitFutures
+	suspended     atomic.Pointer[successor]   // nil unless it is
+	write         atomic.Pointer[Write]       // the pending one
+	resigned      atomic.Pointer[resignation] // the latest
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration
@@ -37,7 +41,7 @@ type Node struct {
 // New returns a node whose address and raft are still to be set.
 func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node {
 	n := &Node{
-		ID: id, Log: log, RedirectTo: redirectTo,
+		ID: id, Log: log, RedirectTo: redirectTo, OnCommit: func() {},
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024), Renewals: make(chan struct{}, 1),
 	}
@@ -49,10 +53,11 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 // SnapshotIndex returns the index of the latest snapshot.
 func (n *Node) SnapshotIndex() uint64 { return number(n.Raft.Stats()["last_snapshot_index"]) }
 
-// Position returns the end of this node's log, or its snapshot if that is later.
+// Position returns the durable end of this node's log, or its snapshot if that is later.
 func (n *Node) Position() format.Position {
 	st := n.Raft.Stats() // one call, so that the numbers are consistent
 	log := format.Position{Term: number(st["last_log_term"]), Index: number(st["last_log_index"])}
+	log.Index = n.durablePart(log.Index) // the term stays, because the first entry of a term is never pending
 	snap := format.Position{Term: number(st["last_snapshot_term"]), Index: number(st["last_snapshot_index"])}
 	return log.Max(snap)
 }

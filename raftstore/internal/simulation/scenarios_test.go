@@ -61,6 +61,15 @@ func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
 	})
 }
 
+func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
+	scenario(t, "unwritten", func(w *sim.World) {
+		for range 2 {
+			w.Inject("unwritten", w.LeadingHost(), 0)
+			w.Settle()
+		}
+	})
+}
+
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
 	for seed := range uint64(4) {
 		sim.Run(t, seed, sim.Usual, withDefaults, func(w *sim.World) {

@@ -87,15 +87,50 @@ func (d *DeadlineLog) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.L
 
 // StoreLogs appends entries. It returns errs.ErrDiskStalled after a deadline that grows with their size.
 func (d *DeadlineLog) StoreLogs(logs []*raft.Log) error {
-	start, size := time.Now(), 0
+	start := time.Now()
+	j, size := d.newAppend(logs)
+	return d.report(start, size, d.do(d.currentDeadline()+TimeFor(size), j))
+}
+
+// Await is StoreLogs for a caller that waits however long the disk takes, so it writes on the caller's goroutine. A missed
+// deadline is reported as usual, but the append still counts if it then succeeds. onFailure learns of a missed
+// deadline or an error, whichever comes first, before Await returns.
+func (d *DeadlineLog) Await(logs []*raft.Log, onFailure func(error)) error {
+	start := time.Now()
+	j, size := d.newAppend(logs)
+	limit := d.currentDeadline() + TimeFor(size)
+	reported := make(chan struct{})
+	overdue := time.AfterFunc(limit, func() {
+		defer close(reported)
+		onFailure(d.report(start, size, d.stalled(j, limit)))
+	})
+	err := d.doHere(j)
+	if !overdue.Stop() {
+		<-reported
+		if err == nil {
+			d.lastError.Store(nil)
+		}
+		return err
+	}
+	if d.report(start, size, err) != nil {
+		onFailure(err)
+	}
+	return err
+}
+
+func (d *DeadlineLog) newAppend(logs []*raft.Log) (j *logWrite, size int) {
 	for _, l := range logs {
 		size += len(l.Data)
 	}
-	err := d.do(d.currentDeadline()+TimeFor(size), &logWrite{
+	return &logWrite{
 		op:    WriteOp{Kind: "append", Entries: len(logs)},
 		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
 		write: func() error { return d.LogStore.StoreLogs(logs) },
-	})
+	}, size
+}
+
+// report records the outcome of an append, and returns err.
+func (d *DeadlineLog) report(start time.Time, size int, err error) error {
 	took := time.Since(start)
 	d.appended(took)
 	if err != nil {
@@ -167,19 +202,19 @@ func (d *DeadlineLog) DeleteRange(first, last uint64) error {
 // must not happen later after all. Only followers truncate on raft's main
 // goroutine, and with a hung disk they have nothing else to do.
 func (d *DeadlineLog) deleteRange(first, last uint64) error {
-	j := &logWrite{
-		op:    WriteOp{Kind: "truncate"},
-		write: func() error { return d.LogStore.DeleteRange(first, last) },
-		done:  make(chan error, 1),
-	}
-	d.slot <- struct{}{} // appends that are already waiting go first
-	defer func() { <-d.slot }()
+	return d.doHere(&logWrite{op: WriteOp{Kind: "truncate"}, write: func() error { return d.LogStore.DeleteRange(first, last) }})
+}
+
+// doHere writes on the caller's goroutine.
+func (d *DeadlineLog) doHere(j *logWrite) error {
 	select {
-	case d.jobs <- j:
-		return <-j.done
+	case d.slot <- struct{}{}: // writes that are already waiting go first
 	case <-d.closed: // a shutdown waits without a limit only for raft, which is not the only caller
 		return errs.ErrClosed
 	}
+	defer func() { <-d.slot }()
+	_, err := d.execute(j)
+	return err
 }
 
 // GetLog hides the entries of failed appends.
@@ -256,31 +291,38 @@ func (d *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
 	return fmt.Errorf("%w: %s of %d entries took longer than %s", errs.ErrDiskStalled, j.op.Kind, j.op.Entries, limit)
 }
 
-// run executes the writes one at a time.
+// run executes the writes that their callers may abandon. In the end, it takes the slot for good.
 func (d *DeadlineLog) run() {
 	defer close(d.closed)
-	for {
-		var j *logWrite
+	var slot chan struct{}
+	for closing := d.closing; ; {
 		select {
-		case j = <-d.jobs:
-		case <-d.closing:
+		case j := <-d.jobs:
+			if waited, err := d.execute(j); waited {
+				j.done <- err
+			} else {
+				<-d.slot
+			}
+		case <-closing:
+			closing, slot = nil, d.slot
+		case slot <- struct{}{}:
 			return
 		}
-		err := d.eraseFailed(j)
-		ran := err == nil
-		if ran {
-			err = d.hook.Run(j.op, j.write)
-		}
-		waited := d.finish(j, err)
-		if ran && (err != nil || !waited) {
-			d.erase = j.rng
-		}
-		if waited {
-			j.done <- err
-		} else {
-			<-d.slot
-		}
 	}
+}
+
+// execute runs a write that holds the slot. It reports whether the caller is still waiting.
+func (d *DeadlineLog) execute(j *logWrite) (waited bool, err error) {
+	err = d.eraseFailed(j)
+	ran := err == nil
+	if ran {
+		err = d.hook.Run(j.op, j.write)
+	}
+	waited = d.finish(j, err)
+	if ran && (err != nil || !waited) {
+		d.erase = j.rng
+	}
+	return waited, err
 }
 
 // eraseFailed removes what a failed append may have left behind, before next runs.

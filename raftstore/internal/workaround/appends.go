@@ -48,7 +48,9 @@ func (t Transport) sendInParts(to follower, q *raft.AppendEntriesRequest, r *raf
 		if err != nil {
 			return err
 		}
-		t.acknowledged(to.id, &part, r)
+		if err := t.acknowledged(to.id, &part, r); err != nil {
+			return err
+		}
 		sent += len(part.Entries)
 		if sent == len(all) || !r.Success {
 			return nil
@@ -64,7 +66,7 @@ func (t Transport) sendAppend(to follower, q *raft.AppendEntriesRequest, r *raft
 	round := t.confirmations.current()
 	err := t.NetworkTransport.AppendEntries(to.id, to.addr, q, r)
 	accepted := err == nil && r.Success
-	t.idle.answered(to.id, q, accepted)
+	t.news.answered(to.id, q, accepted)
 	if accepted {
 		t.confirmations.record(to.id, confirmation{to.term, round})
 	}

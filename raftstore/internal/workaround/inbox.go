@@ -27,6 +27,7 @@ type Inbox struct {
 	trans   Transport
 	logger  *slog.Logger
 	stopped <-chan struct{}
+	commits chan raft.RPC // see NoteCommit
 
 	// base is the position of the snapshot that the node last restored. What it has applied since is committed.
 	base format.Position
@@ -38,7 +39,10 @@ type Inbox struct {
 
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
 func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.Position) *Inbox {
-	return &Inbox{raft: t.node.Raft, log: log, snaps: snaps, trans: t, logger: t.node.Log, stopped: t.node.Stopped, base: base}
+	return &Inbox{
+		raft: t.node.Raft, log: log, snaps: snaps, trans: t, logger: t.node.Log, stopped: t.node.Stopped, base: base,
+		commits: make(chan raft.RPC, 1),
+	}
 }
 
 // Run delivers messages until the node stops. While abstains returns true, it refuses those that belong to an election.
@@ -47,9 +51,9 @@ func (in *Inbox) Run(abstains func() bool) {
 	for {
 		select {
 		case rpc := <-in.trans.NetworkTransport.Consumer():
-			in.steps.Add(1)
 			in.receive(rpc, abstains)
-			in.steps.Add(1)
+		case rpc := <-in.commits:
+			in.receive(rpc, abstains)
 		case <-in.stopped:
 			return
 		}
@@ -59,10 +63,17 @@ func (in *Inbox) Run(abstains func() bool) {
 var errAbstains = errors.New("this node takes no part in elections until it has caught up")
 
 func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
+	in.steps.Add(1)
+	defer in.steps.Add(1)
 	switch q := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
+		data := in.trans.watched(rpc.Reader, string(q.ID))
+		r := in.Install(q, data)
+		if errors.Is(r.Error, errUnwritten) {
+			_, _ = io.Copy(io.Discard, data) // or it would be taken for the next message
+		}
 		// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
-		if r := in.Install(q, in.trans.watched(rpc.Reader, string(q.ID))); !errors.Is(r.Error, errs.ErrClosed) {
+		if !errors.Is(r.Error, errs.ErrClosed) {
 			rpc.Respond(r.Response, r.Error)
 		}
 		return
@@ -82,6 +93,9 @@ func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
 }
 
 func (in *Inbox) deliver(rpc raft.RPC) {
+	if !in.admits(rpc) {
+		return
+	}
 	if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 		in.concede(q)
 		if in.conflicts(q) {

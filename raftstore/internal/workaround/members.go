@@ -6,10 +6,11 @@ import "github.com/hashicorp/raft"
 // later takes them for committed. So it is repeated instead. Meanwhile the node does not act as the leader, so that
 // the others can elect a new one.
 func (l *Log) storeOwnChange(entries []*raft.Log) {
-	if l.LogStore.StoreLogs(entries) == nil {
+	if l.node.PendingWrite().Await() == nil && l.LogStore.StoreLogs(entries) == nil {
 		return
 	}
 	resume := l.node.Suspend()
+	l.awaitDurable()
 	l.mustStore("write a change of members", entries)
 	resume()
 }

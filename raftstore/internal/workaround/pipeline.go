@@ -2,6 +2,8 @@ package workaround
 
 import (
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -32,17 +34,29 @@ type pipeline struct {
 	answers   chan raft.AppendFuture
 	closed    chan struct{}
 	once      sync.Once
+
+	unanswered atomic.Int32
+	// Only AppendEntries uses the rest.
+	told     uint64    // the latest commit index that was sent
+	returned time.Time // when the previous call ended
 }
 
+// AppendEntries returns no future for an empty append that it drops. raft only uses those from Consumer.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.transport.fill(follower{p.id, p.addr, q.Term}, q)
 	limitAppend(q) // raft looks at q afterwards and sends the rest next
-	if len(q.Entries) == 0 {
-		p.transport.idle.hold(p.id, p.transport.node.Stopped)
-	}
-	if !p.transport.leads(q.Term) {
+	defer func() { p.returned = time.Now() }()
+	// An empty append that comes sooner is not from raft's timer. A transfer of leadership waits for it.
+	offered := len(q.Entries) == 0 && time.Since(p.returned) >= OfferAfter
+	needed := !offered || p.awaitNews(q)
+	if !p.transport.leads(q.Term) { // or the commit index could be a later leader's
 		return nil, errNotLeading
 	}
+	if !needed {
+		return nil, nil
+	}
+	p.told = q.LeaderCommitIndex
+	p.unanswered.Add(1)
 	return p.AppendPipeline.AppendEntries(q, r)
 }
 
@@ -52,8 +66,11 @@ func (p *pipeline) pump() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
-			p.transport.idle.answered(p.id, f.Request(), f.Response().Success)
-			p.transport.acknowledged(p.id, f.Request(), f.Response())
+			p.transport.news.answered(p.id, f.Request(), f.Response().Success)
+			if p.transport.acknowledged(p.id, f.Request(), f.Response()) != nil {
+				f.Response().Success = false
+			}
+			p.unanswered.Add(-1)
 			select {
 			case p.answers <- f:
 			case <-p.closed:

@@ -33,5 +33,8 @@ func (t Transport) RequestVote(
 func (t Transport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse,
 ) error {
+	if t.node.PendingWrite() != nil { // it would win with its longer log, and then fail to write
+		return errUnwritten
+	}
 	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, r) })
 }

@@ -18,8 +18,9 @@ type Transport struct {
 	node          *raftnode.Node
 	cfg           Config
 	leads         func(term uint64) bool
+	commitIndex   func() uint64
 	inbox         chan raft.RPC // see inbox.go
-	idle          *idleness
+	news          *news
 	confirmations *confirmations
 	pins          *pins
 	failing       *sync.Map // has the ids of the followers whose messages are being repeated
@@ -31,6 +32,7 @@ type Config struct {
 	Log             raft.LogStore
 	Snapshots       raft.SnapshotStore
 	Timeout, Lease  time.Duration
+	CommitTimeout   time.Duration
 	MaxCommandBytes int
 
 	// Stored is called whenever a follower acknowledges entries.
@@ -49,7 +51,8 @@ func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	})
 	return Transport{
 		NetworkTransport: inner, node: node, cfg: cfg, leads: node.LeadsIn, inbox: make(chan raft.RPC),
-		idle:          &idleness{maxSilence: cfg.Lease / 2, followers: map[raft.ServerID]rest{}},
+		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
+		news:          &news{maxSilence: cfg.Lease / 2, resting: map[raft.ServerID]rest{}},
 		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
 	}
 }
@@ -57,8 +60,12 @@ func NewTransport(node *raftnode.Node, cfg Config) Transport {
 // Consumer returns the messages that have passed through the Inbox.
 func (t Transport) Consumer() <-chan raft.RPC { return t.inbox }
 
-func (t Transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) {
-	if n := len(q.Entries); n > 0 && r.Success {
-		t.cfg.Stored(string(id), format.Position{Term: q.Entries[n-1].Term, Index: q.Entries[n-1].Index})
+// acknowledged must be called before raft sees the answer to an append. After an error, raft must not take it for a success.
+func (t Transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+	if len(q.Entries) == 0 || !r.Success {
+		return nil
 	}
+	last := q.Entries[len(q.Entries)-1]
+	t.cfg.Stored(string(id), format.Position{Term: last.Term, Index: last.Index})
+	return t.awaitOwnCopy(last.Index)
 }

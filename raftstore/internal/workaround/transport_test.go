@@ -41,9 +41,11 @@ func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Tr
 	t.Helper()
 	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
 	trans := NewTransport(node, Config{
-		Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, Stored: func(string, format.Position) {},
+		Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, CommitTimeout: 10 * time.Millisecond,
+		Stored: func(string, format.Position) {},
 	})
 	trans.leads = func(uint64) bool { return true }
+	trans.commitIndex = func() uint64 { return 0 }
 	t.Cleanup(func() { trans.CloseStreams(); trans.Close() })
 	go func() {
 		for {

@@ -21,8 +21,11 @@ type Log struct {
 	node *raftnode.Node
 	dir  *storage.Dir
 	stop func(error) // stops the node and doesn't return
-	idle *idleness
+	news *news
 	pins *pins
+
+	disk   *storage.DeadlineLog // the same as LogStore
+	writes chan *raftnode.Write // to Run
 
 	lastChange atomic.Uint64 // no entry after this index changes the members
 	truncated  atomic.Bool   // raft has deleted conflicting entries and is about to append
@@ -32,7 +35,10 @@ type Log struct {
 
 // NewLog wraps a node's log. stop stops the node and doesn't return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
-	l := &Log{LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, idle: t.idle, pins: t.pins}
+	l := &Log{
+		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, news: t.news, pins: t.pins,
+		disk: disk.Log, writes: make(chan *raftnode.Write, 1),
+	}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastChange.Store(last)
 	return l
@@ -52,6 +58,10 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 		*entry = raft.Log{Index: index} // no entry has term 0
 		return nil
 	}
+	if w := l.node.PendingWrite(); w != nil && index >= w.First() && index <= w.Last() {
+		*entry = *w.Entries[index-w.First()]
+		return nil
+	}
 	return l.LogStore.GetLog(index, entry)
 }
 
@@ -63,6 +73,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 			return nil
 		}
 		return write() // a compaction, which the next one can make up for
+	}
+	if last > l.applied() {
+		l.awaitDurable()
 	}
 	err := l.dir.Retrier.Do("delete the end of the log", func() error {
 		if err := l.recordEnd(); err != nil {
@@ -94,20 +107,40 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if entries[0] == l.marker.Load() {
 		return nil
 	}
-	if end, err := l.LastIndex(); err == nil && entries[0].Index > max(end, l.applied())+1 {
-		l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", entries[0].Index))
+	if first := entries[0].Index; first > l.applied()+1 {
+		if end, err := l.LastIndex(); err == nil && first > end+1 {
+			l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", first))
+		}
 	}
-	l.idle.appended(entries[len(entries)-1].Index) // first, so that a held append is out of the way once the disk is done
+	if err := l.store(entries); err != nil {
+		return err
+	}
+	l.news.appended(entries[len(entries)-1].Index)
+	return nil
+}
+
+func (l *Log) store(entries []*raft.Log) error {
 	changesMembers := l.noteChanges(entries)
+	leads := l.node.Raft.State() == raft.Leader // even if it has resigned
 	switch {
 	case l.truncated.Swap(false):
 		l.mustStore("replace the end of the log", entries)
-	case changesMembers && l.node.IsLeader():
+		return nil
+	case changesMembers && leads:
 		l.storeOwnChange(entries)
-	default:
-		return l.LogStore.StoreLogs(entries)
+		return nil
 	}
-	return nil
+	if err := l.node.PendingWrite().Await(); err != nil {
+		return err
+	}
+	if err := l.node.Resigned(entries[0].Term); leads && err != nil {
+		return err
+	}
+	if leads && l.mayDefer(entries) {
+		l.storeLater(entries)
+		return nil
+	}
+	return l.LogStore.StoreLogs(entries)
 }
 
 // mustStore repeats an append until it succeeds. If the node stops first, it ends the calling goroutine.

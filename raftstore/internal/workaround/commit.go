@@ -1,0 +1,24 @@
+package workaround
+
+import (
+	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+)
+
+// NoteCommit passes on a leader's word that it has committed an entry of its own term. raft gets the empty append that the
+// leader is about to send, and compares it with its log as usual. NoteCommit does not block.
+func (in *Inbox) NoteCommit(leader raftnode.Peer, at format.Position) {
+	if at.Term != in.raft.CurrentTerm() || at.Index <= in.raft.CommitIndex() || at.Index > in.raft.LastIndex() {
+		return
+	}
+	q := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
+		Term:      at.Term, PrevLogTerm: at.Term, PrevLogEntry: at.Index, LeaderCommitIndex: at.Index,
+	}
+	select {
+	case in.commits <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
+	default:
+	}
+}
