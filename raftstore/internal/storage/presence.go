@@ -30,6 +30,9 @@ type neededFile struct {
 
 // gone ignores errors that prove nothing, such as those of a failing disk.
 func (f *neededFile) gone() bool {
+	if f.isUnchanged() {
+		return false
+	}
 	now, err := os.Stat(f.path)
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)

@@ -1,0 +1,6 @@
+//go:build !linux || portable
+
+package storage
+
+// isUnchanged leaves the check to stat.
+func (*neededFile) isUnchanged() bool { return false }
