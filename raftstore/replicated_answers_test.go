@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -25,15 +26,23 @@ func (g *rig) openReplicated() *Replicated[int, string, int] {
 // answersInTurn is the script of a leader that gives each proposal the next answer, which is an error or a text. It repeats the last.
 func answersInTurn(answers ...any) script {
 	var asked atomic.Int32
+	var objected atomic.Bool
 	next := func(_ *wire.Request, r *wire.Reply) {
 		switch answer := answers[min(int(asked.Add(1)), len(answers))-1].(type) {
 		case error:
+			objected.CompareAndSwap(false, errors.Is(answer, errs.ErrOneByOne))
 			fail(r, answer)
 		case string:
 			r.Data = []byte(answer)
 		}
 	}
-	return script{calls: replies{"Propose": next, "ProposeBatch": next}}
+	return script{calls: replies{"Propose": next, "ProposeBatch": func(q *wire.Request, r *wire.Reply) {
+		if objected.Load() { // a leader does not change its mind
+			fail(r, errs.ErrOneByOne)
+		} else {
+			next(q, r)
+		}
+	}}}
 }
 
 const (

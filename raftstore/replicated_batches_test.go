@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,7 +28,7 @@ func TestTheCommandsOfForwardedBatchesCountTowardsTheLimitOfAnEntry(t *testing.T
 	inVirtualTime(t, func(t *testing.T) {
 		const calls, perCall = 70, raftstore.FirstChunk
 		c := slowSums(t)
-		node := c.Follower().Inside()
+		node := c.Nodes[(slices.Index(c.Nodes, c.Leader())+1)%len(c.Nodes)].Inside()
 		start := node.AppliedIndex()
 		var callers sync.WaitGroup
 		for range calls {

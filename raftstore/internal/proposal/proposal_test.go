@@ -189,7 +189,7 @@ func (c crowd) AwaitCallers() { <-c.back }
 func TestTheNextBatchWaitsForACrowdToComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, flights := recordingQueue()
-		first := crowd{group("first"), make(chan struct{})}
+		first := crowd{group("a b"), make(chan struct{})}
 		q.Add(first)
 		q.Add(group("waiting"))
 		(*flights)[0].echo()

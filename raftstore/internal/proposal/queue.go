@@ -51,7 +51,7 @@ type batch struct {
 	members []member
 	size    Size
 	callers int
-	crowd   Crowd              // the last one among the members, if any
+	crowd   Crowd              // the last one with several commands, if any
 	cancel  context.CancelFunc // nil until the batch is sent
 
 	done    chan struct{} // closed when results and err are set
@@ -127,7 +127,7 @@ func (q *Queue) unlockAndSend() {
 // Callers in a loop would otherwise stay in two groups, each of which waits for the other's entry.
 func (q *Queue) sendAfter(ended *batch) {
 	q.mu.Lock()
-	if ended.crowd == nil || ended.err != nil || len(q.waiting) != 1 {
+	if ended.crowd == nil || ended.err != nil || len(q.waiting) > 1 {
 		q.inFlight--
 		q.unlockAndSend()
 		return
@@ -155,7 +155,7 @@ func (b *batch) take() [][]byte {
 	commands := make([][]byte, 0, len(b.members))
 	for i := range b.members {
 		if m := &b.members[i]; m.group != nil {
-			if crowd, ok := m.group.(Crowd); ok {
+			if crowd, ok := m.group.(Crowd); ok && crowd.Size().Commands > 1 {
 				b.crowd = crowd
 			}
 			m.start = len(commands)
