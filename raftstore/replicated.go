@@ -92,6 +92,7 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	}
 	r.sender = r.newSender()
 	r.serve()
+	r.node.Background.Go(func() { r.sender.Work(r.node.Closing) })
 	r.node.Background.Go(r.catchUp)
 	r.node.Background.Go(r.compareResults)
 	r.node.Background.Go(r.alignOffsets)

@@ -43,6 +43,7 @@ type Sender struct {
 	cfg       Config
 	writer    string // identifies it in the log
 	started   time.Time
+	work chan func() // see Work
 	switched  atomic.Bool // to data format 2
 	announced atomic.Bool // the log is believed to have the description of the types
 
@@ -53,7 +54,9 @@ type Sender struct {
 }
 
 // New returns a new writer.
-func New(cfg Config) *Sender { return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now()} }
+func New(cfg Config) *Sender {
+ return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now(), work: make(chan func())}
+}
 
 // Complete adds what the cluster's data format needs to the draft of a command. Call it before Add.
 func (s *Sender) Complete(draft *typed.Draft, command any) {
@@ -99,5 +102,23 @@ func (s *Sender) openBatch(commands int) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.open = &batch{sender: s, commands: make([]Command, 0, max(commands, s.lastSize)), cancel: cancel, done: make(chan struct{})}
-	go s.open.run(ctx)
+	b := s.open
+	run := func() { b.run(ctx) }
+	select {
+	case s.work <- run:
+	default:
+		go run()
+	}
+}
+
+// Work sends batches until done is closed. Those that find it busy get a goroutine of their own, which first has to grow its stack.
+func (s *Sender) Work(done <-chan struct{}) {
+	for {
+		select {
+		case run := <-s.work:
+			run()
+		case <-done:
+			return
+		}
+	}
 }
