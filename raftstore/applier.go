@@ -32,6 +32,7 @@ type applier struct {
 	appliedTerm position
 	tally       tally
 	onConfig    func() // a membership change was committed
+	onCommit    func() // an entry is about to be applied
 	restored    atomic.Uint64
 	work        atomic.Pointer[membership.Work] // of the latest term that had any
 	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
@@ -68,6 +69,7 @@ func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
 	a.known = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
+	a.onCommit = func() {}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
 		a.typed.BeforeApply, a.hooks.BeforeApply = a.typed.hook(h.BeforeApply), nil // it runs between the commands of a batch
@@ -95,6 +97,7 @@ func (a *applier) whyHalted() error {
 // Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
 // a restore, and the term (uint64) for this package's other entries.
 func (a *applier) Apply(l *raft.Log) any {
+	a.onCommit()
 	a.applying.Store(true)
 	defer a.applying.Store(false)
 	l = a.load(l)

@@ -52,7 +52,6 @@ func (n *Node) AwaitFutures() {
 		} else if _, halted := p.future.Response().(NotApplied); halted {
 			p.then(nil, raft.ErrRaftShutdown)
 		} else {
-			n.OnCommit()
 			p.then(p.future.Response(), nil)
 		}
 	}

@@ -21,9 +21,6 @@ type Node struct {
 	Renewals   chan struct{} // see RenewEpoch
 	// RedirectTo returns a raftstore.NotLeaderError.
 	RedirectTo func(leader Peer) error
-	// OnCommit is called when an entry from Enqueue has been applied, before its callback.
-	OnCommit func()
-
 	Gate       Gate           // running calls; closed first
 	Closing    chan struct{}  // when closed, waiting callers give up
 	Stopped    chan struct{}  // when closed, background goroutines end
@@ -41,7 +38,7 @@ type Node struct {
 // New returns a node whose address and raft are still to be set.
 func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node {
 	n := &Node{
-		ID: id, Log: log, RedirectTo: redirectTo, OnCommit: func() {},
+		ID: id, Log: log, RedirectTo: redirectTo,
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024), Renewals: make(chan struct{}, 1),
 	}
