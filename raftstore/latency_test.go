@@ -77,10 +77,11 @@ func checkLatencies(t *testing.T, syncTime time.Duration) {
 	defer writers.Wait()
 	for range 8 {
 		writers.Go(func() {
-			for range 50 {
+			for range 100 {
 				write()
 			}
 		})
 	}
 	check("a read on a busy leader", 0, 2, nothing, func() { must(0, leader.Read(ctx, func(*int) {})) })
+	check("a busy follower's read after a write", 0, 1, forward, func() { must(0, follower.Read(ctx, func(*int) {})) })
 }

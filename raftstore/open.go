@@ -185,7 +185,7 @@ func (s *Store) connectParts(listening time.Time) {
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: s.cfg.CommitTimeout,
 		Stored: s.liveness.Logs.Record, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
 	})
-	s.applier.onCommit = s.transport.Committed
+	s.applier.onCommit = s.announceCommit
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.applier.applied.get,

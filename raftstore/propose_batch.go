@@ -120,6 +120,13 @@ func (s *Store) enqueue(entry raft.Log, finish func([][]byte, error)) {
 	})
 }
 
+// announceCommit tells the followers of the commit index, unless the next entry is about to.
+func (s *Store) announceCommit() {
+	if !s.toLog.NextFollows() {
+		s.transport.Committed()
+	}
+}
+
 func failBatch(err error) proposal.Send {
 	return func(_ context.Context, finish func([][]byte, error)) { finish(nil, err) }
 }

@@ -1,7 +1,6 @@
 package raftstore_test
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,7 +27,7 @@ func TestTheCommandsOfForwardedBatchesCountTowardsTheLimitOfAnEntry(t *testing.T
 	inVirtualTime(t, func(t *testing.T) {
 		const calls, perCall = 70, raftstore.FirstChunk
 		c := slowSums(t)
-		node := c.Nodes[(slices.Index(c.Nodes, c.Leader())+1)%len(c.Nodes)].Inside()
+		node := c.Others(c.Leader())[0].Inside()
 		start := node.AppliedIndex()
 		var callers sync.WaitGroup
 		for range calls {

@@ -35,6 +35,7 @@ type Queue struct {
 	waiting  []*batch // oldest first
 	inFlight int
 	sending  bool // a goroutine is calling a Send, and will then look for the next batch
+	crowded  bool // the latest batch has a crowd
 	lastSize int  // how many groups the latest batch had
 }
 
@@ -106,6 +107,7 @@ func (q *Queue) unlockAndSend() {
 		if commands := b.take(); len(commands) > 0 {
 			send = q.prepare(commands)
 		}
+		q.crowded = b.crowd != nil
 		ctx, cancel := context.WithCancel(context.Background())
 		b.cancel, q.sending = cancel, true
 		q.mu.Unlock()
@@ -202,6 +204,13 @@ func (b *batch) withdraw(m *member) {
 	b.size.Bytes -= m.size.Bytes
 	b.size.Growing = b.size.Growing && !m.size.Growing
 	m.group = nil
+}
+
+// NextFollows reports whether a batch will be sent as soon as the one in flight has ended.
+func (q *Queue) NextFollows() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded
 }
 
 // Load returns how many commands are waiting, and how many batches are in flight.

@@ -91,8 +91,9 @@ func (m *Machine) takeTurn(run *batchRun) {
 	began := time.Now()
 	now := m.begin(run.index, run.stamp)
 	w := m.writerAt(run.Writer, run.index)
+	c := logEntry{EntryHead: run.EntryHead}
 	for {
-		m.applyNext(run, w, now)
+		m.applyNext(run, w, &c, now)
 		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
 			return
 		}
@@ -102,13 +103,13 @@ func (m *Machine) takeTurn(run *batchRun) {
 	}
 }
 
-func (m *Machine) applyNext(run *batchRun, w *writer, now Times) {
+// applyNext uses c for the next command.
+func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, now Times) {
 	i := run.next
 	run.next++
-	c := logEntry{EntryHead: run.EntryHead, Command: run.decoded[i]}
-	c.Number += uint64(i)
+	c.Command, c.Number = run.decoded[i], run.Number+uint64(i)
 	c.key, c.body = run.keyOf(i)
-	answer := m.applyCommand(run.index, w, &c, source{batch: run.batch, position: i}, now)
+	answer := m.applyCommand(run.index, w, c, source{batch: run.batch, position: i}, now)
 	own := run.Shape == m.types.commands.ID && answer.Shape == m.Commands.resultsOf(c.Command).types.ID
 	run.answers.add(&answer, own)
 }

@@ -22,3 +22,14 @@ func (in *Inbox) NoteCommit(leader raftnode.Peer, at format.Position) {
 	default:
 	}
 }
+
+// commitFirst gives raft a message without its entries, before the whole one. raft would only read the commit index after its sync.
+func (in *Inbox) commitFirst(q *raft.AppendEntriesRequest) {
+	committed := min(q.LeaderCommitIndex, q.PrevLogEntry)
+	if len(q.Entries) == 0 || committed <= in.raft.AppliedIndex() || q.PrevLogEntry > in.raft.LastIndex() {
+		return
+	}
+	empty := *q
+	empty.Entries, empty.LeaderCommitIndex = nil, committed
+	in.pass(raft.RPC{Command: &empty, RespChan: make(chan raft.RPCResponse, 1)})
+}

@@ -102,6 +102,7 @@ func (in *Inbox) deliver(rpc raft.RPC) {
 			in.refuse(q, rpc)
 			return
 		}
+		in.commitFirst(q)
 		skipApplied(q, in.raft.AppliedIndex())
 	}
 	in.pass(rpc)

@@ -105,12 +105,10 @@ func (p *pipeline) awaitNews(q *raft.AppendEntriesRequest) (needed bool) {
 		q.LeaderCommitIndex = min(t.commitIndex(), q.PrevLogEntry)
 		left := pause + min(rested, maxRest) - time.Since(began)
 		switch {
-		case !t.leads(q.Term):
+		case !t.leads(q.Term) || end > q.PrevLogEntry:
 			return false
-		case q.LeaderCommitIndex > p.told: // even before new entries, which the follower would sync first
+		case q.LeaderCommitIndex > p.told:
 			return true
-		case end > q.PrevLogEntry:
-			return false
 		case left <= 0 && p.unanswered.Load() == 0:
 			return true
 		case left <= 0: // raft allows two messages in flight, so this one would be in the way of the news
