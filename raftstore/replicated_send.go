@@ -208,7 +208,8 @@ func (r *replicated) receiveChunk(ctx context.Context, q *request, chunk []sende
 // receive settles the first of the remaining commands of a chunk. It returns false if they must be sent again, because this node was
 // too far behind to prove that they are new. Now it knows a later index.
 func (r *replicated) receive(ctx context.Context, q *request, rest []sender.Command) bool {
-	a, err := typed.DecodeAnswer(rest[0].Answer)
+	var a typed.Answer
+	err := a.Decode(rest[0].Answer)
 	switch {
 	case err != nil:
 		q.settle(r.explain(ctx, errs.Unknown(err)))

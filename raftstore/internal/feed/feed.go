@@ -43,13 +43,6 @@ type Label struct {
 	Topics      []string
 }
 
-// Matches reports whether two commands can share a label.
-func (l *Label) Matches(other *Label) bool {
-	sameTypes := l.Types == other.Types && l.Kind == other.Kind && l.Shape == other.Shape
-	sameTimes := l.Time.Equal(other.Time) && l.WallTime.Equal(other.WallTime)
-	return sameTypes && sameTimes && l.Err == nil && other.Err == nil && slices.Equal(l.Topics, other.Topics)
-}
-
 // Concerns reports whether the command has one of the topics, or there are none.
 func (c Command) Concerns(topics []string) bool {
 	return len(topics) == 0 || slices.ContainsFunc(c.Topics, func(t string) bool { return slices.Contains(topics, t) })

@@ -112,18 +112,27 @@ type Ticket struct {
 // Wait returns the commands when they are settled. If ctx ends first, it withdraws those that are not.
 func (t Ticket) Wait(ctx context.Context) []Command {
 	defer t.batch.asleep.Done()
-	select {
-	case <-t.batch.done:
+	if await(ctx, t.batch.done) {
 		if t.batch.calls == nil {
 			return t.batch.commands[t.start:t.end]
 		}
-		select {
-		case <-t.batch.calls[t.start]:
-		case <-ctx.Done():
-		}
-	case <-ctx.Done():
+		await(ctx, t.batch.calls[t.start])
 	}
 	return t.leave(ctx.Err())
+}
+
+// await returns false if ctx ends first.
+func await(ctx context.Context, done <-chan struct{}) bool {
+	if ctx.Done() == nil { // after a select, all callers of a batch would contend for the channel's lock
+		<-done
+		return true
+	}
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (t Ticket) leave(why error) []Command {

@@ -32,16 +32,28 @@ type Answer struct {
 // isResult reports whether the answer is nothing but a result and its type.
 func (a *Answer) isResult() bool { return len(a.Result) > 0 && a.Lost == "" && a.Error == nil }
 
-// DecodeAnswer decodes the answer for one command. The result may share the memory of data.
-func DecodeAnswer(data []byte) (Answer, error) {
-	if a, ok := decodeResultAnswer(data); ok {
-		return a, nil
+// Decode decodes the answer for one command into a zero value. The result may share the memory of data.
+func (a *Answer) Decode(data []byte) error {
+	if a.decodeResult(data) {
+		return nil
 	}
-	if a, ok := scanAnswer(data); ok {
-		return a, nil
+	return a.decodeJSON(data)
+}
+
+func (a *Answer) decodeJSON(data []byte) error {
+	if scanned, ok := scanAnswer(data); ok {
+		*a = scanned
+		return nil
 	}
-	var a Answer
-	err := json.Unmarshal(data, &a)
+	var parsed Answer // so that a stays on its caller's stack
+	err := json.Unmarshal(data, &parsed)
+	*a = parsed
+	return err
+}
+
+// DecodeAnswer is Decode for a new value.
+func DecodeAnswer(data []byte) (a Answer, err error) {
+	err = a.Decode(data)
 	return a, err
 }
 

@@ -105,6 +105,11 @@ type fields struct {
 }
 
 func (f *fields) number() uint64 {
+	if len(f.rest) > 0 && f.rest[0] < 0x80 { // as most in the table are
+		n := f.rest[0]
+		f.rest = f.rest[1:]
+		return uint64(n)
+	}
 	n, size := binary.Uvarint(f.rest)
 	f.rest, f.failed = f.rest[max(size, 0):], f.failed || size <= 0
 	return n

@@ -79,15 +79,15 @@ func (m *Machine) AppendAnswers(answers [][]byte, data []byte, count int) (_ [][
 	return answers, index, nil
 }
 
-// decodeResultAnswer decodes a command's answer, unless that is JSON.
-func decodeResultAnswer(data []byte) (a Answer, ok bool) {
+// decodeResult decodes a command's answer, unless that is JSON.
+func (a *Answer) decodeResult(data []byte) bool {
 	if len(data) == 0 || data[0] > foreignResult {
-		return a, false
+		return false
 	}
 	f := fields{rest: data[1:]}
 	if a.own = data[0] == ownResult; !a.own {
 		a.Shape = string(f.text())
 	}
 	a.Result = f.rest
-	return a, !f.failed
+	return !f.failed
 }

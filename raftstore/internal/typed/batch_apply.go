@@ -89,29 +89,30 @@ func (m *Machine) takeTurn(run *batchRun) {
 	m.mu.Lock()
 	defer m.endTurn()
 	began := time.Now()
-	now := m.begin(run.index, run.stamp)
+	e := execution{index: run.index, now: m.begin(run.index, run.stamp), from: source{batch: run.batch}}
 	w := m.writerAt(run.Writer, run.index)
 	c := logEntry{EntryHead: run.EntryHead}
 	for {
-		m.applyNext(run, w, &c, now)
+		m.applyNext(run, w, &c, &e)
 		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
 			return
 		}
 		if run.Timers { // the command may have set one that is already due
-			m.fire(run.index, now)
+			m.fire(run.index, e.now)
 		}
 	}
 }
 
-// applyNext uses c for the next command.
-func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, now Times) {
+// applyNext uses c and e for the next command.
+func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, e *execution) {
 	i := run.next
 	run.next++
 	c.Command, c.Number = run.decoded[i], run.Number+uint64(i)
 	c.key, c.body = run.keyOf(i)
-	answer := m.applyCommand(run.index, w, c, source{batch: run.batch, position: i}, now)
-	own := run.Shape == m.types.commands.ID && answer.Shape == m.Commands.resultsOf(c.Command).types.ID
-	run.answers.add(&answer, own)
+	e.from.position = i
+	m.applyCommand(w, c, e)
+	own := run.Shape == m.types.commands.ID && e.answer.Shape == m.Commands.resultsOf(c.Command).types.ID
+	run.answers.add(&e.answer, own)
 }
 
 func (m *Machine) announce(id string) {

@@ -59,8 +59,10 @@ func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed 
 
 // executeEmbedded returns the error of the program's apply function. A result that cannot be encoded is none.
 func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
-	if a := m.execute(index, source{entry: m.entryOf(command)}, command, now, nil); a.refused {
-		return errors.New(*a.Error)
+	e := execution{index: index, now: now, from: source{entry: m.entryOf(command)}, command: command}
+	m.execute(&e)
+	if e.answer.refused {
+		return errors.New(*e.answer.Error)
 	}
 	return nil
 }

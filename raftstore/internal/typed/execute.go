@@ -20,70 +20,83 @@ type current struct {
 	replaced bool // the state was restored
 }
 
-// execute calls the program's apply function. timer is the one that the command is from, if any.
-func (m *Machine) execute(index uint64, from source, command any, now Times, timer *dueTimer) Answer {
+// execution is one command on its way through the machine.
+type execution struct {
+	index   uint64
+	now     Times
+	from    source
+	command any
+	timer   *dueTimer // the one that the command is from, if any
+	answer  Answer
+}
+
+// execute calls the program's apply function, and sets e.answer.
+func (m *Machine) execute(e *execution) {
 	if m.cfg.Inspect != nil {
-		return m.inspect(index, from, command, now, timer)
+		e.answer = m.inspect(*e)
+	} else {
+		_, _ = m.run(e) // the answer has both
 	}
-	answer, _, _ := m.run(index, from, command, now, timer) // the answer has both
-	return answer
 }
 
 // run executes a command, and also returns what apply has returned.
-func (m *Machine) run(index uint64, from source, command any, now Times, timer *dueTimer) (Answer, any, error) {
-	if timer != nil {
-		m.program.Timers(m.value).remove(timer.name)
+func (m *Machine) run(e *execution) (result any, err error) {
+	if e.timer != nil {
+		m.program.Timers(m.value).remove(e.timer.name)
 	}
-	m.program.setTime(command, now)
-	topics := topicsOf(m.Commands.argument(command))
-	var result any
-	var err error
+	m.program.setTime(e.command, e.now)
+	topics := topicsOf(m.Commands.argument(e.command))
 	dropped := false
-	if apply := func() { result, err = m.callApply(index, command, timer) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
+	if apply := func() { result, err = m.callApply(e) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
 		apply()
 	} else {
 		dropped = m.withoutTimers(apply)
 	}
-	answer, value := m.answer(command, result, err)
+	value := m.answer(e, result, err)
 	sum, _ := fingerprint.Scope{Flat: m.described.Load()}.SumUpTo(value, math.MaxInt)
 	if dropped {
-		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", index)
-		answer.Lost = timersTooEarly
+		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
+		e.answer.Lost = timersTooEarly
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		m.publish(from, now, &answer, append(topics, topicsOf(value)...))
+		m.publish(e, append(topics, topicsOf(value)...))
 	}
-	return answer, result, err
+	return result, err
 }
 
 // publish collects a command for the feed.
-func (m *Machine) publish(from source, now Times, answer *Answer, topics []string) {
-	c := feed.Command{Data: from.entry, Result: answer.Result}
-	label := feed.Label{Shape: answer.Shape, Time: now.Log, WallTime: now.Wall, Topics: topics}
-	if !answer.isResult() {
-		label.Err = m.cfg.ErrorOf(new(*answer))
+func (m *Machine) publish(e *execution, topics []string) {
+	c := feed.Command{Data: e.from.entry, Result: e.answer.Result}
+	var types, kind string
+	if b := e.from.batch; b != nil {
+		types, kind = b.Shape, b.commands[e.from.position].kind
+		c.Data = b.commands[e.from.position].data
 	}
-	if b := from.batch; b != nil {
-		label.Types, label.Kind = b.Shape, b.commands[from.position].kind
-		c.Data = b.commands[from.position].data
+	if n := len(m.current.commands); n > 0 && e.answer.isResult() {
+		last := m.current.commands[n-1].Label
+		sameTypes := last.Types == types && last.Kind == kind && last.Shape == e.answer.Shape
+		if sameTypes && last.Err == nil && (Times{last.Time, last.WallTime}) == e.now && slices.Equal(last.Topics, topics) {
+			c.Label = last
+		}
 	}
-	if n := len(m.current.commands); n > 0 && m.current.commands[n-1].Matches(&label) {
-		c.Label = m.current.commands[n-1].Label
-	} else {
-		c.Label = new(label)
+	if c.Label == nil {
+		c.Label = &feed.Label{Types: types, Kind: kind, Shape: e.answer.Shape, Time: e.now.Log, WallTime: e.now.Wall, Topics: topics}
+		if !e.answer.isResult() {
+			c.Err = m.cfg.ErrorOf(new(e.answer))
+		}
 	}
-	m.current.commands = append(slices.Grow(m.current.commands, 1+from.following()), c)
+	m.current.commands = append(slices.Grow(m.current.commands, 1+e.from.following()), c)
 }
 
-func (m *Machine) callApply(index uint64, command any, timer *dueTimer) (any, error) {
+func (m *Machine) callApply(e *execution) (any, error) {
 	returned := false
 	defer func() {
 		if !returned {
-			m.explainPanic(index, timer)
+			m.explainPanic(e.index, e.timer)
 		}
 	}()
-	result, err := m.program.apply(m.value, command)
+	result, err := m.program.apply(m.value, e.command)
 	returned = true
 	return result, err
 }
@@ -102,16 +115,19 @@ func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
 
 // answer encodes what apply has returned, and returns the value to compare between nodes. That is nil for all errors,
 // because their texts may differ.
-func (m *Machine) answer(command, result any, err error) (answer Answer, value any) {
+func (m *Machine) answer(e *execution, result any, err error) (value any) {
 	if err != nil {
-		return refusal(err), nil
+		e.answer = refusal(err)
+		return nil
 	}
-	value, ok := m.Commands.result(command, result)
+	value, ok := m.Commands.result(e.command, result)
 	if !ok {
 		lost := "apply has returned a result of another type than that of the command's kind"
-		return Answer{Lost: lost, Error: &lost}, result
+		e.answer = Answer{Lost: lost, Error: &lost}
+		return result
 	}
-	return m.Commands.resultsOf(command).answer(value, m.described.Load()), value
+	m.Commands.resultsOf(e.command).encode(&e.answer, value, m.described.Load())
+	return value
 }
 
 // Reached is called when the state has reached a log index, through all commands of that entry or through Restore.

@@ -65,8 +65,10 @@ func (m *Machine) fire(index uint64, now Times) {
 		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
 			command = stored.Command
 		}
-		if a := m.execute(index, source{entry: entry}, command, now, new(due)); a.Error != nil && m.cfg.TimerFailed != nil {
-			m.cfg.TimerFailed(due.name, *a.Error)
+		e := execution{index: index, now: now, from: source{entry: entry}, command: command, timer: new(due)}
+		m.execute(&e)
+		if e.answer.Error != nil && m.cfg.TimerFailed != nil {
+			m.cfg.TimerFailed(due.name, *e.answer.Error)
 		}
 	}
 }

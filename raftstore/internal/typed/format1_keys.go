@@ -31,7 +31,8 @@ func (m *Machine) describeKeys(b *bookkeeping) {
 		a := b.recall(*used.Answer)
 		if f := m.resultsFor(command, a.Shape); f != nil && a.Error == nil && a.Lost == "" {
 			if result := f.New(); f.decode(&a, result) == nil {
-				used.Answer = new(b.store(f.answer(result, true)))
+				f.encode(&a, result, true)
+				used.Answer = new(b.store(a))
 			}
 		}
 	}

@@ -58,25 +58,25 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine) inspect(index uint64, from source, command any, now Times, timer *dueTimer) Answer {
-	entry := from.asEntry()
-	answer := refusal(errors.New("apply panicked"))
+func (m *Machine) inspect(e execution) Answer {
+	entry, timer := e.from.asEntry(), e.timer
+	e.answer = refusal(errors.New("apply panicked"))
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(Call{
 		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
-		Index:   index, Entry: entry, Now: now.Log, State: m.value, Reload: m.reload,
-		Rehearse: func() (any, any, error) { return m.rehearse(entry, now, timer) },
+		Index:   e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
+		Rehearse: func() (any, any, error) { return m.rehearse(entry, e.now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
 				m.program.Timers(m.value).remove(timer.name)
 			}
 		},
 		Apply: func() (result any, err error) {
-			answer, result, err = m.run(index, from, command, now, timer)
+			result, err = m.run(&e)
 			return reflect.ValueOf(result).Elem().Interface(), err
 		},
 	})
-	return answer
+	return e.answer
 }
 
 func (m *Machine) rehearse(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {

@@ -247,7 +247,9 @@ func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 		}
 		return Answer{}
 	}
-	return m.applyCommand(index, m.writerAt(c.Writer, index), &c, source{entry: data}, now)
+	e := execution{index: index, now: now, from: source{entry: data}}
+	m.applyCommand(m.writerAt(c.Writer, index), &c, &e)
+	return e.answer
 }
 
 // endTurn unlocks the state after commands, and tells those who wait for a change.

@@ -15,28 +15,35 @@ func (m *Machine) writerAt(id string, index uint64) *writer {
 	return w
 }
 
-// applyCommand executes a command, unless it has been executed already.
-func (m *Machine) applyCommand(index uint64, w *writer, c *logEntry, from source, now Times) (answer Answer) {
+// applyCommand executes a command, unless it has been executed already, and sets e.answer.
+func (m *Machine) applyCommand(w *writer, c *logEntry, e *execution) {
 	if c.key != nil {
 		m.use(FeatureKeys)
 	}
 	if before := w.Results.find(c.Number); before != nil {
-		return m.recall(before.answer())
+		e.answer = m.recall(before.answer())
+		return
 	}
 	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or its caller has given up
-		return Answer{Forgotten: true}
+		e.answer = Answer{Forgotten: true}
+		return
 	}
 	if c.Answered > w.Answered {
 		w.Answered = c.Answered
 		w.Results.dropBelow(c.Answered)
 	}
+	e.command = c.Command
 	if c.key == nil {
-		answer = m.execute(index, from, c.Command, now, nil)
+		m.execute(e)
 	} else {
-		answer = m.withKey(c, func() Answer { return m.execute(index, from, c.Command, now, nil) })
+		e.answer = m.withKey(c, func() Answer {
+			m.execute(e)
+			return e.answer
+		})
 	}
-	w.Results.add(c.Number, m.store(answer), from.following())
-	return answer
+	if r := w.Results.recordFor(c.Number, e.from.following()); !r.addSimilar(&e.answer) {
+		r.add(m.store(e.answer))
+	}
 }
 
 // forgetWriter makes room for one more writer.

@@ -9,8 +9,9 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 	}{{5, 3, false}, {4, 3, true}, {5, 2, true}} {
 		m := newTally(nil)
 		w := &writer{Lost: 5, Answered: 3}
-		got := m.applyCommand(9, w, &logEntry{EntryHead: EntryHead{Since: c.since, Number: c.number}, Command: new(1)}, source{}, Times{})
-		if got.Forgotten != c.forgotten {
+		var e execution
+		m.applyCommand(w, &logEntry{EntryHead: EntryHead{Since: c.since, Number: c.number}, Command: new(1)}, &e)
+		if got := e.answer; got.Forgotten != c.forgotten {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sort"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 // results has the answers that a writer may ask for again, in order of their numbers. Snapshots list them by number.
@@ -48,24 +50,30 @@ func (rs *results) find(number uint64) *keptAnswer {
 	return nil
 }
 
-// add keeps the first answer for a number. more is how many commands follow in its batch.
-func (rs *results) add(number uint64, a Answer, more int) {
+// recordFor returns the record to which the first answer for a number must be added. more is how many commands follow in its batch.
+func (rs *results) recordFor(number uint64, more int) *record {
 	at := rs.search(number) - 1
 	if at < 0 || (*rs)[at].end() != number || len((*rs)[at].answers) == cap((*rs)[at].answers) {
 		at++
 		*rs = slices.Insert(*rs, at, record{first: number, answers: make([]keptAnswer, 0, 1+more)})
 	}
-	(*rs)[at].add(a)
+	return &(*rs)[at]
 }
 
-func (r *record) add(a Answer) {
-	kept := keptAnswer{result: a.Result}
-	if n := len(r.answers); n > 0 && a.isResult() && r.answers[n-1].rest.isResult() && r.answers[n-1].rest.Shape == a.Shape {
-		kept.rest = r.answers[n-1].rest
-	} else {
-		kept.rest = new(a)
+// add takes what bookkeeping.store has returned.
+func (r *record) add(a Answer) { r.answers = append(r.answers, keptAnswer{result: a.Result, rest: &a}) }
+
+// addSimilar adds an answer only if it would be stored like the last one, apart from its result.
+func (r *record) addSimilar(a *Answer) bool {
+	if len(r.answers) == 0 || !a.isResult() || roundtrip.NestedDeeper(a.Result, deepestResult) {
+		return false
 	}
-	r.answers = append(r.answers, kept)
+	last := r.answers[len(r.answers)-1].rest
+	if !last.isResult() || last.Shape != a.Shape {
+		return false
+	}
+	r.answers = append(r.answers, keptAnswer{result: a.Result, rest: last})
+	return true
 }
 
 // dropBelow forgets the answers for lower numbers.
@@ -95,7 +103,7 @@ func (rs *results) UnmarshalJSON(data []byte) error {
 	var byNumber map[uint64]Answer
 	err := json.Unmarshal(data, &byNumber)
 	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
-		rs.add(number, byNumber[number], 0)
+		rs.recordFor(number, 0).add(byNumber[number])
 	}
 	return err
 }

@@ -23,12 +23,14 @@ func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *r
 	return f
 }
 
-// answer encodes the result that a pointer refers to. described selects format 2.
-func (f *resultFormat) answer(result any, described bool) Answer {
+// encode makes an answer of the result that a pointer refers to. described selects format 2.
+func (f *resultFormat) encode(a *Answer, result any, described bool) {
 	data, err := f.EncodeMessage(result)
-	a := Answer{Shape: f.Shape(), Hints: f.hints, Result: data}
+	*a = Answer{Result: data}
 	if described {
 		a.Shape, a.Hints = f.types.ID, f.types.JSON
+	} else {
+		a.Shape, a.Hints = f.Shape(), f.hints
 	}
 	if err != nil {
 		a.Lost = ValidText(err.Error())
@@ -36,7 +38,6 @@ func (f *resultFormat) answer(result any, described bool) Answer {
 	if data == nil {
 		a.Error = new(a.Lost) // for nodes that don't know Lost
 	}
-	return a
 }
 
 // decode decodes a result of any release into a zero value. Unlike a command or a state, a result may lose a value,
@@ -48,7 +49,7 @@ func (f *resultFormat) decode(a *Answer, into any) error {
 		}
 		return json.Unmarshal(a.Result, into)
 	}
-	result, err := f.readOther(*a)
+	result, err := f.readOther(a)
 	if err != nil {
 		return fmt.Errorf("it is from another release of the program, and %w. "+
 			"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)
@@ -57,9 +58,9 @@ func (f *resultFormat) decode(a *Answer, into any) error {
 	return nil
 }
 
-func (f *resultFormat) readOther(a Answer) (any, error) {
+func (f *resultFormat) readOther(a *Answer) (any, error) {
 	if !schema.IsID(a.Shape) {
-		return f.guessResult(a)
+		return f.guessResult(*a)
 	}
 	if err := f.catalog.learn(a.Shape, a.Hints); err != nil {
 		return nil, err
