@@ -106,7 +106,9 @@ func (s *Store) prepareEntry(commands [][]byte) proposal.Send {
 
 // enqueue passes an entry to raft, and calls finish with the results of its commands.
 func (s *Store) enqueue(entry raft.Log, finish func([][]byte, error)) {
+	s.awaited.Add(1)
 	s.node.Enqueue(entry, func(result any, err error) {
+		s.awaited.Add(-1)
 		if err != nil {
 			finish(nil, s.node.ProposeError(err))
 			return

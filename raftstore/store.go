@@ -41,6 +41,7 @@ type Store struct {
 	applier    *applier              // applies the log to the machine
 
 	toLog    *proposal.Queue // commands that wait for a log entry
+	awaited  atomic.Int32    // entries from that queue whose results this node waits for
 	toLeader *proposal.Queue // commands that wait to be forwarded
 
 	reads    readRounds  // waiting for a majority

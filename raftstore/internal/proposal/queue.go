@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // The limits of a batch. A single group may exceed them.
@@ -30,13 +31,13 @@ type Send func(ctx context.Context, finish func(results [][]byte, err error))
 type Queue struct {
 	prepare     Prepare
 	maxInFlight int
-
-	mu       sync.Mutex
-	waiting  []*batch // oldest first
-	inFlight int
-	sending  bool // a goroutine is calling a Send, and will then look for the next batch
-	crowded  bool // the latest batch has a crowd
-	lastSize int  // how many groups the latest batch had
+	nextFollows atomic.Bool
+	mu          sync.Mutex
+	waiting     []*batch // oldest first
+	inFlight    int
+	sending     bool // a goroutine is calling a Send, and will then look for the next batch
+	crowded     bool // the latest batch has a crowd
+	lastSize    int  // how many groups the latest batch had
 }
 
 // NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
@@ -110,7 +111,7 @@ func (q *Queue) unlockAndSend() {
 		q.crowded = b.crowd != nil
 		ctx, cancel := context.WithCancel(context.Background())
 		b.cancel, q.sending = cancel, true
-		q.mu.Unlock()
+		q.unlock()
 
 		send(ctx, func(results [][]byte, err error) {
 			cancel()
@@ -122,7 +123,7 @@ func (q *Queue) unlockAndSend() {
 		q.mu.Lock()
 		q.sending = false
 	}
-	q.mu.Unlock()
+	q.unlock()
 }
 
 // sendAfter makes room for another batch when one has ended. If the next is not full, it first lets a crowd come back to join that.
@@ -134,7 +135,7 @@ func (q *Queue) sendAfter(ended *batch) {
 		q.unlockAndSend()
 		return
 	}
-	q.mu.Unlock()
+	q.unlock()
 	go func() {
 		ended.crowd.AwaitCallers()
 		q.mu.Lock()
@@ -184,7 +185,7 @@ func (t Ticket) Outcome() ([][]byte, error) {
 func (t Ticket) Leave() (sent bool) {
 	q, b := t.queue, t.batch
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	b.callers--
 	sent = b.cancel != nil
 	switch {
@@ -206,17 +207,18 @@ func (b *batch) withdraw(m *member) {
 	m.group = nil
 }
 
-// NextFollows reports whether a batch will be sent as soon as the one in flight has ended.
-func (q *Queue) NextFollows() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded
+// NextFollows reports whether a batch will be sent as soon as the one in flight has ended. It never waits for a Prepare.
+func (q *Queue) NextFollows() bool { return q.nextFollows.Load() }
+
+func (q *Queue) unlock() {
+	q.nextFollows.Store(len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded)
+	q.mu.Unlock()
 }
 
 // Load returns how many commands are waiting, and how many batches are in flight.
 func (q *Queue) Load() (waiting, inFlight int) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	for _, b := range q.waiting {
 		for _, m := range b.members {
 			if m.group != nil {

@@ -1,6 +1,7 @@
 package typed
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -20,36 +21,55 @@ const (
 // undescribed is the answer for a command whose description is not announced.
 var undescribed = Answer{Undescribed: true, Error: new("not executed, because the cluster has switched to data format 2")}
 
-// answerWriter builds the answer to a batch.
+// answerWriter builds the answer to a batch. One that is nil discards it.
 type answerWriter struct {
+	parts        [][]byte // those before out
 	out          []byte
 	described    []string // ids
 	descriptions []byte
 }
 
-func newAnswerWriter(index uint64, count int) answerWriter {
-	return answerWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMark), index)}
+// largeResult is the size from which a result is copied only once, at the end.
+const largeResult = 256
+
+func newAnswerWriter(index uint64, count int) *answerWriter {
+	return &answerWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMark), index)}
 }
 
 // add takes whether the result is in the writer's own types.
 func (w *answerWriter) add(a *Answer, own bool) {
 	switch {
+	case w == nil:
 	case a.isResult() && own:
-		w.out = binary.AppendUvarint(w.out, uint64(1+len(a.Result)))
-		w.out = append(append(w.out, ownResult), a.Result...)
+		w.text([]byte{ownResult}, a.Result)
 	case a.isResult() && schema.IsID(a.Shape):
-		w.out = appendText(w.out, append(appendText([]byte{foreignResult}, a.Shape), a.Result...))
+		w.text(appendText([]byte{foreignResult}, a.Shape), a.Result)
 		if !slices.Contains(w.described, a.Shape) {
 			w.described = append(w.described, a.Shape)
 			w.descriptions = appendText(appendText(w.descriptions, a.Shape), a.Hints)
 		}
 	default:
 		data, _ := json.Marshal(*a) // can't fail: its parts are valid
-		w.out = appendText(w.out, data)
+		w.text(nil, data)
 	}
 }
 
-func (w *answerWriter) finish() []byte { return append(w.out, w.descriptions...) }
+// text adds a text that consists of both.
+func (w *answerWriter) text(head, body []byte) {
+	w.out = append(binary.AppendUvarint(w.out, uint64(len(head)+len(body))), head...)
+	if len(body) < largeResult {
+		w.out = append(w.out, body...)
+	} else {
+		w.parts, w.out = append(w.parts, w.out, body), w.out[len(w.out):]
+	}
+}
+
+func (w *answerWriter) finish() []byte {
+	if w == nil {
+		return nil
+	}
+	return bytes.Join(append(w.parts, w.out, w.descriptions), nil)
+}
 
 // AskForTypes returns the answer that makes a writer send a batch again, with its description.
 func AskForTypes(index uint64, data []byte) []byte {

@@ -54,7 +54,7 @@ type batchRun struct {
 	*batch
 	index   uint64
 	next    int // the first command without an answer
-	answers answerWriter
+	answers *answerWriter
 }
 
 // applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
@@ -73,7 +73,10 @@ func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error
 	if len(b.description) > 0 {
 		m.announce(b.Shape)
 	}
-	run := batchRun{batch: b, index: index, answers: newAnswerWriter(index, len(b.commands))}
+	run := batchRun{batch: b, index: index}
+	if m.cfg.NobodyWaits == nil || !m.cfg.NobodyWaits() {
+		run.answers = newAnswerWriter(index, len(b.commands))
+	}
 	for {
 		m.takeTurn(&run)
 		m.AfterApply.call(source{batch: b, position: run.next - 1})

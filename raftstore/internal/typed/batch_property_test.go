@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,4 +102,23 @@ func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
 	}
 	_, _, err = writer.AppendAnswers(nil, out[:len(out)-1], 3)
 	wantError(t, "an answer that is cut off", err, errIncompleteAnswer)
+}
+
+func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {
+	result := func(n int) string { return strings.Repeat("x", n%2*largeResult+n) }
+	nobodyWaits := true
+	cfg := Config{NobodyWaits: func() bool { return nobodyWaits }}
+	s := &summing{t: t, Machine: newMachine(cfg, func(_ *int, n int) (string, error) { return result(n), nil })}
+	s.apply([]byte(SwitchEntry))
+	if out := s.apply(s.announcing(s.batchOf(1, 3))); out != nil {
+		t.Errorf("a follower has built the answer %q", out)
+	}
+	nobodyWaits = false
+	s.want(s.batchOf(1, 4), fmt.Sprintf("%q %q %q %q", result(1), result(2), result(3), result(4)))
+
+	w := newAnswerWriter(1, 1)
+	w.add(&Answer{Result: make([]byte, largeResult)}, true)
+	if cap(w.out) >= largeResult {
+		t.Error("the buffer has grown for a large result")
+	}
 }

@@ -60,6 +60,8 @@ type Config struct {
 	VerifyMarshaled bool
 	// TimerFailed gets the errors that apply returns for timers, unless it is nil.
 	TimerFailed func(name, err string)
+	// NobodyWaits reports whether the answer to a batch would be discarded, as it is on a follower. It may be nil.
+	NobodyWaits func() bool
 	// Offline means that the machine comes from raftstore.MachineFor.
 	Offline bool
 }
@@ -97,7 +99,7 @@ func (m *Machine) Empty(clock Clock) *Machine {
 	if program.Embedded != nil {
 		program.Embedded = program.Embedded.Empty()
 	}
-	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock}, program)
+	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, NobodyWaits: func() bool { return true }}, program)
 	second.types = m.types
 	second.states = m.states
 	second.Commands = m.Commands
