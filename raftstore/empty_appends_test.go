@@ -45,3 +45,36 @@ func TestEmptyAppendsOfABusyLeader(t *testing.T) {
 		g.must(count.Load() <= c.most, "%d empty appends for 50 commands, want at most %d", count.Load(), c.most)
 	})
 }
+
+func TestACommitIsAnnouncedUnlessTheNextEntryCarriesIt(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Hooks.BeforeApply = func(Entry) { time.Sleep(time.Millisecond) }
+		g.open()
+		g.awaitOffice()
+		time.Sleep(time.Second)
+		count := g.countEmptyAppends(5 * time.Millisecond)
+		first := g.begin(func() error { return g.do("a") })
+		last := g.begin(func() error { return g.do("b") })
+		g.want("the first command", first(), nil)
+		g.must(count.Load() == 0, "%d empty appends although an entry follows", count.Load())
+		g.want("the last command", last(), nil)
+		g.must(count.Load() == 1, "%d empty appends for the last commit, want 1", count.Load())
+	})
+}
+
+// The successor seems to lag by one entry, because its acknowledgement waits for the disk of the leader.
+func TestAHeldAppendDoesNotDelayAHandover(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.CommitTimeout = time.Second
+		g.open()
+		g.awaitOffice()
+		g.syncTime.Store(int64(10 * time.Millisecond))
+		for range 2 { // the second keeps the first's commit from being announced
+			g.begin(func() error { return g.do("a") })
+		}
+		time.Sleep(5 * time.Millisecond)
+		g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		time.Sleep(10 * time.Millisecond)
+		g.must(g.successors() == "n2", "it has handed over to %q, want n2", g.successors())
+	})
+}

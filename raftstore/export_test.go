@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -137,4 +138,23 @@ func (s *Store) LoseOffsets() {
 	c.Offsets = nil
 	a.metadata.Store(&c)
 	a.advance(a.appliedTerm.get(), a.applied.get())
+}
+
+// LimitEntries leaves the disk room only for entries up to a size. The node must be at rest.
+func (s *Store) LimitEntries(size int) {
+	s.storage.Log.LogStore = limitedLog{s.storage.Log.LogStore, size}
+}
+
+type limitedLog struct {
+	raft.LogStore
+	size int
+}
+
+func (l limitedLog) StoreLogs(entries []*raft.Log) error {
+	for _, e := range entries {
+		if len(e.Data) > l.size {
+			return syscall.ENOSPC
+		}
+	}
+	return l.LogStore.StoreLogs(entries)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -152,7 +153,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	}
 	to, err := s.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = s.node.Await(ctx, func() raft.Future { return s.node.Raft.LeadershipTransferToServer(to.ID, to.Address) })
+		err = s.node.Await(ctx, func() raft.Future { return s.transport.Transfer(to) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
@@ -165,7 +166,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 // what a leader does in a transfer: it tells the follower with the longest log to
 // stand at once.
 func (s *Store) diskFailed(err error) {
-	led := s.IsLeader()
+	term, led := s.node.Raft.CurrentTerm(), s.IsLeader()
 	level := slog.LevelError
 	if s.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
 		level = slog.LevelDebug
@@ -174,17 +175,37 @@ func (s *Store) diskFailed(err error) {
 	if !led || !s.node.Gate.Enter() {
 		return
 	}
+	end := s.node.Position()
+	if w := s.node.PendingWrite(); w != nil { // it counts in a vote
+		end.Index = w.Last()
+	}
 	s.node.Background.Go(func() {
 		defer s.node.Gate.Leave()
 		// The followers may still be writing the same entries. One that lacks them would not get the others' votes.
 		time.Sleep(min(2*s.storage.Log.Syncs.Expected(), s.cfg.Profile.Heartbeat/2))
-		best := s.election.Successor(context.Background())
-		if addr := s.node.AddrOf(best); addr != "" {
-			if err := s.timeoutNow(raftnode.Peer{ID: best, Addr: addr}); err != nil {
-				s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
-			}
+		best := s.election.Successor(context.Background(), term, end)
+		var err error
+		if best == s.cfg.NodeID {
+			err = s.standAgain(term)
+		} else if addr := s.node.AddrOf(best); addr != "" {
+			err = s.timeoutNow(raftnode.Peer{ID: best, Addr: addr})
+		}
+		if err != nil {
+			s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
 		}
 	})
+}
+
+// standAgain begins an election if this node's disk recovers before raft's own timer is due.
+func (s *Store) standAgain(term uint64) error {
+	ctx, cancel := context.WithTimeout(s.node.Gate.Open, s.cfg.Profile.Heartbeat)
+	defer cancel()
+	for retry.Sleep(ctx, time.Millisecond) && s.node.Raft.CurrentTerm() == term {
+		if s.node.PendingWrite() == nil && s.storage.Problem() == "" {
+			return s.inbox.Call(s.timeoutNowRequest(), nil).Error
+		}
+	}
+	return nil
 }
 
 func (s *Store) timeoutNow(p raftnode.Peer) error {

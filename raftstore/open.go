@@ -183,7 +183,7 @@ func (s *Store) connectParts(listening time.Time) {
 	s.transport = workaround.NewTransport(s.node, workaround.Config{
 		Stream: s.mux.StreamLayer(), Log: s.storage.Log, Snapshots: s.storage.Snapshots.OnlyLatest(), MaxCommandBytes: s.cfg.MaxCommandBytes,
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: s.cfg.CommitTimeout,
-		Stored: s.liveness.Logs.Record, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
+		Stored: s.liveness.Logs.Record, LogOf: s.liveness.Logs.Of, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
 	})
 	s.applier.onCommit = s.announceCommit
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
@@ -229,7 +229,8 @@ func (s *Store) openRaft() (err error) {
 	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.abort), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
 	log := workaround.StubbingLog{Log: s.raftLog} // raft must call it directly
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, s.storage.Snapshots.OnlyLatest(), transport)
+	snapshots := workaround.PacedSnapshots{SnapshotStore: s.storage.Snapshots.OnlyLatest()}
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, snapshots, transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}

@@ -269,7 +269,7 @@ func TestAPendingWriteThatFailsDuringAHandoverIsNotCommitted(t *testing.T) {
 			return syscall.ENOSPC
 		}))
 		result := g.propose()
-		g.node.Raft.LeadershipTransferToServer("n2", "n2")
+		g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
 		g.wantUnknown(result(), syscall.ENOSPC)
 		g.wantState("")
 	})
@@ -288,5 +288,56 @@ func TestTheSuccessorIsChosenOnceTheFollowersHaveThePendingWrite(t *testing.T) {
 		g.propose()
 		time.Sleep(LAN.Heartbeat / 2)
 		g.must(g.successors() == "n3", "it has handed over to %q, want n3", g.successors())
+	})
+}
+
+func TestASlowPendingWriteOutlastsAShortLease(t *testing.T) {
+	withRig(t, func(g *rig) {
+		g.config.Profile = LAN
+		g.config.Profile.Lease = LAN.Heartbeat / 10
+		g.open()
+		g.awaitOffice()
+		g.syncTime.Store(int64(4 * LAN.Heartbeat))
+		g.want("a command", g.do("a"), nil)
+	})
+}
+
+func TestACompactionMayLeaveOnlyThePendingWrite(t *testing.T) {
+	check := func(t *testing.T, want string, compactDuringWrite func(g *writeRig, compact func() error)) {
+		withPendingWrite(t, func(g *writeRig) {
+			g.want("a command", g.do("x"), nil)
+			g.want("keeping one entry", g.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = 1 }), nil)
+			compactDuringWrite(g, func() error { return g.node.Raft.Snapshot().Error() })
+			g.want("reading a compacted entry", g.raftLog.GetLog(g.before.Index, new(raft.Log)), raft.ErrLogNotFound)
+			g.Crash()
+			g.fault.Store(nil)
+			g.play(script{})
+			g.open()
+			g.awaitOffice()
+			g.want("a command after a restart", g.do("b"), nil)
+			g.wantState(want)
+		})
+	}
+	t.Run("slow", func(t *testing.T) {
+		check(t, "xab", func(g *writeRig, compact func() error) {
+			release := g.hangAppends()
+			result, compacted := g.propose(), g.begin(compact)
+			release()
+			g.want("the command and the compaction", errors.Join(result(), compacted()), nil)
+		})
+	})
+	t.Run("repeated", func(t *testing.T) {
+		check(t, "xab", func(g *writeRig, compact func() error) {
+			g.failWrite()
+			g.want("the compaction", compact(), nil)
+			time.Sleep(time.Second)
+			g.mend()
+		})
+	})
+	t.Run("lost in a crash", func(t *testing.T) {
+		check(t, "xb", func(g *writeRig, compact func() error) {
+			g.failWrite()
+			g.want("the compaction", compact(), nil)
+		})
 	})
 }

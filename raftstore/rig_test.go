@@ -28,6 +28,7 @@ type rig struct {
 	machine  *tape
 	n2, n3   *standIn
 	diskFull atomic.Bool
+	syncTime atomic.Int64 // a time.Duration
 }
 
 const rigVersion = 2
@@ -94,6 +95,7 @@ func (g *rig) tryOpen(ctx context.Context) error {
 }
 
 func (g *rig) write(_ DiskOp, write func() error) error {
+	time.Sleep(time.Duration(g.syncTime.Load()))
 	if g.diskFull.Load() {
 		time.Sleep(time.Microsecond) // so that all followers get the entry of a leader, in every run
 		return syscall.ENOSPC

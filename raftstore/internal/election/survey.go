@@ -80,13 +80,23 @@ func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
 
 // Successor returns the other voter with the longest log among those that answer, or "". Of several, it prefers a
 // healthy one, so that nodes whose disks are full don't hand leadership back and forth, and then one that could lead.
-func (c *Coordinator) Successor(ctx context.Context) string {
+//
+// This node has led in term, and its log ends at end. If that voter would need this node's vote and cannot get it, Successor
+// returns this node. If a later term has begun, it returns "".
+func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Position) string {
 	var best report
-	for _, r := range c.survey(ctx) {
+	reports := c.survey(ctx)
+	for _, r := range reports {
+		if max(r.ledTerm, r.log.Term, c.node.Raft.CurrentTerm()) > term {
+			return ""
+		}
 		fitter := r.healthy && (!best.healthy || (r.able && !best.able))
 		if best.id == "" || best.log.Before(r.log) || (best.log == r.log && fitter) {
 			best = r
 		}
+	}
+	if len(reports)+1 == c.majority() && len(reports) > 0 && best.log.Before(end) {
+		return c.node.ID
 	}
 	return best.id
 }

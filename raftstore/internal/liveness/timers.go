@@ -17,9 +17,10 @@ func (p Timers) String() string {
 
 // Timeouts returns raft's settings for a leader or a follower. A leader has no heartbeat timeout, but sends a heartbeat
 // after every 10 to 20 % of that setting. Heartbeats are most of an idle cluster's work, and three per lease are enough.
+// A short lease needs more of them, because nothing else renews it during a pending write.
 func (p Timers) Timeouts(leads bool) (heartbeat, election time.Duration) {
 	if leads {
-		p.Heartbeat = max(p.Heartbeat, p.Lease*3/2)
+		p.Heartbeat = min(max(p.Heartbeat, p.Lease*3/2), 2*p.Lease)
 	}
 	return p.Heartbeat, max(p.Election, p.Heartbeat)
 }

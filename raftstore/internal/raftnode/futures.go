@@ -18,9 +18,10 @@ const enqueueLimit = 10 * time.Second
 
 // pending is an entry that raft has accepted.
 type pending struct {
-	term   uint64
-	future raft.ApplyFuture
-	then   func(result any, err error)
+	term      uint64
+	future    raft.ApplyFuture
+	abandoned chan struct{}
+	then      func(result any, err error)
 }
 
 // NotApplied is the result of each entry once the node has halted.
@@ -29,7 +30,12 @@ type NotApplied struct{}
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
-	p := pending{n.Raft.CurrentTerm(), n.Raft.ApplyLog(l, enqueueLimit), then}
+	abandoned := *n.abandoned.Load() // first, so that a suspension after the check closes it
+	if n.suspended.Load() != nil {
+		then(nil, raft.ErrNotLeader)
+		return
+	}
+	p := pending{n.Raft.CurrentTerm(), n.Raft.ApplyLog(l, enqueueLimit), abandoned, then}
 	select {
 	case n.futures <- p:
 	default: // the caller may be a callback, and so the channel's only reader
@@ -44,8 +50,21 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 // AwaitFutures waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
 func (n *Node) AwaitFutures() {
+	ended := make(chan struct{})
+	defer close(ended)
+	n.Background.Go(func() {
+		select {
+		case <-n.Stopped:
+			close(*n.abandoned.Swap(&n.Stopped))
+		case <-ended:
+		}
+	})
 	for p := range n.futures {
-		if err := n.Wait(p.future); errors.Is(err, raft.ErrLeadershipLost) {
+		err := waitUntil(p.future, p.abandoned)
+		if errors.Is(err, raft.ErrRaftShutdown) && n.abandoned.Load() != &n.Stopped { // the node is only suspended
+			err = raft.ErrLeadershipLost
+		}
+		if errors.Is(err, raft.ErrLeadershipLost) {
 			p.then(nil, cmp.Or(n.Resigned(p.term), err))
 		} else if err != nil {
 			p.then(nil, err)
@@ -57,11 +76,20 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
+// abandonFutures answers the entries from Enqueue as if raft had stepped down.
+func (n *Node) abandonFutures() {
+	if old := n.abandoned.Load(); old != &n.Stopped && n.abandoned.CompareAndSwap(old, new(make(chan struct{}))) {
+		close(*old)
+	}
+}
+
 // Wait returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
 // give up once their ShutdownCh is closed, but raft leaves that field nil, and does not export their types.
-func (n *Node) Wait(f raft.Future) error {
+func (n *Node) Wait(f raft.Future) error { return waitUntil(f, n.Stopped) }
+
+func waitUntil(f raft.Future, end chan struct{}) error {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
-		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(n.Stopped))
+		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(end))
 	}
 	return f.Error()
 }

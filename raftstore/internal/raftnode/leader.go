@@ -18,18 +18,23 @@ func (n *Node) State() raft.RaftState {
 	return state
 }
 
-// LeaderWithID is raft's method, except that a suspended leader knows only its successor.
+// LeaderWithID is raft's method, except that a leader that is suspended or has resigned knows only its successor.
 func (n *Node) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	if next := n.suspended.Load(); next != nil {
 		return next.addr, next.id
 	}
-	return n.Raft.LeaderWithID()
+	addr, id := n.Raft.LeaderWithID()
+	if string(id) == n.ID && n.Resigned(n.Raft.CurrentTerm()) != nil {
+		return "", ""
+	}
+	return addr, id
 }
 
 // Suspend ends this node's leadership while raft's main goroutine is held up, and so cannot step down. After resume,
 // a new epoch begins, unless raft then learns of another leader.
 func (n *Node) Suspend() (resume func()) {
 	n.suspended.Store(&successor{term: n.Raft.CurrentTerm()})
+	n.abandonFutures()
 	n.RenewEpoch()
 	return func() {
 		n.suspended.Store(nil)

@@ -26,10 +26,11 @@ type Node struct {
 	Stopped    chan struct{}  // when closed, background goroutines end
 	Background sync.WaitGroup // those goroutines
 
-	futures       chan pending                // read by AwaitFutures
-	suspended     atomic.Pointer[successor]   // nil unless it is
-	write         atomic.Pointer[Write]       // the pending one
-	resigned      atomic.Pointer[resignation] // the latest
+	futures       chan pending                  // read by AwaitFutures
+	abandoned     atomic.Pointer[chan struct{}] // ends the wait for the futures so far
+	suspended     atomic.Pointer[successor]     // nil unless it is
+	write         atomic.Pointer[Write]         // the pending one
+	resigned      atomic.Pointer[resignation]   // the latest
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration
@@ -42,6 +43,7 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024), Renewals: make(chan struct{}, 1),
 	}
+	n.abandoned.Store(new(make(chan struct{})))
 	n.Gate.init()
 	n.Leadership.init()
 	return n

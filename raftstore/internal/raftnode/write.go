@@ -59,6 +59,7 @@ func (w *Write) Fail(err error) {
 	}
 	w.err = err
 	w.node.resigned.Store(&resignation{w.Entries[0].Term, err})
+	w.node.RenewEpoch()
 	close(w.failed)
 	// raft steps down when the log refuses this entry. If it does not get that far, its lease runs out.
 	w.node.Raft.Barrier(time.Millisecond)

@@ -2,6 +2,7 @@ package workaround
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,8 +21,9 @@ const maxRest = time.Second
 // news wakes the held appends, and tracks which followers have nothing left to learn.
 type news struct {
 	// maxSilence ends the rest of a follower that has not answered for this long. Appends then keep up the leader's
-	// lease, in case the heartbeats are too rare for it or their connection hangs.
+	// lease, in case the connection of the heartbeats hangs.
 	maxSilence time.Duration
+	transfers  atomic.Int32 // of leadership, under way
 
 	mu      sync.Mutex
 	end     uint64 // of the latest append to this node's log
@@ -107,7 +109,7 @@ func (p *pipeline) awaitNews(q *raft.AppendEntriesRequest) (needed bool) {
 		switch {
 		case !t.leads(q.Term) || end > q.PrevLogEntry:
 			return false
-		case q.LeaderCommitIndex > p.told:
+		case q.LeaderCommitIndex > p.told || t.news.transfers.Load() > 0:
 			return true
 		case left <= 0 && p.unanswered.Load() == 0:
 			return true

@@ -96,7 +96,8 @@ func TestEmptyAppendsHoldUpNeitherNewsNorATransfer(t *testing.T) {
 		if told := send(raft.AppendEntriesRequest{PrevLogEntry: 1}); told != 1 {
 			t.Errorf("the message after an entry has the commit index %d, want 1", told)
 		}
-		send(raft.AppendEntriesRequest{PrevLogEntry: 1}) // as in a transfer
+		trans.news.transfers.Add(1)
+		send(raft.AppendEntriesRequest{PrevLogEntry: 1})
 		if took := time.Since(began); took != roundTrip {
 			t.Errorf("the messages took %v, want %v", took, roundTrip)
 		}

@@ -22,7 +22,19 @@ func (l *Log) mayDefer(entries []*raft.Log) bool {
 		size += len(e.Data)
 	}
 	// A log store may refuse a large entry for good. Without a cluster id, the entries cannot get their checksums in advance.
-	return size <= appendBytes && l.dir.HasCluster() && len(l.node.Voters()) > 1
+	return size <= appendBytes && l.dir.HasCluster() && l.isDispensable(entries[0].Term)
+}
+
+// isDispensable reports whether the other voters that have written in this term make a majority. If a pending write does not fit
+// on the disk, its node stores nothing more, and that must not happen to one leader after another. Of two voters, the other will do.
+func (l *Log) isDispensable(term uint64) bool {
+	voters, writers := l.node.Voters(), 0
+	for _, v := range voters {
+		if id := string(v.ID); id != l.node.ID && l.logOf(id).Term == term {
+			writers++
+		}
+	}
+	return writers > len(voters)/2 || (len(voters) == 2 && writers == 1)
 }
 
 // storeLater begins a pending write. The previous one must be durable.
@@ -71,7 +83,7 @@ func (t Transport) awaitOwnCopy(index uint64) error {
 	return nil
 }
 
-// admits waits for the pending write. If that has failed, it answers appends and snapshots in raft's place, and returns false.
+// admits waits for the pending write. If that has failed, it refuses appends, snapshots and TimeoutNow in raft's place, and returns false.
 func (in *Inbox) admits(rpc raft.RPC) bool {
 	if in.trans.node.PendingWrite().Await() == nil {
 		return true
@@ -80,7 +92,7 @@ func (in *Inbox) admits(rpc raft.RPC) bool {
 	case *raft.AppendEntriesRequest:
 		// raft must still learn who leads, so that the node can forward its requests.
 		in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
-	case *raft.InstallSnapshotRequest:
+	case *raft.InstallSnapshotRequest, *raft.TimeoutNowRequest:
 	default:
 		return true
 	}

@@ -3,7 +3,6 @@ package workaround
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -36,19 +35,14 @@ type pipeline struct {
 	once      sync.Once
 
 	unanswered atomic.Int32
-	// Only AppendEntries uses the rest.
-	told     uint64    // the latest commit index that was sent
-	returned time.Time // when the previous call ended
+	told       uint64 // the latest commit index that was sent; only AppendEntries uses it
 }
 
 // AppendEntries returns no future for an empty append that it drops. raft only uses those from Consumer.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.transport.fill(follower{p.id, p.addr, q.Term}, q)
 	limitAppend(q) // raft looks at q afterwards and sends the rest next
-	defer func() { p.returned = time.Now() }()
-	// An empty append that comes sooner is not from raft's timer. A transfer of leadership waits for it.
-	offered := len(q.Entries) == 0 && time.Since(p.returned) >= OfferAfter
-	needed := !offered || p.awaitNews(q)
+	needed := len(q.Entries) > 0 || p.awaitNews(q)
 	if !p.transport.leads(q.Term) { // or the commit index could be a later leader's
 		return nil, errNotLeading
 	}

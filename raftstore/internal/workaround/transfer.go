@@ -35,3 +35,13 @@ func (t Transport) AwaitSuccessor(
 	}
 	return raft.Server{}, n.NotLeader()
 }
+
+// Transfer hands leadership over, and returns raft's completed future. No append is held meanwhile, because raft waits for them.
+func (t Transport) Transfer(to raft.Server) raft.Future {
+	t.news.transfers.Add(1)
+	defer t.news.transfers.Add(-1)
+	t.Committed()
+	f := t.node.Raft.LeadershipTransferToServer(to.ID, to.Address)
+	_ = t.node.Wait(f) // the future keeps the error
+	return f
+}

@@ -37,6 +37,8 @@ type Config struct {
 
 	// Stored is called whenever a follower acknowledges entries.
 	Stored func(id string, end format.Position)
+	// LogOf returns how far a member's log is known to have got.
+	LogOf func(id string) format.Position
 	// Reconnected returns a channel that is closed when a member has been reached anew.
 	Reconnected func(id string) <-chan struct{}
 	// HangUp closes the connections on which a member's raft calls this node.

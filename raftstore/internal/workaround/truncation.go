@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
@@ -26,6 +27,7 @@ type Log struct {
 
 	disk   *storage.DeadlineLog // the same as LogStore
 	writes chan *raftnode.Write // to Run
+	logOf  func(id string) format.Position
 
 	lastChange atomic.Uint64 // no entry after this index changes the members
 	truncated  atomic.Bool   // raft has deleted conflicting entries and is about to append
@@ -37,7 +39,7 @@ type Log struct {
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
 		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, news: t.news, pins: t.pins,
-		disk: disk.Log, writes: make(chan *raftnode.Write, 1),
+		disk: disk.Log, writes: make(chan *raftnode.Write, 1), logOf: t.cfg.LogOf,
 	}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastChange.Store(last)
