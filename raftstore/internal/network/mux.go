@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -266,8 +267,9 @@ func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
 // HangUp closes the connections that match.
 func (m *Mux) HangUp(matches func(Connection) bool) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	for c, about := range m.conns {
+	conns := maps.Clone(m.conns)
+	m.mu.Unlock() // matches may take other locks
+	for c, about := range conns {
 		if matches(about) {
 			c.Close()
 		}
