@@ -43,7 +43,7 @@ type Sender struct {
 	cfg       Config
 	writer    string // identifies it in the log
 	started   time.Time
-	work chan func() // see Work
+	work      chan func() // see Work
 	switched  atomic.Bool // to data format 2
 	announced atomic.Bool // the log is believed to have the description of the types
 
@@ -55,7 +55,7 @@ type Sender struct {
 
 // New returns a new writer.
 func New(cfg Config) *Sender {
- return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now(), work: make(chan func())}
+	return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now(), work: make(chan func())}
 }
 
 // Complete adds what the cluster's data format needs to the draft of a command. Call it before Add.
