@@ -163,8 +163,8 @@ type Config struct {
 	// VerifyMarshaled makes Store.Verify and package storetest also compare types with their own JSON or text methods, such as
 	// decimals. Set it on all nodes of a Replicated, and only if those methods always write equal values alike.
 	VerifyMarshaled bool
-	// CommitTimeout is how soon followers learn of a commit while the leader is still applying earlier ones, or of a committed
-	// change of members. They learn of all others within 2 ms. Default 10 ms.
+	// CommitTimeout is about how long followers may take to learn of a commit if no entry follows it. They usually learn of it
+	// within 2 ms. Default 10 ms.
 	CommitTimeout time.Duration
 	// DiskDeadline is the time limit for one write to the log, plus a second for each 10 MiB.
 	// A leader whose disk misses it gives up leadership. Default 5 * Profile.Heartbeat, or on a disk

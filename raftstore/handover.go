@@ -200,7 +200,7 @@ func (s *Store) diskFailed(err error) {
 func (s *Store) standAgain(term uint64) error {
 	ctx, cancel := context.WithTimeout(s.node.Gate.Open, s.cfg.Profile.Heartbeat)
 	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && s.node.Raft.CurrentTerm() == term {
+	for retry.Sleep(ctx, time.Millisecond) && !s.election.IsOver(term) {
 		if s.node.PendingWrite() == nil && s.storage.Problem() == "" {
 			return s.inbox.Call(s.timeoutNowRequest(), nil).Error
 		}

@@ -83,5 +83,9 @@ func checkLatencies(t *testing.T, syncTime time.Duration) {
 		})
 	}
 	check("a read on a busy leader", 0, 2, nothing, func() { must(0, leader.Read(ctx, func(*int) {})) })
-	check("a busy follower's read after a write", 0, 1, forward, func() { must(0, follower.Read(ctx, func(*int) {})) })
+	behindSync := 0.0
+	if syncTime < time.Millisecond {
+		behindSync = 1
+	}
+	check("a busy follower's read after a write", behindSync, 1, forward, func() { must(0, follower.Read(ctx, func(*int) {})) })
 }

@@ -118,7 +118,7 @@ func checkTypes(p typed.Program) error {
 // leader if there is none, or until ctx ends; then the error wraps ctx.Err().
 //
 // A *CommandError comes from your apply function. ErrOutcomeUnknown means that the command may have
-// been executed, or still may be, because ctx ended or this node was closed; together with
+// been executed, or still may be, even after later ones, because ctx ended or this node was closed; together with
 // ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
 // never will be.
 //

@@ -104,15 +104,10 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
-		// If an epoch has begun since Revoke, the deferred RenewEpoch ends it too, but WaitConfirmed could see it first.
-		s.node.Leadership.Stop()
-		s.leader.stamps.close() // until the next epoch, by which the entry has been applied
-		s.node.Background.Go(func() {
-			defer s.leader.stamps.open()
-			_, _, _ = s.node.WaitConfirmed(context.Background()) // it fails if this node no longer leads
-		})
+		s.fenceUntilNextEpoch()
 		return errs.Unknown(ctx.Err())
 	case err != nil:
+		s.fenceUntilNextEpoch() // a leader that is only suspended may yet commit the entry
 		return s.node.ProposeError(err)
 	case errors.Is(refused, errNoParts):
 		return s.node.NotLeader()

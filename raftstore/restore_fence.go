@@ -1,8 +1,11 @@
 package raftstore
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/hashicorp/raft"
 )
 
 // stampFence keeps a command that was stamped before a restore from being appended after it. Its log time may be far
@@ -39,4 +42,20 @@ func (f *stampFence) pass(ticket uint64, add func()) bool {
 	}
 	add()
 	return true
+}
+
+// fenceUntilNextEpoch is for a restore whose entry may still be applied. That has happened by the next epoch.
+func (s *Store) fenceUntilNextEpoch() {
+	s.node.Leadership.Stop() // an epoch may have begun before the entry
+	s.leader.stamps.close()
+	s.node.Background.Go(func() {
+		defer s.leader.stamps.open()
+		for {
+			_, _, changed := s.node.Leadership.Watch()
+			_, _, err := s.node.WaitConfirmed(context.Background())
+			if err == nil || s.node.Raft.State() != raft.Leader || s.node.WaitChange(context.Background(), changed) != nil {
+				return
+			}
+		}
+	})
 }

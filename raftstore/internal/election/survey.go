@@ -87,7 +87,7 @@ func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Pos
 	var best report
 	reports := c.survey(ctx)
 	for _, r := range reports {
-		if max(r.ledTerm, r.log.Term, c.node.Raft.CurrentTerm()) > term {
+		if max(r.ledTerm, r.log.Term) > term || c.IsOver(term) {
 			return ""
 		}
 		fitter := r.healthy && (!best.healthy || (r.able && !best.able))
@@ -99,4 +99,11 @@ func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Pos
 		return c.node.ID
 	}
 	return best.id
+}
+
+// IsOver reports whether this node has a later term, or has been asked for its vote in one.
+func (c *Coordinator) IsOver(term uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(c.askedTerm, c.node.Raft.CurrentTerm()) > term
 }

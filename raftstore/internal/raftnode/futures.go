@@ -76,7 +76,7 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-// abandonFutures answers the entries from Enqueue as if raft had stepped down.
+// abandonFutures gives the entries from Enqueue an unknown outcome, even those that only wait to be applied.
 func (n *Node) abandonFutures() {
 	if old := n.abandoned.Load(); old != &n.Stopped && n.abandoned.CompareAndSwap(old, new(make(chan struct{}))) {
 		close(*old)

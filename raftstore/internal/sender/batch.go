@@ -158,7 +158,7 @@ func (t Ticket) leave(why error) []Command {
 	b.callers--
 	if b.callers == 0 {
 		b.stopGrowing()
-		s.numbers.end(b.head.Number) // now, so that the caller's next command cannot be followed by this one
+		s.numbers.end(b.head.Number) // now, so that a lone caller's next command is not followed by this one
 		b.cancel()
 	}
 	return own

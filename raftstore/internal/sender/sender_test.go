@@ -83,7 +83,7 @@ func TestCallsDoNotWaitForEachOtherAfterASplit(t *testing.T) {
 	})
 }
 
-func TestAnAbandonedCommandIsNotExecutedAfterItsCallersNextOne(t *testing.T) {
+func TestAnAbandonedCommandIsNotExecutedAfterALoneCallersNextOne(t *testing.T) {
 	withRig(t, true, func(g *rig) {
 		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
 			commands := group.Take()

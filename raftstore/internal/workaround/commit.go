@@ -29,6 +29,9 @@ func (in *Inbox) commitFirst(q *raft.AppendEntriesRequest) {
 	if len(q.Entries) == 0 || committed <= in.raft.AppliedIndex() || q.PrevLogEntry > in.raft.LastIndex() {
 		return
 	}
+	if in.log.disk.Syncs.Expected() < OfferAfter { // such a sync is over sooner than an announcement would have come
+		return
+	}
 	empty := *q
 	empty.Entries, empty.LeaderCommitIndex = nil, committed
 	in.pass(raft.RPC{Command: &empty, RespChan: make(chan raft.RPCResponse, 1)})
