@@ -67,7 +67,7 @@ func TestASlowBatchLetsReadersIn(t *testing.T) {
 			return n, nil
 		})}
 		s.apply([]byte(SwitchEntry))
-		go s.apply(s.announcing(s.batchOf(1, 9)))
+		go s.Apply(2, s.announcing(s.batchOf(1, 9)))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		wantError(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)
