@@ -46,6 +46,22 @@ func TestStalledDiskGivesLeadershipAway(t *testing.T) {
 	})
 }
 
+func TestSameWaitsForANodeWhoseDiskHasFailed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := virtualCluster(t, storetest.Options{})
+		c.Applied()
+		f := c.Others(c.Leader())[0]
+		f.Disk.Fail(errors.New("I/O error"))
+		c.Leader().Propose([]byte("x"))
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Second, f.Disk.Heal)
+		c.Same()
+		if len(f.Inside().all()) != 1 {
+			t.Error("Same has returned before the node applied the command")
+		}
+	})
+}
+
 func TestFailingDiskGivesLeadershipAway(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(*storetest.Disk, error){

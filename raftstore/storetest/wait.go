@@ -115,6 +115,8 @@ func (c *Cluster[T]) Same() {
 				c.t.Fatal(n.ID+": ", err)
 			case err != nil:
 				return fmt.Errorf("%s: %w", n.ID, err)
+			case n.Store().AppliedIndex() < meta.Index: // a node whose disk fails saves the leader's state
+				return fmt.Errorf("%s has not applied index %d; heal its disk, or stop it", n.ID, meta.Index)
 			case meta.Index != at.Index:
 				return fmt.Errorf("%s is at index %d, %s at %d", running[0].ID, at.Index, n.ID, meta.Index)
 			case bytes.Equal(states[0].Bytes(), states[i].Bytes()):
