@@ -61,7 +61,7 @@ func (n *Node) AwaitFutures() {
 	})
 	for p := range n.futures {
 		err := waitUntil(p.future, p.abandoned)
-		if errors.Is(err, raft.ErrRaftShutdown) && n.abandoned.Load() != &n.Stopped { // the node is only suspended
+		if errors.Is(err, raft.ErrRaftShutdown) && !n.hasStopped() { // the node is only suspended
 			err = raft.ErrLeadershipLost
 		}
 		if errors.Is(err, raft.ErrLeadershipLost) {
@@ -73,6 +73,15 @@ func (n *Node) AwaitFutures() {
 		} else {
 			p.then(p.future.Response(), nil)
 		}
+	}
+}
+
+func (n *Node) hasStopped() bool {
+	select {
+	case <-n.Stopped:
+		return true
+	default:
+		return false
 	}
 }
 
