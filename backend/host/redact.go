@@ -13,11 +13,12 @@ import (
 
 // secretsIn returns a redactor that knows the secrets in an application's properties.
 func (c *Config) secretsIn(properties map[string]string) redact.Redactor {
-	words := make([]string, 0, len(properties))
+	pattern := cmp.Or(c.Redaction, redact.DefaultPattern)
+	var secrets []string
 	for key, value := range properties {
-		words = append(words, key+"="+value)
+		secrets = append(secrets, redact.Secrets(pattern, []string{key + "=" + value})...)
 	}
-	return redact.New(nil, redact.Repeatable(redact.Secrets(cmp.Or(c.Redaction, redact.DefaultPattern), words)))
+	return redact.New(nil, redact.Repeatable(secrets))
 }
 
 // redactor returns a function that redacts texts about an application, which may be nil. It decodes the

@@ -73,12 +73,19 @@ func (d *Description) LibraryPath() []string {
 // `spark.driver.defaultJavaOptions` and `spark.driver.extraJavaOptions`. They
 // may contain secrets.
 func (d *Description) JavaOptions() []string {
+	return d.javaOptions(func(words []string) []string { return words })
+}
+
+// javaOptions passes the Java options through a function, one property at a time, and concatenates the results.
+func (d *Description) javaOptions(convert func(words []string) []string) []string {
 	out := make([]string, 0, len(d.Properties))
 	for _, p := range d.Properties {
-		out = append(out, "-D"+p.Key+"="+p.Value)
+		out = append(out, convert([]string{"-D" + p.Key + "=" + p.Value})...)
 	}
-	out = append(out, splitWords(d.Property(sparkconf.DriverDefaultJavaOptions.Name))...)
-	return append(out, splitWords(d.Property(sparkconf.DriverJavaOptions.Name))...)
+	for _, key := range []string{sparkconf.DriverDefaultJavaOptions.Name, sparkconf.DriverJavaOptions.Name} {
+		out = append(out, convert(splitWords(d.Property(key)))...)
+	}
+	return out
 }
 
 // Display is a description for humans, without its secrets.
@@ -105,7 +112,7 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	}
 	return Display{
 		AppResource: text(d.AppResource), Command: text(d.Command),
-		Args: words(d.Args), ClassPath: words(d.ClassPath()), JavaOptions: words(d.JavaOptions()), LibraryPath: words(d.LibraryPath()),
+		Args: words(d.Args), ClassPath: words(d.ClassPath()), JavaOptions: d.javaOptions(words), LibraryPath: words(d.LibraryPath()),
 		Properties: pairs(d.Properties), Environment: pairs(d.Environment),
 	}
 }
@@ -123,17 +130,22 @@ const repeatedLength = redact.RepeatedLength
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.
 func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
-	words := slices.Concat(d.Args, d.JavaOptions(), []string{d.AppResource}) // the Java options include the properties
+	inField := func(words []string) []string { return redact.Secrets(pattern, words) }
+	inProperties := d.javaOptions(inField)
+	found := slices.Concat(inField(d.Args), inProperties, inField([]string{d.AppResource}))
 	for _, p := range d.Environment {
-		words = append(words, p.Key+"="+p.Value)
+		found = append(found, inField([]string{p.Key + "=" + p.Value})...)
 	}
-	for _, secret := range slices.Concat(redact.Secrets(pattern, words), redact.Secrets(pattern, splitWords(d.Command))) {
-		if len(secret) > 2 && secret != "true" && secret != "false" {
+	found = append(found, inField(splitWords(d.Command))...)
+	skipped := map[string]bool{"true": true, "false": true}
+	for _, secret := range found {
+		if len(secret) > 2 && !skipped[secret] {
+			skipped[secret] = true
 			secrets = append(secrets, secret)
 		}
 	}
 	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) })
-	return slices.Compact(secrets)
+	return secrets
 }
 
 // Property returns a submitted property, or "".

@@ -97,6 +97,7 @@ func isNameByte(c byte) bool {
 // byName returns the values that follow the name of a secret.
 func byName(pattern *regexp.Regexp, text string, words bool) (secrets []span) {
 	s := scan{text: text}
+	covered := 0 // the end of the values so far
 	for i := 0; i < len(text); i++ {
 		if !isNameByte(text[i]) {
 			continue
@@ -109,7 +110,12 @@ func byName(pattern *regexp.Regexp, text string, words bool) (secrets []span) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && !isHarmless(pattern, name, text[v.from:v.to]) {
 				secrets = append(secrets, v)
-				end = max(end, v.to)
+				// A value in another word may really be the next name, as in --no-password --db.token x, so it is
+				// searched too. Values within it are not, which would take quadratic time.
+				if v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
+					end = max(end, v.to)
+				}
+				covered = max(covered, v.to)
 			}
 		}
 		i = end - 1 // the byte at end may begin a name

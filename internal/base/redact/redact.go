@@ -68,10 +68,21 @@ func (r Redactor) Words(words []string) []string {
 	return strings.Split(r.redact(strings.Join(words, wordEnd), true), wordEnd)
 }
 
-// Secrets returns what Redactor.Words hides. For user:password in a URL, it returns the password, both as
-// written and decoded.
-func Secrets(pattern *regexp.Regexp, words []string) (secrets []string) {
-	text := strings.Join(words, wordEnd)
+// Secrets returns what Redactor.Words hides, possibly more than once. For user:password in a URL, it returns the
+// password, both as written and decoded. A word changes the meaning of the next, so pass each field of a record separately.
+func Secrets(pattern *regexp.Regexp, words []string) []string {
+	secrets := secretsIn(pattern, strings.Join(words, wordEnd))
+	if len(words) > 1 {
+		// After a switch such as --no-password, all of token=x looks like a secret. But a text may repeat only x.
+		for _, word := range words {
+			secrets = append(secrets, secretsIn(pattern, word)...)
+		}
+	}
+	return secrets
+}
+
+// secretsIn returns the secrets in words that are separated by wordEnd.
+func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
 	for _, s := range merged(find(pattern, text, true)) {
 		secret := text[s.from:s.to]
 		if strings.HasSuffix(text[:s.from], "://") {

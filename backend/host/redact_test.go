@@ -1,0 +1,22 @@
+package host
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+)
+
+func TestAPropertyIsSecretWhateverTheOthersSay(t *testing.T) {
+	properties := make(map[string]string)
+	for i := range 50 { // so many that some are neighbors in any order of the map
+		properties[fmt.Sprint("spark.options", i)] = "--no-password"
+		properties[fmt.Sprint("spark.db.token", i)] = fmt.Sprintf("xyzzy-%02d", i)
+	}
+	secrets := new(Config).secretsIn(properties)
+	for i := range 50 {
+		if got := secrets.Known(fmt.Sprintf("xyzzy-%02d", i)); got != redact.Mark {
+			t.Fatalf("the secret %q is shown", got)
+		}
+	}
+}

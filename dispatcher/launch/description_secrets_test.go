@@ -1,0 +1,76 @@
+package launch
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+)
+
+// misleadingWords look as if a secret followed them.
+var misleadingWords = []string{
+	"--no-password", "--use-token", "--db.password", "password:", "token=", "secret =", `"password",`, `--password "`, "token=[",
+	"=", ":", "mysql", "sshpass -p", "redis-cli -a", "curl -u", "Authorization: Basic", "identified by '", "aws_session_token",
+	"-----BEGIN PRIVATE KEY-----", "https://me:", "password=password", "plain", "",
+}
+
+// addMisleadingWord adds an argument, a property or a variable, before or after the existing ones.
+func addMisleadingWord(d *Description, dice *rand.Rand) {
+	word := misleadingWords[dice.IntN(len(misleadingWords))]
+	pair := KV{fmt.Sprint("other.", dice.Int()), word}
+	side := dice.IntN(2)
+	switch dice.IntN(4) {
+	case 0:
+		d.Args = slices.Insert(d.Args, side*len(d.Args), word)
+	case 1:
+		d.Environment = slices.Insert(d.Environment, side*len(d.Environment), pair)
+	case 2:
+		d.Properties = slices.Insert(d.Properties, side*len(d.Properties), pair)
+	case 3:
+		d.Properties = append(d.Properties, KV{sparkconf.DriverDefaultJavaOptions.Name, word})
+	}
+}
+
+func TestNoOtherFieldCanUnhideASecret(t *testing.T) {
+	const secret = "xyzzy-42"
+	pattern := redact.DefaultPattern
+	for name, alone := range map[string]Description{
+		"option":        {Args: []string{"--password", secret}},
+		"dotted option": {Args: []string{"--db.password", secret}},
+		"assignment":    {Args: []string{"db.password=" + secret}},
+		"URL":           {Args: []string{"https://me:" + secret + "@host/db"}},
+		"resource":      {AppResource: "https://me:" + secret + "@host/app.jar"},
+		"command":       {Command: "load --no-password --db.token " + secret},
+		"variable":      {Environment: []KV{{"DB_PASS", secret}}},
+		"property":      {Properties: []KV{{"spark.db.password", secret}}},
+		"Java option":   {Properties: []KV{{sparkconf.DriverJavaOptions.Name, "-Ddb.password=" + secret}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(500) {
+				dice := rand.New(rand.NewPCG(seed, 0))
+				d := alone
+				d.Name = "load-" + secret
+				d.Environment = slices.Concat(d.Environment, []KV{{"COPY", secret}})
+				for range dice.IntN(6) {
+					addMisleadingWord(&d, dice)
+				}
+				output := redact.Text(pattern, "cannot log in with "+secret, d.Secrets(pattern)...)
+				shown := fmt.Sprintln(d.Display(pattern), d.DisplayName(pattern), d.WithoutSecrets(pattern, d.Name), output)
+				if strings.Contains(shown, secret) {
+					t.Fatalf("seed %d: %+v is shown as %s", seed, d, shown)
+				}
+			}
+		})
+	}
+}
+
+func TestASwitchDoesNotHideTheNextProperty(t *testing.T) {
+	d := Description{Properties: []KV{{"spark.a", "--no-password"}, {"spark.b", "visible"}}}
+	if got := d.Display(redact.DefaultPattern).JavaOptions[1]; got != "-Dspark.b=visible" {
+		t.Errorf("got %q, want the property as it is", got)
+	}
+}
