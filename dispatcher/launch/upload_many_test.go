@@ -2,6 +2,7 @@ package launch
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -36,12 +37,16 @@ func TestTheTaskUnpacksPythonFilesWithoutOverwritingAnything(t *testing.T) {
 func TestOnlyUploadedFilesAreResources(t *testing.T) {
 	s := submission(props{sparkconf.Files.Name: uploaded("x") + "#hive-site.xml,http://h/other.xml", sparkconf.Jars.Name: uploaded("a.jar")})
 	got := mustRun(t, s, "SPARK_DIST_CLASSPATH=/hadoop")
-	if path := got.Env["SPARK_DIST_CLASSPATH"]; !strings.HasPrefix(path, "/hadoop:/") || !strings.HasSuffix(path, "/.spark-resources") {
-		t.Errorf("SPARK_DIST_CLASSPATH = %q, want the resources after the installation's own", path)
+	links, last := strings.CutPrefix(got.Env["SPARK_DIST_CLASSPATH"], "/hadoop:")
+	if !last {
+		t.Fatalf("SPARK_DIST_CLASSPATH = %q, want the resources after the installation's own", links)
 	}
-	resources := slices.DeleteFunc(got.Files, func(name string) bool { return !strings.HasPrefix(name, ".spark-resources/") })
-	if !slices.Equal(resources, []string{".spark-resources/hive-site.xml"}) {
-		t.Errorf("the resources are %q", resources)
+	resources, err := os.ReadDir(links)
+	if err != nil || len(resources) != 1 || resources[0].Name() != "hive-site.xml" {
+		t.Errorf("the resources are %v, %v", resources, err)
+	}
+	if slices.ContainsFunc(got.Files, func(name string) bool { return strings.HasSuffix(name, "/hive-site.xml") }) {
+		t.Errorf("the driver has %q, want the file only once", got.Files)
 	}
 }
 

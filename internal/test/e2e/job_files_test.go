@@ -28,7 +28,7 @@ func TestAJobWithThousandsOfFilesRunsAndSaysWhatItCost(t *testing.T) {
 	c.ready(t)
 	writeFiles(t, filepath.Join(c.dir, "many"), 2000)
 	out := c.shell(t, `echo 1 > many/münchen.txt; ha-dispatcher submit --upload --follow --name many --files 'many/*.txt' `+
-		`--command 'echo found $(cat *.txt | wc -l) $(ls -A | grep -c "tar$")'`, true)
+		`--command 'echo found $(find . -name "*.txt" -exec cat {} + | wc -l) $(ls -A | grep -c "tar$")'`, true)
 	if !strings.Contains(out, "found 2001 0") {
 		t.Errorf("want 2001 files and no archive, got:\n%s", out)
 	}
@@ -75,7 +75,10 @@ func TestARealSparkJobFindsItsUploadsAsOnYARN(t *testing.T) {
 }
 
 const jobFromYARN = `
+from pathlib import Path
 from pyspark import SparkContext
+def search() -> list[str]:
+    return [str(path) for path in Path().rglob("0.txt")]
 open("template", "a").write(" filled in")
 sc = SparkContext()
 loader = sc._jvm.java.lang.ClassLoader.getSystemClassLoader()
@@ -83,6 +86,8 @@ print("resources", [loader.getResource(n) is not None for n in ("application.con
 print("driver", open("application.conf").read(), open("only-in-zip.conf").read())
 print("executor", sc.parallelize([0], 1).map(lambda _: open("application.conf").read()).collect())
 print("changed", sc.parallelize([0], 1).map(lambda _: open("template").read()).collect())
+print("the executor finds", sc.parallelize([0], 1).flatMap(lambda _: search()).collect())
+print("the driver finds", search())
 sc.stop()
 `
 
@@ -103,11 +108,15 @@ func runJobFromYARN(t *testing.T, spark *sparkfixture.Spark, files int) {
 	}
 	check(t, archive.Close())
 	check(t, file.Close())
+	// Without SPARK_LOCAL_DIRS, Spark 3 keeps copies of its own in the driver's sandbox.
 	out := c.shell(t, `printf prod > application.conf; printf a > template; echo -Dfound=true > jvm.options
 ha-dispatcher submit --upload --follow --py-files src.zip --files 'application.conf,jvm.options,template,many/*.txt' \
-  --driver-memory 512m --executor-memory 512m --conf spark.cores.max=1 --conf spark.driver.cores=0.5 \
+  --driver-memory 512m --executor-memory 512m --conf spark.cores.max=1 --conf spark.driver.cores=0.5 --env "SPARK_LOCAL_DIRS=$PWD" \
   --conf spark.ui.enabled=false --conf spark.executor.extraJavaOptions=-XX:VMOptionsFile=jvm.options main.py`, true)
-	for _, want := range []string{"resources [True, False]", "driver prod dev", "executor ['prod']", "changed ['a filled in']"} {
+	for _, want := range []string{
+		"resources [True, False]", "driver prod dev", "executor ['prod']", "changed ['a filled in']",
+		"the driver finds ['0.txt']", "the executor finds ['0.txt']",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %q, got:\n%s", want, out)
 		}

@@ -326,7 +326,7 @@ func (c *campaign) uploadBundle(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(c.cluster.dir, names[i]), []byte("part"), 0o644))
 	}
 	c.must(t, fmt.Sprintf("schedule set bundle --cron '0 0 29 2 *' -- %s --upload --files %s "+
-		"--command 'for f in %s; do grep -qx part .spark-bundled-resources/$f || exit 1; done'",
+		"--command 'for f in %s; do grep -qx part $f || exit 1; done'",
 		small, strings.Join(names, ","), strings.Join(names, " ")))
 }
 

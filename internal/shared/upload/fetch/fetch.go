@@ -17,7 +17,6 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 const (
@@ -31,9 +30,9 @@ const (
 	maxURLs    = 32
 	bundleName = ".spark-uploads.tar"
 
-	// These directories have links to the resources. The sandbox itself has other files too, so it is not on the class path.
+	// bundledLinks is the bundle's directory of links to its resources. Tasks read the names in it, and delete it. Those that a
+	// leader of 0.6.0 launches put it on their class path instead, whichever node serves the bundle.
 	bundledLinks = ".spark-bundled-resources"
-	otherLinks   = ".spark-resources"
 )
 
 // File is an uploaded file in a sandbox.
@@ -150,46 +149,6 @@ func (s Source) Bundle() mesos.CommandInfo_URI {
 	entry := s.URI(File{Name: bundleName, SHA256: BundleID})
 	entry.Executable = nil // Mesos doesn't unpack what it makes executable
 	return entry
-}
-
-// Prepare returns the shell commands that delete the bundle, and put the resources at the end of Spark's class path. sandbox is a
-// shell word for an absolute path.
-func Prepare(sandbox string, bundled, single Files) string {
-	var command, classPath string
-	if len(bundled) > 0 {
-		command = "rm -f " + sandbox + "/" + bundleName + " 2>/dev/null; "
-	}
-	if slices.ContainsFunc(bundled, func(f File) bool { return f.Resource }) {
-		classPath = ":" + sandbox + "/" + bundledLinks
-	}
-	var links string
-	for _, f := range single {
-		if f.Resource {
-			links += " " + mesosutil.ShellWord("../"+f.Name)
-		}
-	}
-	if links != "" {
-		dir := sandbox + "/" + otherLinks
-		command += "mkdir -p " + dir + " && ln -sf" + links + " " + dir + "; "
-		classPath += ":" + dir
-	}
-	if classPath != "" {
-		command += `export SPARK_DIST_CLASSPATH="${SPARK_DIST_CLASSPATH:+$SPARK_DIST_CLASSPATH:}"` + classPath[1:] + "; "
-	}
-	return command
-}
-
-// LinkResources returns the shell command that makes the resources appear in a working directory other than the sandbox.
-// It must follow Prepare, and replaces nothing.
-func LinkResources(sandbox string) string {
-	var patterns string
-	for _, dir := range []string{bundledLinks, otherLinks} {
-		for _, names := range []string{"*", ".[!.]*", "..?*"} {
-			patterns += " " + sandbox + "/" + dir + "/" + names
-		}
-	}
-	return "[ . -ef " + sandbox + " ] || for ha_dispatcher_file in" + patterns +
-		`; do [ ! -e "$ha_dispatcher_file" ] || ln -s "$ha_dispatcher_file" . 2>/dev/null; done; `
 }
 
 // WriteBundle writes the archive of these files. open returns the contents and the size of one.

@@ -3,9 +3,6 @@ package fetch
 import (
 	"errors"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -17,16 +14,6 @@ func TestExecutorsFetchTheSmallestResourcesUpToTheLimit(t *testing.T) {
 	files := Files{{"model", "large", true}, {"a.jar", "jar", false}, {"app.conf", "small", true}}
 	if got := files.ForExecutors(func(hash string) int64 { return sizes[hash] }); !slices.Equal(got, files[2:]) {
 		t.Errorf("got %v, want only app.conf", got)
-	}
-}
-
-func TestTheNameOfAFileIsNoShellCode(t *testing.T) {
-	const name = "it's $(echo code) *"
-	cmd := exec.Command("sh", "-c", Prepare(".", nil, Files{{name, "hash", true}}))
-	cmd.Dir = t.TempDir()
-	out, err := cmd.CombinedOutput()
-	if target, _ := os.Readlink(filepath.Join(cmd.Dir, otherLinks, name)); target != "../"+name {
-		t.Errorf("the link leads to %q; the shell says %q, %v", target, out, err)
 	}
 }
 
