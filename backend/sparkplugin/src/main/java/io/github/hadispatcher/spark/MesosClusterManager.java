@@ -17,6 +17,7 @@ public final class MesosClusterManager implements ExternalClusterManager {
 
   @Override
   public TaskScheduler createTaskScheduler(SparkContext context, String master) {
+    MainExit.install();
     OwnJar.keepFromExecutors(context);
     Specification.resolvePasswords(context.conf());
     return coarse(context) ? new TaskSchedulerImpl(context) : new FineScheduler(context);
