@@ -27,6 +27,9 @@ func gatedFields(c *fsmpb.SubmitDriver) (set []gatedField) {
 	if c.Replace {
 		set = append(set, gatedField{"replacing drivers", commandset.ReplaceSince, commandset.ReplaceSince, func() { c.Replace = false }})
 	}
+	if c.NamedRun != nil {
+		set = append(set, gatedField{"run names", commandset.NamedRunsSince, commandset.NamedRunsSince, func() { c.NamedRun = nil }})
+	}
 	if c.TimeLimits != nil {
 		set = append(set, gatedField{"time limits", commandset.TimeLimitsSince, commandset.ImportedLimitsSince, func() { c.TimeLimits = nil }})
 	}

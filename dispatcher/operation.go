@@ -15,6 +15,7 @@ import (
 type Operation struct {
 	Backfill   *Backfill
 	Retirement *Retirement
+	NamedRun   *NamedRun
 }
 
 // Backfill requests a run of a schedule for each of the times, in order and as the overlap rule allows. The receipt has
@@ -45,6 +46,8 @@ func (s *Service) Perform(ctx context.Context, op Operation, req Request) (Recei
 	case op.Backfill != nil:
 		id, err := s.backfill(ctx, *op.Backfill, req)
 		return Receipt{DriverID: id}, err
+	case op.NamedRun != nil:
+		return s.submitRun(ctx, *op.NamedRun, req)
 	case op.Retirement != nil:
 		return Receipt{}, s.retire(ctx, *op.Retirement)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 )
 
 // SpecRedactor returns a function that redacts the secrets of an encoded submission wherever a text repeats them.

@@ -15,17 +15,17 @@ import (
 // Errors: those of Submit, and *fsm.RefusedError with CodeConflict if a quota or a pause would keep the new
 // driver from taking the place of a launched one.
 func (s *Service) Replace(ctx context.Context, sub launch.Submission, req Request) (Receipt, error) {
-	d, warnings, err := launch.Describe(s.cfg.Launch, sub)
-	if err != nil {
-		return Receipt{}, err
-	}
+	return s.describeAndSubmit(ctx, sub, submitOptions{replace: true}, req)
+}
+
+func (s *Service) checkReplacement(d *launch.Description) error {
 	if d.Name == "" || s.storedName(d) != d.Name { // different names could be stored as the same one
-		return Receipt{}, &launch.InvalidError{
+		return &launch.InvalidError{
 			Key: launch.KeyAppName, Reason: "to replace other drivers, " +
 				"a driver needs a name of at most 200 bytes that contains nothing that looks like a secret",
 		}
 	}
-	return s.submit(ctx, d, warnings, submitOptions{replace: true}, req)
+	return nil
 }
 
 // whyReplacing says what a driver that is fsm.Driver.Replacing waits for.

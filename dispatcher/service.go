@@ -15,9 +15,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -51,11 +51,18 @@ func NewService(cfg Config, log Log, state *fsm.State) *Service {
 // leader was found within Config.SubmitWait (nothing was done); raftstore.ErrOutcomeUnknown if the
 // response was lost: retry with the same Request.Key.
 func (s *Service) Submit(ctx context.Context, sub launch.Submission, req Request) (Receipt, error) {
+	return s.describeAndSubmit(ctx, sub, submitOptions{}, req)
+}
+
+func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, opts submitOptions, req Request) (Receipt, error) {
 	d, warnings, err := launch.Describe(s.cfg.Launch, sub)
+	if err == nil && opts.replace {
+		err = s.checkReplacement(d)
+	}
 	if err != nil {
 		return Receipt{}, err
 	}
-	return s.submit(ctx, d, warnings, submitOptions{}, req)
+	return s.submit(ctx, d, warnings, opts, req)
 }
 
 // submitOptions relate a submission to earlier drivers.
@@ -63,6 +70,7 @@ type submitOptions struct {
 	repeats string // the id of the driver that is submitted again
 	once    bool   // unless that has been resubmitted already
 	replace bool   // see Service.Replace
+	run     *fsmpb.NamedRun
 }
 
 // submit proposes a driver.
@@ -72,6 +80,7 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 		return Receipt{}, err
 	}
 	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
+	cmd.NamedRun = opts.run
 	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
 		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.Unsettled}
 	}
@@ -103,7 +112,10 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 		return Receipt{}, err
 	}
 	out := Receipt{DriverID: r.DriverId, Repeated: r.RepeatedRequest, Skipped: fsm.Code(r.Code) == fsm.CodeUnchanged}
-	if out.Skipped {
+	if opts.run != nil {
+		out.Run = runDecisions[fsm.Code(r.Code)]
+	}
+	if fsm.Code(r.Code) != fsm.CodeOK { // there is no new driver to warn about
 		return out, nil
 	}
 	for _, w := range warnings {
@@ -172,6 +184,9 @@ func fingerprint(key string, c *fsmpb.SubmitDriver) uint64 {
 	sum := sha256.Sum256(bytes.TrimSuffix(c.Spec, fetchMark))
 	if c.Replace {
 		sum = sha256.Sum256(sum[:])
+	}
+	if run := c.NamedRun; run != nil {
+		sum = sha256.Sum256(binary.BigEndian.AppendUint64(append(sum[:], run.Key...), run.Generations[0]))
 	}
 	return binary.BigEndian.Uint64(sum[:8]) | 1
 }

@@ -24,9 +24,10 @@ type Request = api.Request
 // Receipt acknowledges a submission: a majority has it in its log.
 type Receipt struct {
 	DriverID string
-	Repeated bool     // this is the outcome of an earlier request with the same key
-	Skipped  bool     // ResubmitOnce has submitted nothing; DriverID is the earlier resubmission
-	Warnings []string // for properties that are unknown or have no effect
+	Repeated bool            // this is the outcome of an earlier request with the same key
+	Skipped  bool            // ResubmitOnce has submitted nothing; DriverID is the earlier resubmission
+	Warnings []string        // for properties that are unknown or have no effect
+	Run      api.RunDecision // only for a NamedRun
 }
 
 // KillReceipt is the result of a kill request.

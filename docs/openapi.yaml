@@ -213,7 +213,7 @@ paths:
           application/json:
             schema:
               $ref: "#/components/schemas/CreateSubmissionRequest"
-      responses:
+      responses: &replace-responses
         "200":
           description: The submission was accepted, or rejected with `success` set to false.
           headers:
@@ -232,6 +232,27 @@ paths:
         "500": {$ref: "#/components/responses/Error"}
         "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/runs:
+    post:
+      tags: [drivers]
+      operationId: submitRun
+      x-role: submit
+      summary: Submit a driver, unless the client's run of this name is live or has succeeded.
+      description: |
+        Like `/v1/submissions/create`, but the response has the run's driver, and says in `run` whether that is new.
+        Use a new `Idempotency-Key` for each try of the task, or none.
+      parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - {name: name, in: query, required: true, description: "Any text of up to 4,096 bytes.", schema: {type: string, minLength: 1, maxLength: 4096}}
+        - {name: generation, in: query, description: "Any such text. A run that has succeeded is repeated only for another generation.", schema: {type: string, maxLength: 4096}}
+        - {name: replace, in: query, description: "Make a new driver a replacement, as in `/v1/replacements`.", schema: {type: boolean}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateSubmissionRequest"
+      responses: *replace-responses
   /v1/drivers/dry-run:
     post:
       tags: [drivers]
@@ -263,6 +284,7 @@ paths:
     parameters:
       - $ref: "#/components/parameters/DriverID"
       - $ref: "#/components/parameters/Consistency"
+      - {name: outcome, in: query, description: "If the driver's record was deleted within the last week, return its outcome instead of 404.", schema: {type: boolean}}
     get:
       tags: [drivers]
       operationId: getDriver
@@ -982,6 +1004,8 @@ paths:
       operationId: pruneFiles
       x-role: submit
       summary: Delete the caller's uploaded files, except those of schedules and unfinished drivers.
+      parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "200":
           description: The files that were deleted.
@@ -2102,6 +2126,10 @@ components:
         long as it keeps the driver or application that the request created. After that, or if the request created
         nothing, it remembers the key for a day, unless 262,144 newer keys (four times
         `spark.mesos.dispatcher.requestsKept`) push it out first.
+
+        The response to a repetition has the header `Idempotency-Replayed: true`. If it describes a schedule, the quotas or an
+        application, it shows them as they are now. The details of other responses, such as the list of pruned files, are kept
+        for a day, within 8 MiB for the whole cluster.
       schema: {type: string, minLength: 1, maxLength: 255}
   responses:
     Error:
@@ -2320,6 +2348,12 @@ components:
       required: [action, serverSparkVersion, success]
       properties:
         action: {type: string, enum: [CreateSubmissionResponse]}
+        run:
+          type: string
+          enum: [started, attached, succeeded, stopping]
+          description: |
+            Only from `/v1/runs`. The driver is new (`started`), was live already (`attached`), has finished (`succeeded`), or is being
+            killed (`stopping`). In the last case, wait for its end, and then send a new request.
         message: {type: string, description: "Why the submission was rejected. If it was accepted, this holds any warnings, because spark-submit displays only this field."}
         serverSparkVersion: {type: string}
         submissionId: {type: string}
@@ -2682,6 +2716,7 @@ components:
          appArgs, properties, environment, maxRetries, waitSeconds, attempts]
       properties:
         <<: *summary
+        forgotten: {type: boolean, description: "The record has been deleted. Only the id, user, states, times, number of attempts, reason and cause are kept."}
         appResource: {type: string}
         appArgs: {type: array, items: {type: string}}
         properties: {type: object, additionalProperties: {type: string}}

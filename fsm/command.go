@@ -23,6 +23,8 @@ type Stamp struct {
 	// FormerID is the id that releases before command set 4 gave the same request, if it differs. It
 	// only finds requests that such a release may have written.
 	FormerID RequestID
+	// Answer is kept if the command succeeds; see View.Answer. It may be nil.
+	Answer *fsmpb.Answer
 }
 
 // Encode returns a log entry with a command.
@@ -39,6 +41,13 @@ func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
 	}
 	if s.FormerID != (RequestID{}) {
 		b = protowire.AppendBytes(protowire.AppendTag(b, 8, protowire.BytesType), s.FormerID[:])
+	}
+	if s.Answer != nil {
+		answer, err := proto.Marshal(s.Answer)
+		if err != nil {
+			return nil, fmt.Errorf("encode %s: %w", n.Name(), err)
+		}
+		b = protowire.AppendBytes(protowire.AppendTag(b, 9, protowire.BytesType), answer)
 	}
 	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(size))
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, body)

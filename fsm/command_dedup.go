@@ -27,6 +27,7 @@ type request struct {
 	keyed       bool
 	early       bool  // keyed, although it predates commandset.OriginsSince
 	clockMs     int64 // log time when it was added, if it is keyed
+	timeMs      int64 // of its command, since commandset.AnswersSince
 }
 
 const (
@@ -52,6 +53,10 @@ func (t *txn) repeated(c *fsmpb.Command) *fsmpb.Result {
 		return refuse(CodeRequestMismatch, "this request id was used before, for another request; use a new one")
 	}
 	r := &fsmpb.Result{Code: uint32(was.code), Message: was.message, RepeatedRequest: true}
+	if c.CommandSet >= commandset.AnswersSince {
+		r.FirstTimeMs = was.timeMs
+		r.FirstAnswer = t.records.answer(c.Answer.GetId())
+	}
 	if was.number == NumberHostApp {
 		r.AppId = was.subject
 	} else {
@@ -74,7 +79,9 @@ func (t *txn) findRequest(id RequestID) *request {
 		return nil
 	}
 	if d, found := t.records.bySeq.Get(seq); found && seq != originOfApp {
-		return d.Origin.request(NumberSubmitDriver, d.ID)
+		q := d.Origin.request(NumberSubmitDriver, d.ID)
+		q.timeMs = d.SubmittedMs
+		return q
 	}
 	var q *request
 	t.records.apps.Scan(func(_ string, a *App) bool {
@@ -115,6 +122,9 @@ func (t *txn) remember(c *fsmpb.Command, r *fsmpb.Result) {
 	q := &request{
 		id: RequestID(c.RequestId), number: Number(c.Number), fingerprint: c.Fingerprint,
 		code: Code(r.Code), subject: r.DriverId, message: r.Message,
+	}
+	if t.set >= commandset.AnswersSince {
+		q.timeMs = c.TimeMs
 	}
 	if q.number == NumberHostApp {
 		q.subject = r.AppId

@@ -20,6 +20,8 @@ const (
 	CodeDuplicate       Code = 5 // this status is already recorded
 	CodeUnknownTask     Code = 6 // a status of a task that belongs to no known driver
 	CodeUnchanged       Code = 7 // the request was already satisfied
+	CodeAttached        Code = 8 // the named run has a live driver
+	CodeSucceeded       Code = 9 // the named run has succeeded
 	CodeNotReady        Code = 100
 	CodeQueueFull       Code = 101
 	CodeNotFound        Code = 102
@@ -40,7 +42,7 @@ var codeNames = map[Code]string{
 	CodeQueueFull: "queue_full", CodeNotFound: "not_found", CodeTerminated: "terminated",
 	CodeIllegal: "illegal", CodeConflict: "conflict", CodeMalformed: "malformed",
 	CodeUnknownCommand: "unknown_command", CodeRequestMismatch: "request_mismatch",
-	CodeFrameworkID: "framework_id", CodeForbidden: "forbidden",
+	CodeFrameworkID: "framework_id", CodeForbidden: "forbidden", CodeAttached: "attached", CodeSucceeded: "succeeded",
 }
 
 func (c Code) String() string {

@@ -50,6 +50,7 @@ const (
 
 	NumberAddFile     Number = 30
 	NumberUpdateFiles Number = 31
+	NumberPruneFiles  Number = 32
 
 	NumberMarkTokens Number = 35
 
@@ -140,6 +141,7 @@ var commands = map[Number]command{
 
 	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
 	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},
+	NumberPruneFiles:  {"prune files", 10, remembered, handlerOf(applyPruneFiles)},
 
 	NumberMarkTokens: {"mark tokens", 8, idempotent, handlerOf(applyMarkTokens)},
 

@@ -78,6 +78,9 @@ type Driver struct {
 
 	// Spent is the sum of App.Spent for its applications that are no longer kept.
 	Spent *fsmpb.Cost `json:",omitempty"`
+
+	// NamedRun is nil unless its submission, or the one that it repeats, had a run name.
+	NamedRun *fsmpb.NamedRun `json:",omitempty"`
 }
 
 // Run identifies the scheduled run that a driver belongs to.
@@ -228,7 +231,7 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 		SubmittedMs: d.SubmittedMs, ChangedMs: d.ChangedMs, FinishedMs: d.FinishedMs, FinishSeq: d.FinishSeq,
 		AttemptsForgotten: d.AttemptsForgotten, NextAttempt: d.NextAttempt, Retries: d.Retries,
 		WaitS: d.WaitSeconds, NotBeforeMs: d.NotBeforeMs, Drops: d.Drops, Reason: d.Reason,
-		Exclusive: d.Exclusive, Replacing: d.Replacing, Spent: d.Spent,
+		Exclusive: d.Exclusive, Replacing: d.Replacing, Spent: d.Spent, NamedRun: d.NamedRun,
 		DueMs: d.DueMs, WaitingMs: d.WaitingMs, Origin: originToPB(d.Origin),
 		Schedule: d.Run.Schedule, ScheduledMs: d.Run.TimeMs, TimeLimits: d.TimeLimits, FinishedClockMs: d.FinishedClockMs,
 		RunKind: string(d.Run.Kind), RunCron: d.Run.Cron, RunTimezone: d.Run.Timezone, RunHeld: d.Run.Held, RunDetached: d.Run.Detached, TimedOut: d.TimedOut,
@@ -253,7 +256,7 @@ func driverFromPB(p *fsmpb.Driver) *Driver {
 		SubmittedMs: p.SubmittedMs, ChangedMs: p.ChangedMs, FinishedMs: p.FinishedMs, FinishSeq: p.FinishSeq,
 		AttemptsForgotten: p.AttemptsForgotten, NextAttempt: p.NextAttempt, Retries: p.Retries,
 		WaitSeconds: p.WaitS, NotBeforeMs: p.NotBeforeMs, Drops: p.Drops, Reason: p.Reason,
-		Exclusive: p.Exclusive, Replacing: p.Replacing, Spent: p.Spent,
+		Exclusive: p.Exclusive, Replacing: p.Replacing, Spent: p.Spent, NamedRun: p.NamedRun,
 		DueMs: p.DueMs, WaitingMs: p.WaitingMs, Origin: originFromPB(p.Origin),
 		Run:        Run{p.Schedule, p.ScheduledMs, RunKind(p.RunKind), p.RunCron, p.RunTimezone, p.RunHeld, p.RunDetached, p.RunUncertain},
 		TimeLimits: p.TimeLimits, FinishedClockMs: p.FinishedClockMs, TimedOut: p.TimedOut,

@@ -10,6 +10,11 @@ import (
 )
 
 func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
+	if c.NamedRun != nil && t.set >= commandset.NamedRunsSince {
+		if r := t.joinRun(c.NamedRun); r != nil {
+			return r
+		}
+	}
 	if r := t.requireDriverFiles(c); r != nil {
 		return r
 	}
@@ -51,6 +56,9 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 	d := newDriver(c, t.timeMs)
 	d.ID, d.Seq, d.State, d.WaitingMs = id, seq, DriverQueued, t.clockMs
 	d.Origin, d.Run, d.TimeLimits = t.origin, run, c.TimeLimits
+	if t.set >= commandset.NamedRunsSince {
+		d.NamedRun = c.NamedRun
+	}
 	if d.scheduled() && d.hasRetention() { // the schedule's Keep decides retention
 		// The schedule's own limits must not change. submissionOf also protects them, by making a deep copy.
 		d.TimeLimits = proto.CloneOf(c.TimeLimits)
@@ -61,6 +69,11 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 
 // queue stores an accepted driver. repeats is the driver that it submits again, if any.
 func (t *txn) queue(d *Driver, repeats string) *fsmpb.Result {
+	if d.NamedRun != nil && repeats == "" {
+		if previous := t.records.latestOfRun(d.NamedRun); previous != nil {
+			repeats = previous.ID
+		}
+	}
 	if t.set >= commandset.ResubmissionsSince {
 		t.linkResubmission(d, repeats)
 	}
@@ -282,4 +295,7 @@ func (t *txn) forget(d *Driver) {
 	}
 	t.records.foreign.Delete(d.ID)
 	t.keepOrigin(d.Origin, NumberSubmitDriver, d.ID)
+	if t.set >= commandset.DriverOutcomesSince || d.NamedRun != nil {
+		t.keepOutcome(d)
+	}
 }

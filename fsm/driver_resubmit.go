@@ -14,6 +14,12 @@ func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 		return refuse(CodeNotFound, "driver %s is no longer kept, so it is unknown whether it has been resubmitted", clip(c.Repeats))
 	case c.Once && old.ResubmittedAs != "":
 		return &fsmpb.Result{Code: uint32(CodeUnchanged), DriverId: old.ResubmittedAs}
+	case found && old.NamedRun != nil:
+		if r := t.continueRun(c, old); r != nil {
+			return r
+		}
+	}
+	switch {
 	case found && old.Exclusive:
 		return t.resubmitExclusive(c, old)
 	case !found || old.Run.Schedule == "":

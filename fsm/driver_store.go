@@ -25,6 +25,9 @@ func (t *txn) updateSilently(old, next *Driver) {
 func (t *txn) indexDriver(d *Driver) {
 	if _, replaced := t.records.bySeq.Set(d.Seq, d); !replaced {
 		t.retainFiles(d.User, d.Files)
+		if d.NamedRun != nil {
+			t.records.indexNamedRun(d)
+		}
 	}
 	t.indexOrigin(d.Origin, d.Seq)
 	if numberIn(d.ID) != d.Seq {

@@ -17,12 +17,13 @@ import (
 var silentFields = map[Number][]string{
 	// A status or an adopted attempt that leaves the driver's state as it is.
 	NumberRecordStatuses:  {"Attempts", "AttemptsForgotten", "NextAttempt", "Unconfirmed", "Drops", "Reason"},
-	NumberSubmitDriver:    {"Exclusive"}, // of a replaced driver that was being killed already
+	NumberSubmitDriver:    {"Exclusive", "NamedRun"}, // of a replaced driver that was being killed already, and of an attached one
 	NumberConfirmLaunches: {"Attempts", "Unconfirmed"},
 	NumberDeleteSchedule:  {"Run", "TimeLimits", "FinishedClockMs"},
 	NumberHostApp:         {"Spent"}, // when an application is forgotten
 	NumberRegisterApp:     {"Spent"},
 	NumberUpdateFiles:     {"Files"}, // of finished drivers
+	NumberPruneFiles:      {"Files"},
 }
 
 // unannounced returns the fields in which d differs from what readers of the feed know, other than those that

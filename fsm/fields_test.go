@@ -67,7 +67,7 @@ func TestEncodeWritesEveryField(t *testing.T) {
 	fill.Written(t, encode(fill.New[Stamp]()), "")
 	fill.RoundTrip(t, func(s *Stamp) *Stamp {
 		c := encode(s)
-		return &Stamp{RequestID(c.RequestId), c.TimeMs, c.Fingerprint, RequestID(c.FormerId)}
+		return &Stamp{RequestID(c.RequestId), c.TimeMs, c.Fingerprint, RequestID(c.FormerId), c.Answer}
 	}, "")
 }
 
@@ -98,12 +98,13 @@ func TestCommandsPassOnEveryField(t *testing.T) {
 	}
 	// An ID that is given makes the prefix unnecessary. Labels is reserved, and Repeats needs an earlier driver.
 	applied(t, NumberSubmitDriver, withFile, func(c *fsmpb.SubmitDriver) {
+		c.NamedRun = namedRun("a", 1).NamedRun
 		c.User, c.Files = "ann", []string{someHash}
 		c.Once, c.Replace = false, false
 	}, "IdPrefix Labels Repeats")
 	applied(t, NumberImportDriver, newNode, func(c *fsmpb.ImportDriver) {
 		c.State, c.TaskId, c.Last.State = string(DriverRetrying), TaskID(c.Driver.DriverId, c.Attempt), int32(TaskFailed)
-	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Last.TaskId")
+	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Driver.NamedRun.Key Driver.NamedRun.Generations Last.TaskId")
 	applied(t, NumberSetSchedule, withFile, func(c *fsmpb.SetSchedule) {
 		c.Schedule.Driver.User, c.Schedule.Driver.Files = "ann", []string{someHash}
 		c.Revision, c.Schedule.Overlap, c.Schedule.Driver.DriverId = 0, OverlapAllow, ""

@@ -127,6 +127,9 @@ func (c *workload) work(v *View) (Number, proto.Message) {
 			return NumberAddFile, addFile(oneOf(c, someHash, otherHash), oneOf(c, "ann", "bob"), 60)
 		}
 	case 17:
+		if c.set() >= NumberPruneFiles.Since() && c.oneIn(2) {
+			return NumberPruneFiles, &fsmpb.PruneFiles{User: c.user()}
+		}
 		if c.set() >= commandset.UploadsSince {
 			return NumberUpdateFiles, oneOf(c, &fsmpb.UpdateFiles{Expire: filesToPB(v)}, &fsmpb.UpdateFiles{Prune: filesToPB(v)})
 		}

@@ -71,7 +71,7 @@ func (v *View) write(w io.Writer) error {
 		NextSeq: v.scalars.nextSeq, NextFinishSeq: v.scalars.nextFinish, NextChange: v.scalars.nextChange, TimeMs: v.scalars.timeMs, ClockMs: v.scalars.clockMs,
 		Policy: v.scalars.policy, Framework: frameworkToPB(v.scalars.framework),
 		Drivers:   uint64(v.records.bySeq.Len()),
-		Requests:  uint64(v.records.reqOrder.Len() + v.records.keyed.Len()),
+		Requests:  uint64(v.records.reqOrder.Len() + v.records.keyed.Len() + v.records.memoRecords()),
 		Nodes:     uint64(v.records.nodes.Len()),
 		Tokens:    uint64(v.records.tokens.Len()),
 		Events:    uint64(len(v.scalars.journal)),
@@ -89,6 +89,7 @@ func (v *View) write(w io.Writer) error {
 			return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Request{Request: requestToPB(q)}})
 		})
 	}
+	v.records.writeMemos(&out)
 	v.Nodes(func(n *Node) bool { return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Node{Node: n}}) })
 	v.Tokens(func(k *Token) bool { return out.put(&fsmpb.Record{Kind: &fsmpb.Record_Token{Token: k}}) })
 	for _, e := range v.scalars.journal {
@@ -202,10 +203,17 @@ func readSnapshot(r *summingReader) (*State, error) {
 		tx.records.setFile(fileFromPB(f))
 	}
 	specs := make(runSpecs)
-	for n := uint64(0); n < h.Drivers+h.Requests+h.Nodes+h.Tokens+h.Events+h.Schedules+h.Quotas+h.Apps+h.Executors; n++ {
+	for n := range h.Drivers + h.Requests + h.Nodes + h.Tokens + h.Events + h.Schedules + h.Quotas + h.Apps + h.Executors {
 		rec := new(fsmpb.Record)
 		if err := limits.UnmarshalFrom(r, rec); err != nil {
 			return fail("record %d: %v", n, err)
+		}
+		if rec.Memos != nil {
+			if why := tx.records.restoreMemos(rec.Memos); why != "" {
+				return fail("record %d: %s", n, why)
+			}
+			h.Requests-- // its stand-in is none
+			continue
 		}
 		if rec.Actual != nil {
 			rec = rec.Actual

@@ -53,14 +53,14 @@ func (r runSpecs) driver(rec *fsmpb.Record) *Driver {
 
 func requestToPB(q *request) *fsmpb.Request {
 	return &fsmpb.Request{
-		Id: q.id[:], Seq: q.seq, Number: uint32(q.number), Fingerprint: q.fingerprint,
+		Id: q.id[:], Seq: q.seq, Number: uint32(q.number), Fingerprint: q.fingerprint, TimeMs: q.timeMs,
 		Code: uint32(q.code), DriverId: q.subject, Message: q.message, Keyed: q.keyed, Early: q.early, ClockMs: q.clockMs,
 	}
 }
 
 func requestFromPB(p *fsmpb.Request) *request {
 	return &request{
-		id: RequestID(p.Id), seq: p.Seq, number: Number(p.Number), fingerprint: p.Fingerprint,
+		id: RequestID(p.Id), seq: p.Seq, number: Number(p.Number), fingerprint: p.Fingerprint, timeMs: p.TimeMs,
 		code: Code(p.Code), subject: p.DriverId, message: p.Message, keyed: p.Keyed, early: p.Early, clockMs: p.ClockMs,
 	}
 }

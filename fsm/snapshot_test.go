@@ -89,10 +89,27 @@ func small(t testing.TB) *node {
 	n.everyTask()
 	smallLimits(n)
 	smallSet9(n)
+	smallSet10(n)
 	smallSchedules(n)
 	n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: n.s.Framework().ID, Generation: 3, Replaces: "A"})
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	return n
+}
+
+// smallSet10 adds a named run with an outcome and a live driver, and an answer.
+func smallSet10(n *node) {
+	c := namedRun("report", 1)
+	c.TimeLimits = &TimeLimits{KeepMs: 1}
+	id := n.ok(NumberSubmitDriver, c).DriverId
+	n.status(n.launch(id), TaskFailed, fillStatus)
+	n.now++
+	n.expire(id)
+	n.ok(NumberSubmitDriver, namedRun("report", 1))
+
+	n.ok(NumberAddFile, addFile(otherHash, "bob", 1))
+	stamp := n.stamp()
+	stamp.Answer = &fsmpb.Answer{Id: []byte("id"), Draft: []byte("draft")}
+	n.stamped(NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: "bob"})
 }
 
 // smallSet9 uses the fields that command set 9 has added to older commands and records.

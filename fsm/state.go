@@ -196,6 +196,8 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	t.startBlocked()
 	t.forgetExcess()
 	t.remember(c, r)
+	t.keepAnswer(c.Answer, r)
+	t.forgetMemos()
 	if t.evict {
 		t.forgetRequests()
 	}

@@ -47,6 +47,9 @@ type trees struct {
 
 	imports orderedMap[string, *fsmpb.ImportEntry] // by driver id
 
+	memos     [memoTables]memos
+	namedRuns orderedMap[string, string] // the ids of their drivers, by key and Seq
+
 	allowances *allowances // nil until Apply needs them; a copy has none
 }
 
@@ -88,6 +91,9 @@ func newTrees() trees {
 
 		imports: btree.NewMap[string, *fsmpb.ImportEntry](treeDegree),
 
+		memos:     newMemos(),
+		namedRuns: btree.NewMap[string, string](treeDegree),
+
 		apps:      btree.NewMap[string, *App](treeDegree),
 		executors: btree.NewMap[string, *Executor](treeDegree),
 		live:      btree.NewMap[string, *Executor](treeDegree),
@@ -105,6 +111,7 @@ func (t *trees) copy() trees {
 		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: watchMap(asMap(t.quotas.orderedMap).IsoCopy()),
 		usage: copyWatched(t.usage), groups: copyWatched(t.groups), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
 		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
+		memos: copyMemos(t.memos), namedRuns: asMap(t.namedRuns).IsoCopy(),
 		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(), live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
 	}
 }

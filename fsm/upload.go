@@ -210,8 +210,23 @@ func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
 	return ok()
 }
 
-// pruneFiles deletes those of the records that only finished drivers refer to, along with their references.
-func (t *txn) pruneFiles(files []*fsmpb.File) {
+func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
+	var own []*fsmpb.File
+	t.records.files.Scan(func(_ string, f File) bool {
+		if f.User == c.User {
+			own = append(own, &fsmpb.File{Sha256: f.SHA256, User: f.User})
+		}
+		return true
+	})
+	r := &fsmpb.Result{Files: t.pruneFiles(own)}
+	if len(r.Files) == 0 {
+		r.Code = uint32(CodeUnchanged)
+	}
+	return r
+}
+
+// pruneFiles deletes and returns those of the records that only finished drivers refer to. It also deletes their references.
+func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 	var finished []*Driver
 	references := make(map[string]int)
 	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
@@ -229,6 +244,7 @@ func (t *txn) pruneFiles(files []*fsmpb.File) {
 		if f, found := t.records.files.Get(key); found && f.References == references[key] {
 			t.records.deleteFile(f)
 			deleted[key] = true
+			pruned = append(pruned, &fsmpb.File{Sha256: f.SHA256, Size: f.Size})
 		}
 	}
 	for _, d := range finished {
@@ -240,6 +256,7 @@ func (t *txn) pruneFiles(files []*fsmpb.File) {
 			t.updateSilently(d, &next)
 		}
 	}
+	return pruned
 }
 
 // filesToPB omits the references, which are counted again as drivers and schedules are restored.

@@ -32,6 +32,15 @@ func (c *Client) Replace(ctx context.Context, r api.CreateRequest, key string) (
 	return c.create(ctx, "/v1/replacements", r, key)
 }
 
+// SubmitRun is like Submit, but starts nothing if the caller's run of that name has a live driver, or has succeeded in that
+// generation. The response has the run's driver, and the decision in Run.
+//
+// Errors: those of Submit; ErrNotOffered if the servers are too old.
+func (c *Client) SubmitRun(ctx context.Context, r api.CreateRequest, run api.NamedRun, key string) (*api.SubmissionResponse, error) {
+	q := url.Values{"name": {run.Name}, "generation": {run.Generation}, "replace": {strconv.FormatBool(run.Replace)}}
+	return c.create(ctx, "/v1/runs?"+q.Encode(), r, key)
+}
+
 func (c *Client) create(ctx context.Context, path string, r api.CreateRequest, key string) (*api.SubmissionResponse, error) {
 	body, err := encodeCreate(r)
 	if err != nil {

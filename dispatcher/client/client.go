@@ -36,6 +36,9 @@ type Config struct {
 	RetryFor time.Duration
 	// Stale lets any node answer reads from its own state, without a leader.
 	Stale bool
+	// OnRepeated is called when a server responds with the result of an earlier request that had the same idempotency key.
+	// That may be the client's own, if its response was lost. Optional.
+	OnRepeated func()
 	// Dialer connects to a server's host:port. Default: TCP. In a test in virtual time, pass mesostest.Mesos.Network.
 	Dialer interface {
 		Dial(ctx context.Context, addr string) (net.Conn, error)

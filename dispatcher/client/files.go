@@ -29,7 +29,7 @@ func (c *Client) PruneFiles(ctx context.Context) (*api.PrunedFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := new(api.PrunedFiles)
+	out := &api.PrunedFiles{Retried: a.maybeExecuted && !a.repeated}
 	return out, a.decode(out)
 }
 

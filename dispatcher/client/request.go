@@ -53,6 +53,7 @@ type attempt struct {
 	err           error
 	retry         bool // retrying is safe and may help
 	maybeExecuted bool // it may have been executed
+	repeated      bool // the response is that to an earlier request
 }
 
 const maxReply = 64 << 20
@@ -103,6 +104,10 @@ func (c *Client) attempt(ctx context.Context, r *request, server string) *attemp
 		a.maybeExecuted = progress.sent.Load() && !r.reads()
 		a.retry = !a.maybeExecuted || r.repeatable()
 		return a
+	}
+	a.repeated = reply.Header.Get("Idempotency-Replayed") == "true"
+	if a.repeated && c.cfg.OnRepeated != nil {
+		c.cfg.OnRepeated()
 	}
 	a.node = reply.Header.Get("X-Ha-Dispatcher-Node")
 	if a.status = reply.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
@@ -203,6 +208,9 @@ func (c *Client) get(ctx context.Context, path string, out any) error {
 func (a *attempt) decode(out any) error {
 	if err := json.Unmarshal(a.body, out); err != nil {
 		return fmt.Errorf("client: reply of %s cannot be read: %w", a.server, err)
+	}
+	if a.repeated {
+		return json.Unmarshal([]byte(`{"repeated": true}`), out) // sets that field, if out has it
 	}
 	return nil
 }

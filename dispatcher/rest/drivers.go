@@ -121,6 +121,12 @@ func (x *exchange) getDriver() {
 		return
 	}
 	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
+	if errors.Is(err, dispatcher.ErrNotFound) && x.r.URL.Query().Get("outcome") == "true" {
+		if d, err = x.outcomeOf(x.arg); err == nil {
+			x.replyJSON(query.Outcome(d))
+			return
+		}
+	}
 	if errors.Is(err, dispatcher.ErrNotFound) {
 		x.fail(&failure{status: http.StatusNotFound, message: notFoundText(consistency)})
 		return
@@ -150,6 +156,18 @@ func (x *exchange) getDriver() {
 	out.Waiting = x.s.service.Waiting(x.r.Context(), d)
 	out.Reason = x.withLostFile(out.Reason, d)
 	x.replyJSON(out)
+}
+
+// outcomeOf returns the outcome of a driver whose record was not found, or dispatcher.ErrNotFound.
+func (x *exchange) outcomeOf(id string) (*fsm.Driver, error) {
+	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // at least as new as the state that lacked the record
+	if err != nil {
+		return nil, err
+	}
+	if d, found := v.Outcome(id); found {
+		return d, nil
+	}
+	return nil, dispatcher.ErrNotFound
 }
 
 // cluster handles GET /v1/cluster from this node's own data, whether or not it is the leader.

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -39,6 +40,9 @@ type exchange struct {
 	outcome   api.Outcome // set if the status code is not enough to tell
 	detail    string      // for the journal
 	changed   string      // the new values, likewise
+
+	key     string        // the idempotency key, scoped to the user
+	command propose.Trace // if there is a key
 }
 
 var jsonContentType = []string{"application/json;charset=utf-8"}
@@ -51,6 +55,9 @@ func (x *exchange) reply(status int, body []byte) {
 	h := x.w.Header()
 	if body != nil {
 		h["Content-Type"] = jsonContentType
+	}
+	if x.repeated() {
+		h.Set(headerReplayed, "true")
 	}
 	h["Content-Length"] = []string{strconv.Itoa(len(body))}
 	if status >= http.StatusBadRequest || x.changes() {
@@ -224,6 +231,9 @@ func (x *exchange) admitChange() (dispatcher.Request, *failure) {
 	}
 	if f == nil && key != "" && x.user != "" {
 		key, f = x.keyOfUser(key)
+	}
+	if key != "" {
+		x.traceCommand(key)
 	}
 	address, _, _ := net.SplitHostPort(x.r.RemoteAddr)
 	return dispatcher.Request{Key: key, User: x.user, Address: address}, f

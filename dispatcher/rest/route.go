@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -31,6 +32,8 @@ type route struct {
 	event    string // recorded in the journal on success; empty if the command records its own
 
 	parameters []string // the query parameters that writes accept; they refuse all others
+
+	replay func(*exchange, *fsmpb.Answer) // responds to a repetition; see keepAnswer
 }
 
 const errorRoute = "error"
@@ -43,10 +46,17 @@ func (s *Server) table() []*route {
 		{name: "kill", path: "/v1/submissions/kill/{id}", role: fsm.RoleSubmit, methods: onPost((*exchange).kill), spark: true},
 		{name: "status", path: "/v1/submissions/status/{id}", role: fsm.RoleRead, methods: onGet((*exchange).submissionStatus), spark: true},
 		{name: "replace", path: "/v1/replacements", role: fsm.RoleSubmit, methods: onPost((*exchange).replace)},
+		{
+			name: "named-run", path: "/v1/runs", role: fsm.RoleSubmit,
+			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace"},
+		},
 		{name: "drivers", path: "/v1/drivers", role: fsm.RoleRead, methods: onGet((*exchange).listDrivers)},
 		{name: "dry-run", path: "/v1/drivers/dry-run", role: fsm.RoleSubmit, methods: onPost((*exchange).dryRun), noAudit: true, parameters: []string{"replace"}},
 		{name: "driver", path: "/v1/drivers/{id}", role: fsm.RoleRead, methods: onGet((*exchange).getDriver)},
-		{name: "resubmit", path: "/v1/drivers/{id}/resubmit", role: fsm.RoleSubmit, methods: onPost((*exchange).resubmit), parameters: []string{"once"}},
+		{
+			name: "resubmit", path: "/v1/drivers/{id}/resubmit", role: fsm.RoleSubmit,
+			methods: onPost((*exchange).resubmit), parameters: []string{"once"}, replay: (*exchange).replayResubmission,
+		},
 		{name: "logs", path: "/v1/drivers/{id}/logs", role: fsm.RoleRead, private: true, stream: true, methods: map[string]func(*exchange){http.MethodGet: (*exchange).driverLogs}},
 		{name: "queues", path: "/v1/queues", role: fsm.RoleRead, methods: onGet((*exchange).queues)},
 		{name: "agents", path: "/v1/agents", role: fsm.RoleRead, methods: onGet((*exchange).agents)},
@@ -72,7 +82,10 @@ func (s *Server) table() []*route {
 		{name: "import", path: "/v1/admin/import", role: fsm.RoleOperate, methods: onPost((*exchange).importDrivers), event: fsm.JournalDriversImported},
 		{name: "import-record", path: "/v1/admin/import/record", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).importRecord}},
 		{name: "tokens", path: "/v1/tokens", role: fsm.RoleOperate, methods: with(onGet((*exchange).listTokens), http.MethodPost, (*exchange).createToken)},
-		{name: "token", path: "/v1/tokens/{id}", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodDelete: (*exchange).revokeToken}},
+		{
+			name: "token", path: "/v1/tokens/{id}", role: fsm.RoleOperate,
+			methods: map[string]func(*exchange){http.MethodDelete: (*exchange).revokeToken},
+		},
 	}
 	routes = append(routes, s.scheduleRoutes()...)
 	routes = append(routes, scheduleChangeRoutes()...)

@@ -221,15 +221,18 @@ func hasToken(v *fsm.View, user, except string) (found bool) {
 	return found
 }
 
-// revocation describes a token's revocation, given the state before it.
-func (x *exchange) revocation(before *fsm.View) api.Revocation {
-	user := "" // stays unknown if this request is a repetition
-	before.Tokens(func(k *fsm.Token) bool {
-		if k.Name == x.arg {
-			user = cmp.Or(k.User, k.Name)
+// userOfToken returns the user of the token with this name, or "".
+func userOfToken(v *fsm.View, name string) string {
+	for k := range v.Tokens {
+		if k.Name == name {
+			return cmp.Or(k.User, k.Name)
 		}
-		return user == ""
-	})
+	}
+	return ""
+}
+
+// revocation describes a token's revocation, given the state before it. user is "" for a repetition whose answer is not kept.
+func (x *exchange) revocation(before *fsm.View, user string) api.Revocation {
 	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		v = before

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
 )
 
@@ -106,7 +108,7 @@ type backfillRequest struct {
 // backfillSchedule handles POST /v1/schedules/{id}/backfill.
 func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c *backfillRequest) {
 	v, s, ok := x.scheduleToRun()
-	if !ok {
+	if !ok || (!c.DryRun && x.replayed()) {
 		return
 	}
 	selected, err := x.backfillTimes(schedules, v, s, c)
@@ -128,6 +130,12 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 		x.replyJSON(out)
 		return
 	}
+	draft, err := json.Marshal(out)
+	if err != nil {
+		x.failWith(err)
+		return
+	}
+	x.keepAnswer(draft)
 	missing, noMissing := x.s.service.missingBackfiller.get()
 	paused, noPaused := x.s.service.pausedBackfiller.get()
 	op := dispatcher.Operation{
@@ -153,6 +161,18 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 	}
 	if err != nil {
 		x.failChange(err)
+		return
+	}
+	if !x.replayed() {
+		x.command.Result = nil // even if it is a repetition, this is not the first answer
+		x.replyJSONStatus(http.StatusCreated, out)
+	}
+}
+
+func (x *exchange) replayBackfill(first *fsmpb.Answer) {
+	out := api.ScheduledRuns{DriverID: first.DriverId}
+	if err := json.Unmarshal(first.Draft, &out); err != nil {
+		x.failWith(err)
 		return
 	}
 	x.replyJSONStatus(http.StatusCreated, out)

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
@@ -30,15 +31,18 @@ func (s *Server) scheduleRoutes() []*route {
 	post := func(name string, f func(*exchange), parameters ...string) *route {
 		return &route{name: name + "-schedule", path: "/v1/schedules/{id}/" + name, role: fsm.RoleSubmit, methods: onPost(f), parameters: parameters}
 	}
+	backfill := post("backfill", changesSchedule((*exchange).backfillSchedule))
+	backfill.replay = (*exchange).replayBackfill
 	return []*route{
 		{name: "schedules", path: "/v1/schedules", role: fsm.RoleRead, methods: onGet((*exchange).listSchedules)},
 		{name: "schedule", path: "/v1/schedules/{id}", role: fsm.RoleSubmit, readable: true, methods: with(with(onGet((*exchange).getSchedule),
-			http.MethodPut, (*exchange).setSchedule), http.MethodDelete, changesSchedule((*exchange).deleteSchedule)), parameters: []string{"consistency"}},
+			http.MethodPut, (*exchange).setSchedule), http.MethodDelete, changesSchedule((*exchange).deleteSchedule)),
+			parameters: []string{"consistency"}, replay: (*exchange).replayDeletion},
 		{name: "schedule-runs", path: "/v1/schedules/{id}/runs", role: fsm.RoleRead, methods: onGet((*exchange).scheduleRuns)},
 		{name: "schedule-times", path: "/v1/schedules/{id}/times", role: fsm.RoleRead, methods: onGet((*exchange).scheduleTimes)},
 		{name: "schedule-outcomes", path: "/v1/schedules/{id}/outcomes", role: fsm.RoleRead, methods: onGet((*exchange).scheduleOutcomes)},
 		post("pause", changesSchedule((*exchange).pauseSchedule)), post("resume", changesSchedule((*exchange).resumeSchedule)),
-		post("run", changesSchedule((*exchange).runSchedule), "now"), post("backfill", changesSchedule((*exchange).backfillSchedule)),
+		post("run", changesSchedule((*exchange).runSchedule), "now"), backfill,
 		post("cancel-backfill", changesSchedule((*exchange).cancelBackfill)),
 	}
 }
@@ -164,6 +168,7 @@ func (x *exchange) authorizeScheduleChange(name string, orCreate bool) bool {
 	}
 	s, found := v.Schedule(name)
 	switch {
+	case !found && x.replayed():
 	case !found && !orCreate:
 		x.fail(noSchedule(name))
 	case found && x.checkScheduleOwner(s) != nil:
@@ -244,10 +249,15 @@ func (x *exchange) deleteSchedule(s Schedules, r dispatcher.Request, _ *struct{}
 		x.fail(f)
 		return
 	}
+	x.keepAnswer(nil)
 	if err := s.DeleteSchedule(x.r.Context(), x.arg, revision, r); err != nil {
 		x.failChange(err)
 		return
 	}
+	x.replyJSON(api.DeletedSchedule{Name: x.arg, Deleted: true})
+}
+
+func (x *exchange) replayDeletion(*fsmpb.Answer) {
 	x.replyJSON(api.DeletedSchedule{Name: x.arg, Deleted: true})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
@@ -31,6 +32,21 @@ func (x *exchange) replace() {
 		return
 	}
 	x.createWith(service.Replace)
+}
+
+// submitRun handles POST /v1/runs, which is a separate path for the same reason.
+func (x *exchange) submitRun() {
+	parameters := x.r.URL.Query()
+	replace := parameters.Get("replace")
+	if parameters.Has("replace") && replace != "true" && replace != "false" {
+		x.fail(badRequest("replace must be true or false"))
+		return
+	}
+	run := api.NamedRun{Name: parameters.Get("name"), Generation: parameters.Get("generation"), Replace: replace == "true"}
+	x.createWith(func(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error) {
+		op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: run, Submission: s}}
+		return x.s.service.perform(ctx, op, r, "This node does not support run names.")
+	})
 }
 
 // createWith reads a submission, passes it to submit, and responds in Spark's protocol.
@@ -61,11 +77,12 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 	}
 	x.arg = receipt.DriverID
 	if receipt.Repeated {
-		x.w.Header().Set("Idempotency-Replayed", "true")
+		x.w.Header().Set(headerReplayed, "true")
 	}
 	x.replySpark(http.StatusOK, api.ActionCreateResponse, func(o *sparkwire.Response) {
 		// spark-submit prints the message, but ignores fields that Spark doesn't define.
 		o.Optional("message", strings.Join(receipt.Warnings, "\n"))
+		o.Optional("run", string(receipt.Run))
 		o.Text("serverSparkVersion", sparkVersion)
 		o.Text("submissionId", receipt.DriverID)
 		o.Bool("success", true)
@@ -203,12 +220,15 @@ func (x *exchange) resubmit() {
 	if !ok {
 		return
 	}
+	x.keepAnswer(nil) // the new driver may push the original out of the history
 	var receipt dispatcher.Receipt
 	err := x.checkDriverOwner(x.arg)
 	if err == nil {
 		receipt, err = resubmit(x.r.Context(), x.arg, request)
 	}
 	switch {
+	case errors.Is(err, dispatcher.ErrNotFound) && x.replayed():
+		return
 	case errors.Is(err, dispatcher.ErrNotFound):
 		x.fail(&failure{status: http.StatusNotFound, outcome: notExecuted, message: notFoundText(dispatcher.Linearizable)})
 		return
@@ -216,6 +236,15 @@ func (x *exchange) resubmit() {
 		x.failWith(err)
 		return
 	}
+	x.replyResubmitted(receipt)
+}
+
+func (x *exchange) replayResubmission(first *fsmpb.Answer) {
+	skipped := fsm.Code(first.Code) == fsm.CodeUnchanged
+	x.replyResubmitted(dispatcher.Receipt{DriverID: first.DriverId, Skipped: skipped})
+}
+
+func (x *exchange) replyResubmitted(receipt dispatcher.Receipt) {
 	if receipt.Skipped {
 		x.outcome = notExecuted
 		x.replyJSON(api.Resubmission{ID: receipt.DriverID, Skipped: true})
@@ -233,6 +262,11 @@ func (x *exchange) checkDriverOwner(id string) error {
 		return nil
 	}
 	d, err := x.s.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
+	if errors.Is(err, dispatcher.ErrNotFound) {
+		if ended, err := x.outcomeOf(id); err == nil && ended.User == x.user {
+			return nil // the request may be a repetition
+		}
+	}
 	if err == nil && d.User != x.user {
 		err = &notOwnerError{anonymous: x.user == ""}
 	}
@@ -261,6 +295,9 @@ func (x *exchange) submissionStatus() {
 		return
 	}
 	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
+	if errors.Is(err, dispatcher.ErrNotFound) {
+		d, err = x.outcomeOf(x.arg)
+	}
 	if refused := refusedInBand(err); refused != nil && refused.Code == fsm.CodeNotReady {
 		x.replyStatus("", notReadyText, false)
 		return

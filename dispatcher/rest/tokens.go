@@ -120,14 +120,20 @@ func (x *exchange) revokeToken() {
 		return
 	}
 	before, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+	user := ""
 	if err == nil {
+		user = userOfToken(before, x.arg)
+		x.keepAnswer([]byte(user))
 		err = tokens.RevokeToken(x.r.Context(), x.arg, request)
 	}
 	if err != nil {
 		x.failToken(err)
 		return
 	}
-	x.replyJSON(x.revocation(before))
+	if first := x.command.Result.GetFirstAnswer(); first != nil {
+		user = string(first.Draft)
+	}
+	x.replyJSON(x.revocation(before, user))
 }
 
 func (x *exchange) failToken(err error) {

@@ -87,11 +87,15 @@ func (x *exchange) checkFiles() {
 // pruneFiles handles POST /v1/files/prune.
 func (x *exchange) pruneFiles() {
 	u, f := x.s.service.uploader.get()
-	if f = cmp.Or(f, x.admit()); f != nil {
+	if f != nil {
 		x.fail(f)
 		return
 	}
-	deleted, err := u.Uploads().Prune(x.r.Context(), x.user)
+	request, ok := x.beginChange()
+	if !ok {
+		return
+	}
+	deleted, err := u.Uploads().Prune(x.r.Context(), x.user, request.Key)
 	if err != nil {
 		x.failUpload(err)
 		return

@@ -12,12 +12,11 @@
 package fsmpb
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -42,7 +41,8 @@ type Command struct {
 	CommandSet uint32 `protobuf:"varint,7,opt,name=command_set,json=commandSet,proto3" json:"command_set,omitempty"`
 	// The id that this request had in releases without per-user idempotency keys. It is
 	// used from command set 6 on.
-	FormerId      []byte `protobuf:"bytes,8,opt,name=former_id,json=formerId,proto3" json:"former_id,omitempty"`
+	FormerId      []byte  `protobuf:"bytes,8,opt,name=former_id,json=formerId,proto3" json:"former_id,omitempty"`
+	Answer        *Answer `protobuf:"bytes,9,opt,name=answer,proto3" json:"answer,omitempty"` // to keep if the command succeeds; since command set 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,6 +133,91 @@ func (x *Command) GetFormerId() []byte {
 	return nil
 }
 
+func (x *Command) GetAnswer() *Answer {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
+// Answer has what the response to a repeated request needs, if the request has removed that from the state.
+type Answer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Draft []byte                 `protobuf:"bytes,2,opt,name=draft,proto3" json:"draft,omitempty"` // opaque to fsm
+	// Apply copies these from the Result.
+	Code          uint32  `protobuf:"varint,3,opt,name=code,proto3" json:"code,omitempty"`
+	DriverId      string  `protobuf:"bytes,4,opt,name=driver_id,json=driverId,proto3" json:"driver_id,omitempty"`
+	Files         []*File `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Answer) Reset() {
+	*x = Answer{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Answer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Answer) ProtoMessage() {}
+
+func (x *Answer) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Answer.ProtoReflect.Descriptor instead.
+func (*Answer) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Answer) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *Answer) GetDraft() []byte {
+	if x != nil {
+		return x.Draft
+	}
+	return nil
+}
+
+func (x *Answer) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *Answer) GetDriverId() string {
+	if x != nil {
+		return x.DriverId
+	}
+	return ""
+}
+
+func (x *Answer) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 type KeyValue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -143,7 +228,7 @@ type KeyValue struct {
 
 func (x *KeyValue) Reset() {
 	*x = KeyValue{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -155,7 +240,7 @@ func (x *KeyValue) String() string {
 func (*KeyValue) ProtoMessage() {}
 
 func (x *KeyValue) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[1]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -168,7 +253,7 @@ func (x *KeyValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyValue.ProtoReflect.Descriptor instead.
 func (*KeyValue) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{1}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *KeyValue) GetKey() string {
@@ -183,6 +268,59 @@ func (x *KeyValue) GetValue() string {
 		return x.Value
 	}
 	return ""
+}
+
+// NamedRun identifies a piece of work that may need several drivers, one after the other.
+type NamedRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`                          // a hash of the user and the name, 16 bytes
+	Generations   []uint64               `protobuf:"fixed64,2,rep,packed,name=generations,proto3" json:"generations,omitempty"` // hashes of those that the driver counts for, oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NamedRun) Reset() {
+	*x = NamedRun{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamedRun) ProtoMessage() {}
+
+func (x *NamedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamedRun.ProtoReflect.Descriptor instead.
+func (*NamedRun) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *NamedRun) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *NamedRun) GetGenerations() []uint64 {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
 }
 
 // SubmitDriver queues a driver. Its id is id_prefix followed by the replicated
@@ -208,6 +346,7 @@ type SubmitDriver struct {
 	Repeats     string                 `protobuf:"bytes,16,opt,name=repeats,proto3" json:"repeats,omitempty"`                             // the driver that is submitted again; since command set 7
 	Once        bool                   `protobuf:"varint,19,opt,name=once,proto3" json:"once,omitempty"`                                  // do nothing if that driver has been resubmitted already; since command set 7
 	Replace     bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`                            // kill the user's drivers of this name, and wait for them; since command set 8
+	NamedRun    *NamedRun              `protobuf:"bytes,21,opt,name=named_run,json=namedRun,proto3" json:"named_run,omitempty"`           // with one generation; since command set 10
 	// Of the executor for which room is left at the launch, if any; since command set 7.
 	ExecutorCores  float64 `protobuf:"fixed64,17,opt,name=executor_cores,json=executorCores,proto3" json:"executor_cores,omitempty"`
 	ExecutorMemMib int64   `protobuf:"varint,18,opt,name=executor_mem_mib,json=executorMemMib,proto3" json:"executor_mem_mib,omitempty"`
@@ -217,7 +356,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -229,7 +368,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[2]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -242,7 +381,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{2}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SubmitDriver) GetIdPrefix() string {
@@ -378,6 +517,13 @@ func (x *SubmitDriver) GetReplace() bool {
 	return false
 }
 
+func (x *SubmitDriver) GetNamedRun() *NamedRun {
+	if x != nil {
+		return x.NamedRun
+	}
+	return nil
+}
+
 func (x *SubmitDriver) GetExecutorCores() float64 {
 	if x != nil {
 		return x.ExecutorCores
@@ -404,7 +550,7 @@ type TimeLimits struct {
 
 func (x *TimeLimits) Reset() {
 	*x = TimeLimits{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +562,7 @@ func (x *TimeLimits) String() string {
 func (*TimeLimits) ProtoMessage() {}
 
 func (x *TimeLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[3]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +575,7 @@ func (x *TimeLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimits.ProtoReflect.Descriptor instead.
 func (*TimeLimits) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{3}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TimeLimits) GetRunMs() int64 {
@@ -464,7 +610,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +622,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[4]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +635,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{4}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExpireDrivers) GetDriverIds() []string {
@@ -516,7 +662,7 @@ type SetQuota struct {
 
 func (x *SetQuota) Reset() {
 	*x = SetQuota{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +674,7 @@ func (x *SetQuota) String() string {
 func (*SetQuota) ProtoMessage() {}
 
 func (x *SetQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[5]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +687,7 @@ func (x *SetQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuota.ProtoReflect.Descriptor instead.
 func (*SetQuota) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{5}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SetQuota) GetQuota() *Quota {
@@ -600,7 +746,7 @@ type QuotaFields struct {
 
 func (x *QuotaFields) Reset() {
 	*x = QuotaFields{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +758,7 @@ func (x *QuotaFields) String() string {
 func (*QuotaFields) ProtoMessage() {}
 
 func (x *QuotaFields) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[6]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +771,7 @@ func (x *QuotaFields) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaFields.ProtoReflect.Descriptor instead.
 func (*QuotaFields) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{6}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *QuotaFields) GetRunning() bool {
@@ -689,7 +835,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +847,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[7]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +860,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{7}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Quota) GetQueue() string {
@@ -827,7 +973,7 @@ type ImportDrivers struct {
 
 func (x *ImportDrivers) Reset() {
 	*x = ImportDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +985,7 @@ func (x *ImportDrivers) String() string {
 func (*ImportDrivers) ProtoMessage() {}
 
 func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[8]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +998,7 @@ func (x *ImportDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDrivers.ProtoReflect.Descriptor instead.
 func (*ImportDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{8}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ImportDrivers) GetDrivers() []*ImportDriver {
@@ -881,7 +1027,7 @@ type ImportLeftOut struct {
 
 func (x *ImportLeftOut) Reset() {
 	*x = ImportLeftOut{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +1039,7 @@ func (x *ImportLeftOut) String() string {
 func (*ImportLeftOut) ProtoMessage() {}
 
 func (x *ImportLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[9]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1052,7 @@ func (x *ImportLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportLeftOut.ProtoReflect.Descriptor instead.
 func (*ImportLeftOut) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{9}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ImportLeftOut) GetFrameworkId() string {
@@ -944,7 +1090,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1102,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[10]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1115,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{10}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ImportEntry) GetId() string {
@@ -1032,7 +1178,7 @@ type ImportDriver struct {
 
 func (x *ImportDriver) Reset() {
 	*x = ImportDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1190,7 @@ func (x *ImportDriver) String() string {
 func (*ImportDriver) ProtoMessage() {}
 
 func (x *ImportDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[11]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1203,7 @@ func (x *ImportDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDriver.ProtoReflect.Descriptor instead.
 func (*ImportDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{11}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ImportDriver) GetFrameworkId() string {
@@ -1169,7 +1315,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1327,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[12]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1340,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{12}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KillDriver) GetDriverId() string {
@@ -1228,7 +1374,7 @@ type LaunchDrivers struct {
 
 func (x *LaunchDrivers) Reset() {
 	*x = LaunchDrivers{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1386,7 @@ func (x *LaunchDrivers) String() string {
 func (*LaunchDrivers) ProtoMessage() {}
 
 func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[13]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1399,7 @@ func (x *LaunchDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchDrivers.ProtoReflect.Descriptor instead.
 func (*LaunchDrivers) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{13}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LaunchDrivers) GetLaunches() []*Launch {
@@ -1279,7 +1425,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1437,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[14]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1450,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{14}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Launch) GetDriverId() string {
@@ -1374,7 +1520,7 @@ type ConfirmLaunches struct {
 
 func (x *ConfirmLaunches) Reset() {
 	*x = ConfirmLaunches{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1532,7 @@ func (x *ConfirmLaunches) String() string {
 func (*ConfirmLaunches) ProtoMessage() {}
 
 func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[15]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1545,7 @@ func (x *ConfirmLaunches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmLaunches.ProtoReflect.Descriptor instead.
 func (*ConfirmLaunches) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{15}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConfirmLaunches) GetLaunches() []*Launch {
@@ -1420,7 +1566,7 @@ type RejectDriver struct {
 
 func (x *RejectDriver) Reset() {
 	*x = RejectDriver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1578,7 @@ func (x *RejectDriver) String() string {
 func (*RejectDriver) ProtoMessage() {}
 
 func (x *RejectDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[16]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1591,7 @@ func (x *RejectDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDriver.ProtoReflect.Descriptor instead.
 func (*RejectDriver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{16}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RejectDriver) GetDriverId() string {
@@ -1471,7 +1617,7 @@ type RecordStatuses struct {
 
 func (x *RecordStatuses) Reset() {
 	*x = RecordStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1629,7 @@ func (x *RecordStatuses) String() string {
 func (*RecordStatuses) ProtoMessage() {}
 
 func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[17]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1642,7 @@ func (x *RecordStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStatuses.ProtoReflect.Descriptor instead.
 func (*RecordStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{17}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RecordStatuses) GetStatuses() []*Status {
@@ -1530,7 +1676,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1688,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[18]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1701,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{18}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Status) GetTaskId() string {
@@ -1667,7 +1813,7 @@ type RecordFailure struct {
 
 func (x *RecordFailure) Reset() {
 	*x = RecordFailure{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1825,7 @@ func (x *RecordFailure) String() string {
 func (*RecordFailure) ProtoMessage() {}
 
 func (x *RecordFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[19]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1838,7 @@ func (x *RecordFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFailure.ProtoReflect.Descriptor instead.
 func (*RecordFailure) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{19}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecordFailure) GetTaskId() string {
@@ -1720,7 +1866,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1878,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[20]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1891,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{20}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Failure) GetReason() string {
@@ -1780,7 +1926,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1938,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[21]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1951,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{21}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Policy) GetMaxDrivers() int32 {
@@ -1888,7 +2034,7 @@ type QueuePriority struct {
 
 func (x *QueuePriority) Reset() {
 	*x = QueuePriority{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2046,7 @@ func (x *QueuePriority) String() string {
 func (*QueuePriority) ProtoMessage() {}
 
 func (x *QueuePriority) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[22]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2059,7 @@ func (x *QueuePriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePriority.ProtoReflect.Descriptor instead.
 func (*QueuePriority) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{22}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueuePriority) GetQueue() string {
@@ -1942,7 +2088,7 @@ type FrameworkEvent struct {
 
 func (x *FrameworkEvent) Reset() {
 	*x = FrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2100,7 @@ func (x *FrameworkEvent) String() string {
 func (*FrameworkEvent) ProtoMessage() {}
 
 func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[23]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2113,7 @@ func (x *FrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrameworkEvent.ProtoReflect.Descriptor instead.
 func (*FrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{23}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FrameworkEvent) GetEvent() string {
@@ -2009,7 +2155,7 @@ type SetRetired struct {
 
 func (x *SetRetired) Reset() {
 	*x = SetRetired{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2167,7 @@ func (x *SetRetired) String() string {
 func (*SetRetired) ProtoMessage() {}
 
 func (x *SetRetired) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[24]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2180,7 @@ func (x *SetRetired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetired.ProtoReflect.Descriptor instead.
 func (*SetRetired) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{24}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetRetired) GetRetired() bool {
@@ -2066,7 +2212,7 @@ type SetOwner struct {
 
 func (x *SetOwner) Reset() {
 	*x = SetOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2224,7 @@ func (x *SetOwner) String() string {
 func (*SetOwner) ProtoMessage() {}
 
 func (x *SetOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2237,7 @@ func (x *SetOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwner.ProtoReflect.Descriptor instead.
 func (*SetOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetOwner) GetAppId() string {
@@ -2145,7 +2291,7 @@ type UpsertNode struct {
 
 func (x *UpsertNode) Reset() {
 	*x = UpsertNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2303,7 @@ func (x *UpsertNode) String() string {
 func (*UpsertNode) ProtoMessage() {}
 
 func (x *UpsertNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2316,7 @@ func (x *UpsertNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpsertNode.ProtoReflect.Descriptor instead.
 func (*UpsertNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpsertNode) GetNode() *Node {
@@ -2189,7 +2335,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2347,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2360,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveNode) GetId() string {
@@ -2242,7 +2388,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2400,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2413,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Node) GetId() string {
@@ -2354,7 +2500,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2512,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2525,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeStorage) GetEncrypted() bool {
@@ -2430,7 +2576,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2588,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2601,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2497,7 +2643,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2655,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2668,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -2550,7 +2696,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2708,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2721,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -2609,7 +2755,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2767,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2780,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Token) GetName() string {
@@ -2703,7 +2849,7 @@ type MarkTokens struct {
 
 func (x *MarkTokens) Reset() {
 	*x = MarkTokens{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2861,7 @@ func (x *MarkTokens) String() string {
 func (*MarkTokens) ProtoMessage() {}
 
 func (x *MarkTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2874,7 @@ func (x *MarkTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTokens.ProtoReflect.Descriptor instead.
 func (*MarkTokens) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MarkTokens) GetHashes() [][]byte {
@@ -2751,7 +2897,7 @@ type SetSchedule struct {
 
 func (x *SetSchedule) Reset() {
 	*x = SetSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2909,7 @@ func (x *SetSchedule) String() string {
 func (*SetSchedule) ProtoMessage() {}
 
 func (x *SetSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2922,7 @@ func (x *SetSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSchedule.ProtoReflect.Descriptor instead.
 func (*SetSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetSchedule) GetSchedule() *Schedule {
@@ -2821,7 +2967,7 @@ type PauseSchedule struct {
 
 func (x *PauseSchedule) Reset() {
 	*x = PauseSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2979,7 @@ func (x *PauseSchedule) String() string {
 func (*PauseSchedule) ProtoMessage() {}
 
 func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2992,7 @@ func (x *PauseSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSchedule.ProtoReflect.Descriptor instead.
 func (*PauseSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PauseSchedule) GetName() string {
@@ -2895,7 +3041,7 @@ type DeleteSchedule struct {
 
 func (x *DeleteSchedule) Reset() {
 	*x = DeleteSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3053,7 @@ func (x *DeleteSchedule) String() string {
 func (*DeleteSchedule) ProtoMessage() {}
 
 func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3066,7 @@ func (x *DeleteSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSchedule.ProtoReflect.Descriptor instead.
 func (*DeleteSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteSchedule) GetName() string {
@@ -2964,7 +3110,7 @@ type AdvanceSchedule struct {
 
 func (x *AdvanceSchedule) Reset() {
 	*x = AdvanceSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2976,7 +3122,7 @@ func (x *AdvanceSchedule) String() string {
 func (*AdvanceSchedule) ProtoMessage() {}
 
 func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2989,7 +3135,7 @@ func (x *AdvanceSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceSchedule.ProtoReflect.Descriptor instead.
 func (*AdvanceSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AdvanceSchedule) GetName() string {
@@ -3071,7 +3217,7 @@ type RunSchedule struct {
 
 func (x *RunSchedule) Reset() {
 	*x = RunSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3229,7 @@ func (x *RunSchedule) String() string {
 func (*RunSchedule) ProtoMessage() {}
 
 func (x *RunSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3242,7 @@ func (x *RunSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSchedule.ProtoReflect.Descriptor instead.
 func (*RunSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RunSchedule) GetName() string {
@@ -3196,7 +3342,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3354,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3367,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Schedule) GetName() string {
@@ -3495,7 +3641,7 @@ type FormerTimes struct {
 
 func (x *FormerTimes) Reset() {
 	*x = FormerTimes{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3653,7 @@ func (x *FormerTimes) String() string {
 func (*FormerTimes) ProtoMessage() {}
 
 func (x *FormerTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3666,7 @@ func (x *FormerTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerTimes.ProtoReflect.Descriptor instead.
 func (*FormerTimes) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FormerTimes) GetCron() string {
@@ -3562,7 +3708,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3574,7 +3720,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3587,7 +3733,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Backfill) GetUser() string {
@@ -3665,7 +3811,7 @@ type BackfillRule struct {
 
 func (x *BackfillRule) Reset() {
 	*x = BackfillRule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3823,7 @@ func (x *BackfillRule) String() string {
 func (*BackfillRule) ProtoMessage() {}
 
 func (x *BackfillRule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3836,7 @@ func (x *BackfillRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackfillRule.ProtoReflect.Descriptor instead.
 func (*BackfillRule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BackfillRule) GetCron() string {
@@ -3725,7 +3871,7 @@ type CancelBackfill struct {
 
 func (x *CancelBackfill) Reset() {
 	*x = CancelBackfill{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3883,7 @@ func (x *CancelBackfill) String() string {
 func (*CancelBackfill) ProtoMessage() {}
 
 func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3896,7 @@ func (x *CancelBackfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBackfill.ProtoReflect.Descriptor instead.
 func (*CancelBackfill) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelBackfill) GetName() string {
@@ -3779,7 +3925,7 @@ type GiveSchedule struct {
 
 func (x *GiveSchedule) Reset() {
 	*x = GiveSchedule{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +3937,7 @@ func (x *GiveSchedule) String() string {
 func (*GiveSchedule) ProtoMessage() {}
 
 func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +3950,7 @@ func (x *GiveSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveSchedule.ProtoReflect.Descriptor instead.
 func (*GiveSchedule) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GiveSchedule) GetName() string {
@@ -3839,7 +3985,7 @@ type RecordEvent struct {
 
 func (x *RecordEvent) Reset() {
 	*x = RecordEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3997,7 @@ func (x *RecordEvent) String() string {
 func (*RecordEvent) ProtoMessage() {}
 
 func (x *RecordEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4010,7 @@ func (x *RecordEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvent.ProtoReflect.Descriptor instead.
 func (*RecordEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecordEvent) GetEvent() *ClusterEvent {
@@ -3893,7 +4039,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3905,7 +4051,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3918,7 +4064,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterEvent) GetWhat() string {
@@ -4002,6 +4148,9 @@ type Result struct {
 	RepeatedRequest bool                   `protobuf:"varint,6,opt,name=repeated_request,json=repeatedRequest,proto3" json:"repeated_request,omitempty"` // the outcome of an earlier request with the same id
 	Index           uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
 	Imports         []*ImportResult        `protobuf:"bytes,8,rep,name=imports,proto3" json:"imports,omitempty"`
+	Files           []*File                `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`                                    // that PruneFiles has deleted
+	FirstTimeMs     int64                  `protobuf:"varint,10,opt,name=first_time_ms,json=firstTimeMs,proto3" json:"first_time_ms,omitempty"` // Command.time_ms of the earlier request, if it is known
+	FirstAnswer     *Answer                `protobuf:"bytes,11,opt,name=first_answer,json=firstAnswer,proto3" json:"first_answer,omitempty"`    // of the earlier request, if it is kept
 	AppId           string                 `protobuf:"bytes,20,opt,name=app_id,json=appId,proto3" json:"app_id,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -4009,7 +4158,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4021,7 +4170,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4034,7 +4183,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Result) GetCode() uint32 {
@@ -4093,6 +4242,27 @@ func (x *Result) GetImports() []*ImportResult {
 	return nil
 }
 
+func (x *Result) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Result) GetFirstTimeMs() int64 {
+	if x != nil {
+		return x.FirstTimeMs
+	}
+	return 0
+}
+
+func (x *Result) GetFirstAnswer() *Answer {
+	if x != nil {
+		return x.FirstAnswer
+	}
+	return nil
+}
+
 func (x *Result) GetAppId() string {
 	if x != nil {
 		return x.AppId
@@ -4111,7 +4281,7 @@ type StatusResult struct {
 
 func (x *StatusResult) Reset() {
 	*x = StatusResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4123,7 +4293,7 @@ func (x *StatusResult) String() string {
 func (*StatusResult) ProtoMessage() {}
 
 func (x *StatusResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4136,7 +4306,7 @@ func (x *StatusResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResult.ProtoReflect.Descriptor instead.
 func (*StatusResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatusResult) GetCode() uint32 {
@@ -4170,7 +4340,7 @@ type ImportResult struct {
 
 func (x *ImportResult) Reset() {
 	*x = ImportResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4352,7 @@ func (x *ImportResult) String() string {
 func (*ImportResult) ProtoMessage() {}
 
 func (x *ImportResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4365,7 @@ func (x *ImportResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResult.ProtoReflect.Descriptor instead.
 func (*ImportResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportResult) GetCode() uint32 {
@@ -4222,7 +4392,7 @@ type LaunchResult struct {
 
 func (x *LaunchResult) Reset() {
 	*x = LaunchResult{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4404,7 @@ func (x *LaunchResult) String() string {
 func (*LaunchResult) ProtoMessage() {}
 
 func (x *LaunchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4417,7 @@ func (x *LaunchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchResult.ProtoReflect.Descriptor instead.
 func (*LaunchResult) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LaunchResult) GetCode() uint32 {
@@ -4288,7 +4458,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4470,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4483,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -4476,18 +4646,19 @@ type Driver struct {
 	ResubmissionOf string `protobuf:"bytes,42,opt,name=resubmission_of,json=resubmissionOf,proto3" json:"resubmission_of,omitempty"`
 	ResubmittedAs  string `protobuf:"bytes,43,opt,name=resubmitted_as,json=resubmittedAs,proto3" json:"resubmitted_as,omitempty"`
 	// Since command set 8.
-	Unconfirmed   bool  `protobuf:"varint,44,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`                       // see fsm.Driver
-	Exclusive     bool  `protobuf:"varint,45,opt,name=exclusive,proto3" json:"exclusive,omitempty"`                           // likewise
-	Replacing     bool  `protobuf:"varint,46,opt,name=replacing,proto3" json:"replacing,omitempty"`                           // likewise
-	RunUncertain  bool  `protobuf:"varint,55,opt,name=run_uncertain,json=runUncertain,proto3" json:"run_uncertain,omitempty"` // see fsm.Run
-	Spent         *Cost `protobuf:"bytes,56,opt,name=spent,proto3" json:"spent,omitempty"`                                    // by its applications that are no longer kept; since command set 9
+	Unconfirmed   bool      `protobuf:"varint,44,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`                       // see fsm.Driver
+	Exclusive     bool      `protobuf:"varint,45,opt,name=exclusive,proto3" json:"exclusive,omitempty"`                           // likewise
+	Replacing     bool      `protobuf:"varint,46,opt,name=replacing,proto3" json:"replacing,omitempty"`                           // likewise
+	RunUncertain  bool      `protobuf:"varint,55,opt,name=run_uncertain,json=runUncertain,proto3" json:"run_uncertain,omitempty"` // see fsm.Run
+	Spent         *Cost     `protobuf:"bytes,56,opt,name=spent,proto3" json:"spent,omitempty"`                                    // by its applications that are no longer kept; since command set 9
+	NamedRun      *NamedRun `protobuf:"bytes,57,opt,name=named_run,json=namedRun,proto3" json:"named_run,omitempty"`              // since command set 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4670,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4683,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Driver) GetId() string {
@@ -4858,6 +5029,13 @@ func (x *Driver) GetSpent() *Cost {
 	return nil
 }
 
+func (x *Driver) GetNamedRun() *NamedRun {
+	if x != nil {
+		return x.NamedRun
+	}
+	return nil
+}
+
 type Cost struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CoreMs        float64                `protobuf:"fixed64,1,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
@@ -4868,7 +5046,7 @@ type Cost struct {
 
 func (x *Cost) Reset() {
 	*x = Cost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +5058,7 @@ func (x *Cost) String() string {
 func (*Cost) ProtoMessage() {}
 
 func (x *Cost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +5071,7 @@ func (x *Cost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cost.ProtoReflect.Descriptor instead.
 func (*Cost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Cost) GetCoreMs() float64 {
@@ -4922,7 +5100,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4934,7 +5112,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4947,7 +5125,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Origin) GetRequestId() []byte {
@@ -5006,7 +5184,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5196,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5031,7 +5209,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Header) GetMagic() string {
@@ -5233,7 +5411,7 @@ type Framework struct {
 
 func (x *Framework) Reset() {
 	*x = Framework{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5245,7 +5423,7 @@ func (x *Framework) String() string {
 func (*Framework) ProtoMessage() {}
 
 func (x *Framework) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5258,7 +5436,7 @@ func (x *Framework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Framework.ProtoReflect.Descriptor instead.
 func (*Framework) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Framework) GetState() string {
@@ -5336,7 +5514,7 @@ type Ownership struct {
 
 func (x *Ownership) Reset() {
 	*x = Ownership{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5526,7 @@ func (x *Ownership) String() string {
 func (*Ownership) ProtoMessage() {}
 
 func (x *Ownership) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5539,7 @@ func (x *Ownership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
 func (*Ownership) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Ownership) GetGeneration() uint64 {
@@ -5410,13 +5588,14 @@ type Record struct {
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	SameSpec      bool          `protobuf:"varint,30,opt,name=same_spec,json=sameSpec,proto3" json:"same_spec,omitempty"` // the driver has the spec of the previous run of its schedule
 	Actual        *Record       `protobuf:"bytes,31,opt,name=actual,proto3" json:"actual,omitempty"`                      // if set, the rest is only a stand-in for earlier releases
+	Memos         *Memos        `protobuf:"bytes,32,opt,name=memos,proto3" json:"memos,omitempty"`                        // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5607,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5620,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -5555,6 +5734,13 @@ func (x *Record) GetActual() *Record {
 	return nil
 }
 
+func (x *Record) GetMemos() *Memos {
+	if x != nil {
+		return x.Memos
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -5619,6 +5805,119 @@ func (*Record_App) isRecord_Kind() {}
 
 func (*Record_Executor) isRecord_Kind() {}
 
+// Memos is a part of a table in fsm/memo.go, oldest first.
+type Memos struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Table         uint32                 `protobuf:"varint,1,opt,name=table,proto3" json:"table,omitempty"`
+	Memos         []*Memo                `protobuf:"bytes,2,rep,name=memos,proto3" json:"memos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Memos) Reset() {
+	*x = Memos{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Memos) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Memos) ProtoMessage() {}
+
+func (x *Memos) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Memos.ProtoReflect.Descriptor instead.
+func (*Memos) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *Memos) GetTable() uint32 {
+	if x != nil {
+		return x.Table
+	}
+	return 0
+}
+
+func (x *Memos) GetMemos() []*Memo {
+	if x != nil {
+		return x.Memos
+	}
+	return nil
+}
+
+type Memo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	ClockMs       int64                  `protobuf:"varint,3,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // log time when it was added
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Memo) Reset() {
+	*x = Memo{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Memo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Memo) ProtoMessage() {}
+
+func (x *Memo) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Memo.ProtoReflect.Descriptor instead.
+func (*Memo) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *Memo) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Memo) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Memo) GetClockMs() int64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
+}
+
 type Request struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5631,13 +5930,14 @@ type Request struct {
 	Keyed         bool                   `protobuf:"varint,8,opt,name=keyed,proto3" json:"keyed,omitempty"`                     // retained as a request with an idempotency key
 	Early         bool                   `protobuf:"varint,9,opt,name=early,proto3" json:"early,omitempty"`                     // keyed, but created before command set 6
 	ClockMs       int64                  `protobuf:"varint,10,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // log time when it was added; only set if keyed
+	TimeMs        int64                  `protobuf:"varint,11,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`    // of its command; since command set 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5949,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5962,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Request) GetId() []byte {
@@ -5735,6 +6035,13 @@ func (x *Request) GetClockMs() int64 {
 	return 0
 }
 
+func (x *Request) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
 // RegisterApp registers an application, or replaces the specification of one that
 // is already registered and not stopped.
 type RegisterApp struct {
@@ -5755,7 +6062,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5767,7 +6074,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5780,7 +6087,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RegisterApp) GetAppId() string {
@@ -5864,7 +6171,7 @@ type AppOptions struct {
 
 func (x *AppOptions) Reset() {
 	*x = AppOptions{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5876,7 +6183,7 @@ func (x *AppOptions) String() string {
 func (*AppOptions) ProtoMessage() {}
 
 func (x *AppOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5889,7 +6196,7 @@ func (x *AppOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOptions.ProtoReflect.Descriptor instead.
 func (*AppOptions) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AppOptions) GetMaxBackoffMs() int64 {
@@ -5931,7 +6238,7 @@ type ProfileTotal struct {
 
 func (x *ProfileTotal) Reset() {
 	*x = ProfileTotal{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5943,7 +6250,7 @@ func (x *ProfileTotal) String() string {
 func (*ProfileTotal) ProtoMessage() {}
 
 func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5956,7 +6263,7 @@ func (x *ProfileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileTotal.ProtoReflect.Descriptor instead.
 func (*ProfileTotal) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ProfileTotal) GetProfile() uint32 {
@@ -6026,7 +6333,7 @@ type HostTasks struct {
 
 func (x *HostTasks) Reset() {
 	*x = HostTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6038,7 +6345,7 @@ func (x *HostTasks) String() string {
 func (*HostTasks) ProtoMessage() {}
 
 func (x *HostTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6051,7 +6358,7 @@ func (x *HostTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTasks.ProtoReflect.Descriptor instead.
 func (*HostTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *HostTasks) GetHost() string {
@@ -6078,7 +6385,7 @@ type AppFrameworkEvent struct {
 
 func (x *AppFrameworkEvent) Reset() {
 	*x = AppFrameworkEvent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6090,7 +6397,7 @@ func (x *AppFrameworkEvent) String() string {
 func (*AppFrameworkEvent) ProtoMessage() {}
 
 func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6410,7 @@ func (x *AppFrameworkEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppFrameworkEvent.ProtoReflect.Descriptor instead.
 func (*AppFrameworkEvent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AppFrameworkEvent) GetAppId() string {
@@ -6136,7 +6443,7 @@ type SetTotals struct {
 
 func (x *SetTotals) Reset() {
 	*x = SetTotals{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6148,7 +6455,7 @@ func (x *SetTotals) String() string {
 func (*SetTotals) ProtoMessage() {}
 
 func (x *SetTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6161,7 +6468,7 @@ func (x *SetTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTotals.ProtoReflect.Descriptor instead.
 func (*SetTotals) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{66}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetTotals) GetAppId() string {
@@ -6208,7 +6515,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6220,7 +6527,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6233,7 +6540,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{67}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Hosts) GetNames() []string {
@@ -6254,7 +6561,7 @@ type LaunchExecutors struct {
 
 func (x *LaunchExecutors) Reset() {
 	*x = LaunchExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6266,7 +6573,7 @@ func (x *LaunchExecutors) String() string {
 func (*LaunchExecutors) ProtoMessage() {}
 
 func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6279,7 +6586,7 @@ func (x *LaunchExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchExecutors.ProtoReflect.Descriptor instead.
 func (*LaunchExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{68}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LaunchExecutors) GetAppId() string {
@@ -6318,7 +6625,7 @@ type ExecutorLaunch struct {
 
 func (x *ExecutorLaunch) Reset() {
 	*x = ExecutorLaunch{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6330,7 +6637,7 @@ func (x *ExecutorLaunch) String() string {
 func (*ExecutorLaunch) ProtoMessage() {}
 
 func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6343,7 +6650,7 @@ func (x *ExecutorLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorLaunch.ProtoReflect.Descriptor instead.
 func (*ExecutorLaunch) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{69}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ExecutorLaunch) GetNumber() uint64 {
@@ -6450,7 +6757,7 @@ type LaunchTasks struct {
 
 func (x *LaunchTasks) Reset() {
 	*x = LaunchTasks{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6462,7 +6769,7 @@ func (x *LaunchTasks) String() string {
 func (*LaunchTasks) ProtoMessage() {}
 
 func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6475,7 +6782,7 @@ func (x *LaunchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchTasks.ProtoReflect.Descriptor instead.
 func (*LaunchTasks) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{70}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LaunchTasks) GetAppId() string {
@@ -6513,7 +6820,7 @@ type EndAgentExecutor struct {
 
 func (x *EndAgentExecutor) Reset() {
 	*x = EndAgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6525,7 +6832,7 @@ func (x *EndAgentExecutor) String() string {
 func (*EndAgentExecutor) ProtoMessage() {}
 
 func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6538,7 +6845,7 @@ func (x *EndAgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndAgentExecutor.ProtoReflect.Descriptor instead.
 func (*EndAgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{71}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EndAgentExecutor) GetAppId() string {
@@ -6579,7 +6886,7 @@ type RecordExecutorStatuses struct {
 
 func (x *RecordExecutorStatuses) Reset() {
 	*x = RecordExecutorStatuses{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6591,7 +6898,7 @@ func (x *RecordExecutorStatuses) String() string {
 func (*RecordExecutorStatuses) ProtoMessage() {}
 
 func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6604,7 +6911,7 @@ func (x *RecordExecutorStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordExecutorStatuses.ProtoReflect.Descriptor instead.
 func (*RecordExecutorStatuses) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{72}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RecordExecutorStatuses) GetAppId() string {
@@ -6633,7 +6940,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6645,7 +6952,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6658,7 +6965,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{73}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *KillExecutors) GetAppId() string {
@@ -6697,7 +7004,7 @@ type ExcludeHost struct {
 
 func (x *ExcludeHost) Reset() {
 	*x = ExcludeHost{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6709,7 +7016,7 @@ func (x *ExcludeHost) String() string {
 func (*ExcludeHost) ProtoMessage() {}
 
 func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6722,7 +7029,7 @@ func (x *ExcludeHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcludeHost.ProtoReflect.Descriptor instead.
 func (*ExcludeHost) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{74}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExcludeHost) GetAppId() string {
@@ -6779,7 +7086,7 @@ type AnnounceMaintenance struct {
 
 func (x *AnnounceMaintenance) Reset() {
 	*x = AnnounceMaintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +7098,7 @@ func (x *AnnounceMaintenance) String() string {
 func (*AnnounceMaintenance) ProtoMessage() {}
 
 func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +7111,7 @@ func (x *AnnounceMaintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceMaintenance.ProtoReflect.Descriptor instead.
 func (*AnnounceMaintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{75}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AnnounceMaintenance) GetAppId() string {
@@ -6831,7 +7138,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6843,7 +7150,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6856,7 +7163,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{76}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Maintenance) GetAgentId() string {
@@ -6885,7 +7192,7 @@ type StopApp struct {
 
 func (x *StopApp) Reset() {
 	*x = StopApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6897,7 +7204,7 @@ func (x *StopApp) String() string {
 func (*StopApp) ProtoMessage() {}
 
 func (x *StopApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6910,7 +7217,7 @@ func (x *StopApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopApp.ProtoReflect.Descriptor instead.
 func (*StopApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{77}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *StopApp) GetAppId() string {
@@ -6953,7 +7260,7 @@ type HostApp struct {
 
 func (x *HostApp) Reset() {
 	*x = HostApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7272,7 @@ func (x *HostApp) String() string {
 func (*HostApp) ProtoMessage() {}
 
 func (x *HostApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7285,7 @@ func (x *HostApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostApp.ProtoReflect.Descriptor instead.
 func (*HostApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{78}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *HostApp) GetApp() *RegisterApp {
@@ -7054,7 +7361,7 @@ type KeepApp struct {
 
 func (x *KeepApp) Reset() {
 	*x = KeepApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7066,7 +7373,7 @@ func (x *KeepApp) String() string {
 func (*KeepApp) ProtoMessage() {}
 
 func (x *KeepApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7079,7 +7386,7 @@ func (x *KeepApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepApp.ProtoReflect.Descriptor instead.
 func (*KeepApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{79}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KeepApp) GetAppId() string {
@@ -7101,7 +7408,7 @@ type ExpireApp struct {
 
 func (x *ExpireApp) Reset() {
 	*x = ExpireApp{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +7420,7 @@ func (x *ExpireApp) String() string {
 func (*ExpireApp) ProtoMessage() {}
 
 func (x *ExpireApp) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +7433,7 @@ func (x *ExpireApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireApp.ProtoReflect.Descriptor instead.
 func (*ExpireApp) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{80}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ExpireApp) GetAppId() string {
@@ -7168,7 +7475,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7180,7 +7487,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7193,7 +7500,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{81}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Exclusion) GetAgentId() string {
@@ -7270,7 +7577,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7282,7 +7589,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7295,7 +7602,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{82}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Agent) GetId() string {
@@ -7354,7 +7661,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7366,7 +7673,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7379,7 +7686,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{83}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *App) GetId() string {
@@ -7632,7 +7939,7 @@ type AppOwner struct {
 
 func (x *AppOwner) Reset() {
 	*x = AppOwner{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7644,7 +7951,7 @@ func (x *AppOwner) String() string {
 func (*AppOwner) ProtoMessage() {}
 
 func (x *AppOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7657,7 +7964,7 @@ func (x *AppOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppOwner.ProtoReflect.Descriptor instead.
 func (*AppOwner) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{84}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AppOwner) GetQueue() string {
@@ -7699,7 +8006,7 @@ type AgentExecutor struct {
 
 func (x *AgentExecutor) Reset() {
 	*x = AgentExecutor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7711,7 +8018,7 @@ func (x *AgentExecutor) String() string {
 func (*AgentExecutor) ProtoMessage() {}
 
 func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7724,7 +8031,7 @@ func (x *AgentExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentExecutor.ProtoReflect.Descriptor instead.
 func (*AgentExecutor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{85}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AgentExecutor) GetAgentId() string {
@@ -7829,7 +8136,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7841,7 +8148,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7854,7 +8161,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{86}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Executor) GetAppId() string {
@@ -8082,7 +8389,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8094,7 +8401,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[87]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8107,7 +8414,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{87}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *File) GetSha256() string {
@@ -8164,7 +8471,7 @@ type AddFile struct {
 
 func (x *AddFile) Reset() {
 	*x = AddFile{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8176,7 +8483,7 @@ func (x *AddFile) String() string {
 func (*AddFile) ProtoMessage() {}
 
 func (x *AddFile) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[88]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8189,7 +8496,7 @@ func (x *AddFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFile.ProtoReflect.Descriptor instead.
 func (*AddFile) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{88}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AddFile) GetFile() *File {
@@ -8213,6 +8520,51 @@ func (x *AddFile) GetClusterLimit() int64 {
 	return 0
 }
 
+// PruneFiles deletes a user's files, unless a schedule or an unfinished driver refers to them.
+type PruneFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PruneFiles) Reset() {
+	*x = PruneFiles{}
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PruneFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PruneFiles) ProtoMessage() {}
+
+func (x *PruneFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PruneFiles.ProtoReflect.Descriptor instead.
+func (*PruneFiles) Descriptor() ([]byte, []int) {
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *PruneFiles) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 // UpdateFiles changes the records that it lists, and skips those that don't exist.
 type UpdateFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8226,7 +8578,7 @@ type UpdateFiles struct {
 
 func (x *UpdateFiles) Reset() {
 	*x = UpdateFiles{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +8590,7 @@ func (x *UpdateFiles) String() string {
 func (*UpdateFiles) ProtoMessage() {}
 
 func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[89]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +8603,7 @@ func (x *UpdateFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFiles.ProtoReflect.Descriptor instead.
 func (*UpdateFiles) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{89}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *UpdateFiles) GetRenew() []*File {
@@ -8301,7 +8653,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8313,7 +8665,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[90]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8326,7 +8678,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{90}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Claim) GetQueue() string {
@@ -8415,7 +8767,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8427,7 +8779,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[91]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8440,7 +8792,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{91}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Room) GetAgentId() string {
@@ -8505,7 +8857,7 @@ type EnforceGuarantees struct {
 
 func (x *EnforceGuarantees) Reset() {
 	*x = EnforceGuarantees{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +8869,7 @@ func (x *EnforceGuarantees) String() string {
 func (*EnforceGuarantees) ProtoMessage() {}
 
 func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[92]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +8882,7 @@ func (x *EnforceGuarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforceGuarantees.ProtoReflect.Descriptor instead.
 func (*EnforceGuarantees) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{92}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *EnforceGuarantees) GetClaims() []*Claim {
@@ -8572,7 +8924,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8584,7 +8936,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[93]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8597,7 +8949,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{93}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Preemption) GetClaim() uint32 {
@@ -8624,7 +8976,7 @@ type ExecutorRef struct {
 
 func (x *ExecutorRef) Reset() {
 	*x = ExecutorRef{}
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8636,7 +8988,7 @@ func (x *ExecutorRef) String() string {
 func (*ExecutorRef) ProtoMessage() {}
 
 func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
-	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[94]
+	mi := &file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8649,7 +9001,7 @@ func (x *ExecutorRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorRef.ProtoReflect.Descriptor instead.
 func (*ExecutorRef) Descriptor() ([]byte, []int) {
-	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{94}
+	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ExecutorRef) GetAppId() string {
@@ -8670,7 +9022,7 @@ var File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto protoreflect
 
 const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\n" +
-	":github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto\x12\x13hadispatcher.fsm.v1\"\xe8\x01\n" +
+	":github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb/fsm.proto\x12\x13hadispatcher.fsm.v1\"\x9d\x02\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1d\n" +
 	"\n" +
@@ -8681,10 +9033,20 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\bclock_ms\x18\x06 \x01(\x03R\aclockMs\x12\x1f\n" +
 	"\vcommand_set\x18\a \x01(\rR\n" +
 	"commandSet\x12\x1b\n" +
-	"\tformer_id\x18\b \x01(\fR\bformerId\"2\n" +
+	"\tformer_id\x18\b \x01(\fR\bformerId\x123\n" +
+	"\x06answer\x18\t \x01(\v2\x1b.hadispatcher.fsm.v1.AnswerR\x06answer\"\x90\x01\n" +
+	"\x06Answer\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
+	"\x05draft\x18\x02 \x01(\fR\x05draft\x12\x12\n" +
+	"\x04code\x18\x03 \x01(\rR\x04code\x12\x1b\n" +
+	"\tdriver_id\x18\x04 \x01(\tR\bdriverId\x12/\n" +
+	"\x05files\x18\x05 \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x05files\"2\n" +
 	"\bKeyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xef\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\">\n" +
+	"\bNamedRun\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12 \n" +
+	"\vgenerations\x18\x02 \x03(\x06R\vgenerations\"\xab\x05\n" +
 	"\fSubmitDriver\x12\x1b\n" +
 	"\tid_prefix\x18\x01 \x01(\tR\bidPrefix\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -8708,7 +9070,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"timeLimits\x12\x18\n" +
 	"\arepeats\x18\x10 \x01(\tR\arepeats\x12\x12\n" +
 	"\x04once\x18\x13 \x01(\bR\x04once\x12\x18\n" +
-	"\areplace\x18\x14 \x01(\bR\areplace\x12%\n" +
+	"\areplace\x18\x14 \x01(\bR\areplace\x12:\n" +
+	"\tnamed_run\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.NamedRunR\bnamedRun\x12%\n" +
 	"\x0eexecutor_cores\x18\x11 \x01(\x01R\rexecutorCores\x12(\n" +
 	"\x10executor_mem_mib\x18\x12 \x01(\x03R\x0eexecutorMemMib\"W\n" +
 	"\n" +
@@ -9039,7 +9402,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\alast_ms\x18\b \x01(\x03R\x06lastMs\x12\x19\n" +
 	"\bclock_ms\x18\t \x01(\x03R\aclockMs\x12\x16\n" +
 	"\x06change\x18\n" +
-	" \x01(\tR\x06change\"\xe6\x02\n" +
+	" \x01(\tR\x06change\"\xfb\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x1b\n" +
 	"\tdriver_id\x18\x02 \x01(\tR\bdriverId\x12\x18\n" +
@@ -9048,7 +9411,11 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\blaunches\x18\x05 \x03(\v2!.hadispatcher.fsm.v1.LaunchResultR\blaunches\x12)\n" +
 	"\x10repeated_request\x18\x06 \x01(\bR\x0frepeatedRequest\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12;\n" +
-	"\aimports\x18\b \x03(\v2!.hadispatcher.fsm.v1.ImportResultR\aimports\x12\x15\n" +
+	"\aimports\x18\b \x03(\v2!.hadispatcher.fsm.v1.ImportResultR\aimports\x12/\n" +
+	"\x05files\x18\t \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x05files\x12\"\n" +
+	"\rfirst_time_ms\x18\n" +
+	" \x01(\x03R\vfirstTimeMs\x12>\n" +
+	"\ffirst_answer\x18\v \x01(\v2\x1b.hadispatcher.fsm.v1.AnswerR\vfirstAnswer\x12\x15\n" +
 	"\x06app_id\x18\x14 \x01(\tR\x05appId\"S\n" +
 	"\fStatusResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
@@ -9082,7 +9449,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +
 	"\n" +
-	"fetch_hash\x18) \x01(\fR\tfetchHash\"\x9b\f\n" +
+	"fetch_hash\x18) \x01(\fR\tfetchHash\"\xd7\f\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -9140,7 +9507,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\texclusive\x18- \x01(\bR\texclusive\x12\x1c\n" +
 	"\treplacing\x18. \x01(\bR\treplacing\x12#\n" +
 	"\rrun_uncertain\x187 \x01(\bR\frunUncertain\x12/\n" +
-	"\x05spent\x188 \x01(\v2\x19.hadispatcher.fsm.v1.CostR\x05spent\"6\n" +
+	"\x05spent\x188 \x01(\v2\x19.hadispatcher.fsm.v1.CostR\x05spent\x12:\n" +
+	"\tnamed_run\x189 \x01(\v2\x1d.hadispatcher.fsm.v1.NamedRunR\bnamedRun\"6\n" +
 	"\x04Cost\x12\x17\n" +
 	"\acore_ms\x18\x01 \x01(\x01R\x06coreMs\x12\x15\n" +
 	"\x06mib_ms\x18\x02 \x01(\x01R\x05mibMs\"_\n" +
@@ -9197,7 +9565,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\apending\x18\x02 \x01(\bR\apending\x12\x1a\n" +
 	"\breplaces\x18\x03 \x01(\tR\breplaces\x12\x1d\n" +
 	"\n" +
-	"yielded_to\x18\x04 \x01(\tR\tyieldedTo\"\x8f\x05\n" +
+	"yielded_to\x18\x04 \x01(\tR\tyieldedTo\"\xc1\x05\n" +
 	"\x06Record\x125\n" +
 	"\x06driver\x18\x01 \x01(\v2\x1b.hadispatcher.fsm.v1.DriverH\x00R\x06driver\x128\n" +
 	"\arequest\x18\x02 \x01(\v2\x1c.hadispatcher.fsm.v1.RequestH\x00R\arequest\x12/\n" +
@@ -9211,8 +9579,16 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x03app\x18\x14 \x01(\v2\x18.hadispatcher.fsm.v1.AppH\x00R\x03app\x12;\n" +
 	"\bexecutor\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.ExecutorH\x00R\bexecutor\x12\x1b\n" +
 	"\tsame_spec\x18\x1e \x01(\bR\bsameSpec\x123\n" +
-	"\x06actual\x18\x1f \x01(\v2\x1b.hadispatcher.fsm.v1.RecordR\x06actualB\x06\n" +
-	"\x04kind\"\xf7\x01\n" +
+	"\x06actual\x18\x1f \x01(\v2\x1b.hadispatcher.fsm.v1.RecordR\x06actual\x120\n" +
+	"\x05memos\x18  \x01(\v2\x1a.hadispatcher.fsm.v1.MemosR\x05memosB\x06\n" +
+	"\x04kind\"N\n" +
+	"\x05Memos\x12\x14\n" +
+	"\x05table\x18\x01 \x01(\rR\x05table\x12/\n" +
+	"\x05memos\x18\x02 \x03(\v2\x19.hadispatcher.fsm.v1.MemoR\x05memos\"I\n" +
+	"\x04Memo\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
+	"\bclock_ms\x18\x03 \x01(\x03R\aclockMs\"\x90\x02\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\x06R\vfingerprint\x12\x16\n" +
@@ -9224,7 +9600,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05keyed\x18\b \x01(\bR\x05keyed\x12\x14\n" +
 	"\x05early\x18\t \x01(\bR\x05early\x12\x19\n" +
 	"\bclock_ms\x18\n" +
-	" \x01(\x03R\aclockMs\"\xe6\x02\n" +
+	" \x01(\x03R\aclockMs\x12\x17\n" +
+	"\atime_ms\x18\v \x01(\x03R\x06timeMs\"\xe6\x02\n" +
 	"\vRegisterApp\x12\x15\n" +
 	"\x06app_id\x18\x01 \x01(\tR\x05appId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -9456,7 +9833,10 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x04file\x18\x01 \x01(\v2\x19.hadispatcher.fsm.v1.FileR\x04file\x12\x1d\n" +
 	"\n" +
 	"user_limit\x18\x02 \x01(\x03R\tuserLimit\x12#\n" +
-	"\rcluster_limit\x18\x03 \x01(\x03R\fclusterLimit\"\xd1\x01\n" +
+	"\rcluster_limit\x18\x03 \x01(\x03R\fclusterLimit\" \n" +
+	"\n" +
+	"PruneFiles\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\"\xd1\x01\n" +
 	"\vUpdateFiles\x12/\n" +
 	"\x05renew\x18\x01 \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x05renew\x121\n" +
 	"\x06expire\x18\x02 \x03(\v2\x19.hadispatcher.fsm.v1.FileR\x06expire\x12-\n" +
@@ -9507,192 +9887,205 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescGZIP
 	return file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*Command)(nil),                // 0: hadispatcher.fsm.v1.Command
-	(*KeyValue)(nil),               // 1: hadispatcher.fsm.v1.KeyValue
-	(*SubmitDriver)(nil),           // 2: hadispatcher.fsm.v1.SubmitDriver
-	(*TimeLimits)(nil),             // 3: hadispatcher.fsm.v1.TimeLimits
-	(*ExpireDrivers)(nil),          // 4: hadispatcher.fsm.v1.ExpireDrivers
-	(*SetQuota)(nil),               // 5: hadispatcher.fsm.v1.SetQuota
-	(*QuotaFields)(nil),            // 6: hadispatcher.fsm.v1.QuotaFields
-	(*Quota)(nil),                  // 7: hadispatcher.fsm.v1.Quota
-	(*ImportDrivers)(nil),          // 8: hadispatcher.fsm.v1.ImportDrivers
-	(*ImportLeftOut)(nil),          // 9: hadispatcher.fsm.v1.ImportLeftOut
-	(*ImportEntry)(nil),            // 10: hadispatcher.fsm.v1.ImportEntry
-	(*ImportDriver)(nil),           // 11: hadispatcher.fsm.v1.ImportDriver
-	(*KillDriver)(nil),             // 12: hadispatcher.fsm.v1.KillDriver
-	(*LaunchDrivers)(nil),          // 13: hadispatcher.fsm.v1.LaunchDrivers
-	(*Launch)(nil),                 // 14: hadispatcher.fsm.v1.Launch
-	(*ConfirmLaunches)(nil),        // 15: hadispatcher.fsm.v1.ConfirmLaunches
-	(*RejectDriver)(nil),           // 16: hadispatcher.fsm.v1.RejectDriver
-	(*RecordStatuses)(nil),         // 17: hadispatcher.fsm.v1.RecordStatuses
-	(*Status)(nil),                 // 18: hadispatcher.fsm.v1.Status
-	(*RecordFailure)(nil),          // 19: hadispatcher.fsm.v1.RecordFailure
-	(*Failure)(nil),                // 20: hadispatcher.fsm.v1.Failure
-	(*Policy)(nil),                 // 21: hadispatcher.fsm.v1.Policy
-	(*QueuePriority)(nil),          // 22: hadispatcher.fsm.v1.QueuePriority
-	(*FrameworkEvent)(nil),         // 23: hadispatcher.fsm.v1.FrameworkEvent
-	(*SetRetired)(nil),             // 24: hadispatcher.fsm.v1.SetRetired
-	(*SetOwner)(nil),               // 25: hadispatcher.fsm.v1.SetOwner
-	(*UpsertNode)(nil),             // 26: hadispatcher.fsm.v1.UpsertNode
-	(*RemoveNode)(nil),             // 27: hadispatcher.fsm.v1.RemoveNode
-	(*Node)(nil),                   // 28: hadispatcher.fsm.v1.Node
-	(*NodeStorage)(nil),            // 29: hadispatcher.fsm.v1.NodeStorage
-	(*Certificate)(nil),            // 30: hadispatcher.fsm.v1.Certificate
-	(*CreateToken)(nil),            // 31: hadispatcher.fsm.v1.CreateToken
-	(*RevokeToken)(nil),            // 32: hadispatcher.fsm.v1.RevokeToken
-	(*Token)(nil),                  // 33: hadispatcher.fsm.v1.Token
-	(*MarkTokens)(nil),             // 34: hadispatcher.fsm.v1.MarkTokens
-	(*SetSchedule)(nil),            // 35: hadispatcher.fsm.v1.SetSchedule
-	(*PauseSchedule)(nil),          // 36: hadispatcher.fsm.v1.PauseSchedule
-	(*DeleteSchedule)(nil),         // 37: hadispatcher.fsm.v1.DeleteSchedule
-	(*AdvanceSchedule)(nil),        // 38: hadispatcher.fsm.v1.AdvanceSchedule
-	(*RunSchedule)(nil),            // 39: hadispatcher.fsm.v1.RunSchedule
-	(*Schedule)(nil),               // 40: hadispatcher.fsm.v1.Schedule
-	(*FormerTimes)(nil),            // 41: hadispatcher.fsm.v1.FormerTimes
-	(*Backfill)(nil),               // 42: hadispatcher.fsm.v1.Backfill
-	(*BackfillRule)(nil),           // 43: hadispatcher.fsm.v1.BackfillRule
-	(*CancelBackfill)(nil),         // 44: hadispatcher.fsm.v1.CancelBackfill
-	(*GiveSchedule)(nil),           // 45: hadispatcher.fsm.v1.GiveSchedule
-	(*RecordEvent)(nil),            // 46: hadispatcher.fsm.v1.RecordEvent
-	(*ClusterEvent)(nil),           // 47: hadispatcher.fsm.v1.ClusterEvent
-	(*Result)(nil),                 // 48: hadispatcher.fsm.v1.Result
-	(*StatusResult)(nil),           // 49: hadispatcher.fsm.v1.StatusResult
-	(*ImportResult)(nil),           // 50: hadispatcher.fsm.v1.ImportResult
-	(*LaunchResult)(nil),           // 51: hadispatcher.fsm.v1.LaunchResult
-	(*Attempt)(nil),                // 52: hadispatcher.fsm.v1.Attempt
-	(*Driver)(nil),                 // 53: hadispatcher.fsm.v1.Driver
-	(*Cost)(nil),                   // 54: hadispatcher.fsm.v1.Cost
-	(*Origin)(nil),                 // 55: hadispatcher.fsm.v1.Origin
-	(*Header)(nil),                 // 56: hadispatcher.fsm.v1.Header
-	(*Framework)(nil),              // 57: hadispatcher.fsm.v1.Framework
-	(*Ownership)(nil),              // 58: hadispatcher.fsm.v1.Ownership
-	(*Record)(nil),                 // 59: hadispatcher.fsm.v1.Record
-	(*Request)(nil),                // 60: hadispatcher.fsm.v1.Request
-	(*RegisterApp)(nil),            // 61: hadispatcher.fsm.v1.RegisterApp
-	(*AppOptions)(nil),             // 62: hadispatcher.fsm.v1.AppOptions
-	(*ProfileTotal)(nil),           // 63: hadispatcher.fsm.v1.ProfileTotal
-	(*HostTasks)(nil),              // 64: hadispatcher.fsm.v1.HostTasks
-	(*AppFrameworkEvent)(nil),      // 65: hadispatcher.fsm.v1.AppFrameworkEvent
-	(*SetTotals)(nil),              // 66: hadispatcher.fsm.v1.SetTotals
-	(*Hosts)(nil),                  // 67: hadispatcher.fsm.v1.Hosts
-	(*LaunchExecutors)(nil),        // 68: hadispatcher.fsm.v1.LaunchExecutors
-	(*ExecutorLaunch)(nil),         // 69: hadispatcher.fsm.v1.ExecutorLaunch
-	(*LaunchTasks)(nil),            // 70: hadispatcher.fsm.v1.LaunchTasks
-	(*EndAgentExecutor)(nil),       // 71: hadispatcher.fsm.v1.EndAgentExecutor
-	(*RecordExecutorStatuses)(nil), // 72: hadispatcher.fsm.v1.RecordExecutorStatuses
-	(*KillExecutors)(nil),          // 73: hadispatcher.fsm.v1.KillExecutors
-	(*ExcludeHost)(nil),            // 74: hadispatcher.fsm.v1.ExcludeHost
-	(*AnnounceMaintenance)(nil),    // 75: hadispatcher.fsm.v1.AnnounceMaintenance
-	(*Maintenance)(nil),            // 76: hadispatcher.fsm.v1.Maintenance
-	(*StopApp)(nil),                // 77: hadispatcher.fsm.v1.StopApp
-	(*HostApp)(nil),                // 78: hadispatcher.fsm.v1.HostApp
-	(*KeepApp)(nil),                // 79: hadispatcher.fsm.v1.KeepApp
-	(*ExpireApp)(nil),              // 80: hadispatcher.fsm.v1.ExpireApp
-	(*Exclusion)(nil),              // 81: hadispatcher.fsm.v1.Exclusion
-	(*Agent)(nil),                  // 82: hadispatcher.fsm.v1.Agent
-	(*App)(nil),                    // 83: hadispatcher.fsm.v1.App
-	(*AppOwner)(nil),               // 84: hadispatcher.fsm.v1.AppOwner
-	(*AgentExecutor)(nil),          // 85: hadispatcher.fsm.v1.AgentExecutor
-	(*Executor)(nil),               // 86: hadispatcher.fsm.v1.Executor
-	(*File)(nil),                   // 87: hadispatcher.fsm.v1.File
-	(*AddFile)(nil),                // 88: hadispatcher.fsm.v1.AddFile
-	(*UpdateFiles)(nil),            // 89: hadispatcher.fsm.v1.UpdateFiles
-	(*Claim)(nil),                  // 90: hadispatcher.fsm.v1.Claim
-	(*Room)(nil),                   // 91: hadispatcher.fsm.v1.Room
-	(*EnforceGuarantees)(nil),      // 92: hadispatcher.fsm.v1.EnforceGuarantees
-	(*Preemption)(nil),             // 93: hadispatcher.fsm.v1.Preemption
-	(*ExecutorRef)(nil),            // 94: hadispatcher.fsm.v1.ExecutorRef
+	(*Answer)(nil),                 // 1: hadispatcher.fsm.v1.Answer
+	(*KeyValue)(nil),               // 2: hadispatcher.fsm.v1.KeyValue
+	(*NamedRun)(nil),               // 3: hadispatcher.fsm.v1.NamedRun
+	(*SubmitDriver)(nil),           // 4: hadispatcher.fsm.v1.SubmitDriver
+	(*TimeLimits)(nil),             // 5: hadispatcher.fsm.v1.TimeLimits
+	(*ExpireDrivers)(nil),          // 6: hadispatcher.fsm.v1.ExpireDrivers
+	(*SetQuota)(nil),               // 7: hadispatcher.fsm.v1.SetQuota
+	(*QuotaFields)(nil),            // 8: hadispatcher.fsm.v1.QuotaFields
+	(*Quota)(nil),                  // 9: hadispatcher.fsm.v1.Quota
+	(*ImportDrivers)(nil),          // 10: hadispatcher.fsm.v1.ImportDrivers
+	(*ImportLeftOut)(nil),          // 11: hadispatcher.fsm.v1.ImportLeftOut
+	(*ImportEntry)(nil),            // 12: hadispatcher.fsm.v1.ImportEntry
+	(*ImportDriver)(nil),           // 13: hadispatcher.fsm.v1.ImportDriver
+	(*KillDriver)(nil),             // 14: hadispatcher.fsm.v1.KillDriver
+	(*LaunchDrivers)(nil),          // 15: hadispatcher.fsm.v1.LaunchDrivers
+	(*Launch)(nil),                 // 16: hadispatcher.fsm.v1.Launch
+	(*ConfirmLaunches)(nil),        // 17: hadispatcher.fsm.v1.ConfirmLaunches
+	(*RejectDriver)(nil),           // 18: hadispatcher.fsm.v1.RejectDriver
+	(*RecordStatuses)(nil),         // 19: hadispatcher.fsm.v1.RecordStatuses
+	(*Status)(nil),                 // 20: hadispatcher.fsm.v1.Status
+	(*RecordFailure)(nil),          // 21: hadispatcher.fsm.v1.RecordFailure
+	(*Failure)(nil),                // 22: hadispatcher.fsm.v1.Failure
+	(*Policy)(nil),                 // 23: hadispatcher.fsm.v1.Policy
+	(*QueuePriority)(nil),          // 24: hadispatcher.fsm.v1.QueuePriority
+	(*FrameworkEvent)(nil),         // 25: hadispatcher.fsm.v1.FrameworkEvent
+	(*SetRetired)(nil),             // 26: hadispatcher.fsm.v1.SetRetired
+	(*SetOwner)(nil),               // 27: hadispatcher.fsm.v1.SetOwner
+	(*UpsertNode)(nil),             // 28: hadispatcher.fsm.v1.UpsertNode
+	(*RemoveNode)(nil),             // 29: hadispatcher.fsm.v1.RemoveNode
+	(*Node)(nil),                   // 30: hadispatcher.fsm.v1.Node
+	(*NodeStorage)(nil),            // 31: hadispatcher.fsm.v1.NodeStorage
+	(*Certificate)(nil),            // 32: hadispatcher.fsm.v1.Certificate
+	(*CreateToken)(nil),            // 33: hadispatcher.fsm.v1.CreateToken
+	(*RevokeToken)(nil),            // 34: hadispatcher.fsm.v1.RevokeToken
+	(*Token)(nil),                  // 35: hadispatcher.fsm.v1.Token
+	(*MarkTokens)(nil),             // 36: hadispatcher.fsm.v1.MarkTokens
+	(*SetSchedule)(nil),            // 37: hadispatcher.fsm.v1.SetSchedule
+	(*PauseSchedule)(nil),          // 38: hadispatcher.fsm.v1.PauseSchedule
+	(*DeleteSchedule)(nil),         // 39: hadispatcher.fsm.v1.DeleteSchedule
+	(*AdvanceSchedule)(nil),        // 40: hadispatcher.fsm.v1.AdvanceSchedule
+	(*RunSchedule)(nil),            // 41: hadispatcher.fsm.v1.RunSchedule
+	(*Schedule)(nil),               // 42: hadispatcher.fsm.v1.Schedule
+	(*FormerTimes)(nil),            // 43: hadispatcher.fsm.v1.FormerTimes
+	(*Backfill)(nil),               // 44: hadispatcher.fsm.v1.Backfill
+	(*BackfillRule)(nil),           // 45: hadispatcher.fsm.v1.BackfillRule
+	(*CancelBackfill)(nil),         // 46: hadispatcher.fsm.v1.CancelBackfill
+	(*GiveSchedule)(nil),           // 47: hadispatcher.fsm.v1.GiveSchedule
+	(*RecordEvent)(nil),            // 48: hadispatcher.fsm.v1.RecordEvent
+	(*ClusterEvent)(nil),           // 49: hadispatcher.fsm.v1.ClusterEvent
+	(*Result)(nil),                 // 50: hadispatcher.fsm.v1.Result
+	(*StatusResult)(nil),           // 51: hadispatcher.fsm.v1.StatusResult
+	(*ImportResult)(nil),           // 52: hadispatcher.fsm.v1.ImportResult
+	(*LaunchResult)(nil),           // 53: hadispatcher.fsm.v1.LaunchResult
+	(*Attempt)(nil),                // 54: hadispatcher.fsm.v1.Attempt
+	(*Driver)(nil),                 // 55: hadispatcher.fsm.v1.Driver
+	(*Cost)(nil),                   // 56: hadispatcher.fsm.v1.Cost
+	(*Origin)(nil),                 // 57: hadispatcher.fsm.v1.Origin
+	(*Header)(nil),                 // 58: hadispatcher.fsm.v1.Header
+	(*Framework)(nil),              // 59: hadispatcher.fsm.v1.Framework
+	(*Ownership)(nil),              // 60: hadispatcher.fsm.v1.Ownership
+	(*Record)(nil),                 // 61: hadispatcher.fsm.v1.Record
+	(*Memos)(nil),                  // 62: hadispatcher.fsm.v1.Memos
+	(*Memo)(nil),                   // 63: hadispatcher.fsm.v1.Memo
+	(*Request)(nil),                // 64: hadispatcher.fsm.v1.Request
+	(*RegisterApp)(nil),            // 65: hadispatcher.fsm.v1.RegisterApp
+	(*AppOptions)(nil),             // 66: hadispatcher.fsm.v1.AppOptions
+	(*ProfileTotal)(nil),           // 67: hadispatcher.fsm.v1.ProfileTotal
+	(*HostTasks)(nil),              // 68: hadispatcher.fsm.v1.HostTasks
+	(*AppFrameworkEvent)(nil),      // 69: hadispatcher.fsm.v1.AppFrameworkEvent
+	(*SetTotals)(nil),              // 70: hadispatcher.fsm.v1.SetTotals
+	(*Hosts)(nil),                  // 71: hadispatcher.fsm.v1.Hosts
+	(*LaunchExecutors)(nil),        // 72: hadispatcher.fsm.v1.LaunchExecutors
+	(*ExecutorLaunch)(nil),         // 73: hadispatcher.fsm.v1.ExecutorLaunch
+	(*LaunchTasks)(nil),            // 74: hadispatcher.fsm.v1.LaunchTasks
+	(*EndAgentExecutor)(nil),       // 75: hadispatcher.fsm.v1.EndAgentExecutor
+	(*RecordExecutorStatuses)(nil), // 76: hadispatcher.fsm.v1.RecordExecutorStatuses
+	(*KillExecutors)(nil),          // 77: hadispatcher.fsm.v1.KillExecutors
+	(*ExcludeHost)(nil),            // 78: hadispatcher.fsm.v1.ExcludeHost
+	(*AnnounceMaintenance)(nil),    // 79: hadispatcher.fsm.v1.AnnounceMaintenance
+	(*Maintenance)(nil),            // 80: hadispatcher.fsm.v1.Maintenance
+	(*StopApp)(nil),                // 81: hadispatcher.fsm.v1.StopApp
+	(*HostApp)(nil),                // 82: hadispatcher.fsm.v1.HostApp
+	(*KeepApp)(nil),                // 83: hadispatcher.fsm.v1.KeepApp
+	(*ExpireApp)(nil),              // 84: hadispatcher.fsm.v1.ExpireApp
+	(*Exclusion)(nil),              // 85: hadispatcher.fsm.v1.Exclusion
+	(*Agent)(nil),                  // 86: hadispatcher.fsm.v1.Agent
+	(*App)(nil),                    // 87: hadispatcher.fsm.v1.App
+	(*AppOwner)(nil),               // 88: hadispatcher.fsm.v1.AppOwner
+	(*AgentExecutor)(nil),          // 89: hadispatcher.fsm.v1.AgentExecutor
+	(*Executor)(nil),               // 90: hadispatcher.fsm.v1.Executor
+	(*File)(nil),                   // 91: hadispatcher.fsm.v1.File
+	(*AddFile)(nil),                // 92: hadispatcher.fsm.v1.AddFile
+	(*PruneFiles)(nil),             // 93: hadispatcher.fsm.v1.PruneFiles
+	(*UpdateFiles)(nil),            // 94: hadispatcher.fsm.v1.UpdateFiles
+	(*Claim)(nil),                  // 95: hadispatcher.fsm.v1.Claim
+	(*Room)(nil),                   // 96: hadispatcher.fsm.v1.Room
+	(*EnforceGuarantees)(nil),      // 97: hadispatcher.fsm.v1.EnforceGuarantees
+	(*Preemption)(nil),             // 98: hadispatcher.fsm.v1.Preemption
+	(*ExecutorRef)(nil),            // 99: hadispatcher.fsm.v1.ExecutorRef
 }
 var file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_depIdxs = []int32{
-	3,  // 0: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
-	7,  // 1: hadispatcher.fsm.v1.SetQuota.quota:type_name -> hadispatcher.fsm.v1.Quota
-	6,  // 2: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
-	11, // 3: hadispatcher.fsm.v1.ImportDrivers.drivers:type_name -> hadispatcher.fsm.v1.ImportDriver
-	9,  // 4: hadispatcher.fsm.v1.ImportDrivers.left_out:type_name -> hadispatcher.fsm.v1.ImportLeftOut
-	10, // 5: hadispatcher.fsm.v1.ImportLeftOut.entries:type_name -> hadispatcher.fsm.v1.ImportEntry
-	2,  // 6: hadispatcher.fsm.v1.ImportDriver.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	18, // 7: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
-	14, // 8: hadispatcher.fsm.v1.LaunchDrivers.launches:type_name -> hadispatcher.fsm.v1.Launch
-	14, // 9: hadispatcher.fsm.v1.ConfirmLaunches.launches:type_name -> hadispatcher.fsm.v1.Launch
-	18, // 10: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	20, // 11: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
-	22, // 12: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
-	28, // 13: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
-	30, // 14: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
-	29, // 15: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
-	33, // 16: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
-	40, // 17: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	2,  // 18: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
-	41, // 19: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
-	42, // 20: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
-	43, // 21: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
-	47, // 22: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	49, // 23: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
-	51, // 24: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
-	50, // 25: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
-	18, // 26: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
-	20, // 27: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
-	52, // 28: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
-	55, // 29: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
-	3,  // 30: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
-	54, // 31: hadispatcher.fsm.v1.Driver.spent:type_name -> hadispatcher.fsm.v1.Cost
-	21, // 32: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
-	57, // 33: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
-	87, // 34: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
-	90, // 35: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
-	10, // 36: hadispatcher.fsm.v1.Header.imports:type_name -> hadispatcher.fsm.v1.ImportEntry
-	58, // 37: hadispatcher.fsm.v1.Framework.owner:type_name -> hadispatcher.fsm.v1.Ownership
-	53, // 38: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
-	60, // 39: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
-	28, // 40: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
-	33, // 41: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
-	47, // 42: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
-	40, // 43: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
-	7,  // 44: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
-	53, // 45: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
-	83, // 46: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
-	86, // 47: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
-	59, // 48: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
-	63, // 49: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	62, // 50: hadispatcher.fsm.v1.RegisterApp.options:type_name -> hadispatcher.fsm.v1.AppOptions
-	64, // 51: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
-	23, // 52: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
-	63, // 53: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	67, // 54: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
-	69, // 55: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	69, // 56: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
-	85, // 57: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	18, // 58: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
-	76, // 59: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
-	61, // 60: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
-	57, // 61: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
-	63, // 62: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
-	81, // 63: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
-	85, // 64: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
-	82, // 65: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
-	55, // 66: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
-	84, // 67: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
-	62, // 68: hadispatcher.fsm.v1.App.options:type_name -> hadispatcher.fsm.v1.AppOptions
-	54, // 69: hadispatcher.fsm.v1.App.spent:type_name -> hadispatcher.fsm.v1.Cost
-	18, // 70: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
-	87, // 71: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
-	87, // 72: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
-	87, // 73: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
-	87, // 74: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
-	87, // 75: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
-	91, // 76: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
-	91, // 77: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
-	90, // 78: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
-	93, // 79: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
-	94, // 80: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
-	94, // 81: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
-	82, // [82:82] is the sub-list for method output_type
-	82, // [82:82] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	1,  // 0: hadispatcher.fsm.v1.Command.answer:type_name -> hadispatcher.fsm.v1.Answer
+	91, // 1: hadispatcher.fsm.v1.Answer.files:type_name -> hadispatcher.fsm.v1.File
+	5,  // 2: hadispatcher.fsm.v1.SubmitDriver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
+	3,  // 3: hadispatcher.fsm.v1.SubmitDriver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
+	9,  // 4: hadispatcher.fsm.v1.SetQuota.quota:type_name -> hadispatcher.fsm.v1.Quota
+	8,  // 5: hadispatcher.fsm.v1.SetQuota.keep:type_name -> hadispatcher.fsm.v1.QuotaFields
+	13, // 6: hadispatcher.fsm.v1.ImportDrivers.drivers:type_name -> hadispatcher.fsm.v1.ImportDriver
+	11, // 7: hadispatcher.fsm.v1.ImportDrivers.left_out:type_name -> hadispatcher.fsm.v1.ImportLeftOut
+	12, // 8: hadispatcher.fsm.v1.ImportLeftOut.entries:type_name -> hadispatcher.fsm.v1.ImportEntry
+	4,  // 9: hadispatcher.fsm.v1.ImportDriver.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
+	20, // 10: hadispatcher.fsm.v1.ImportDriver.last:type_name -> hadispatcher.fsm.v1.Status
+	16, // 11: hadispatcher.fsm.v1.LaunchDrivers.launches:type_name -> hadispatcher.fsm.v1.Launch
+	16, // 12: hadispatcher.fsm.v1.ConfirmLaunches.launches:type_name -> hadispatcher.fsm.v1.Launch
+	20, // 13: hadispatcher.fsm.v1.RecordStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	22, // 14: hadispatcher.fsm.v1.RecordFailure.failure:type_name -> hadispatcher.fsm.v1.Failure
+	24, // 15: hadispatcher.fsm.v1.Policy.queue_priorities:type_name -> hadispatcher.fsm.v1.QueuePriority
+	30, // 16: hadispatcher.fsm.v1.UpsertNode.node:type_name -> hadispatcher.fsm.v1.Node
+	32, // 17: hadispatcher.fsm.v1.Node.certificates:type_name -> hadispatcher.fsm.v1.Certificate
+	31, // 18: hadispatcher.fsm.v1.Node.storage:type_name -> hadispatcher.fsm.v1.NodeStorage
+	35, // 19: hadispatcher.fsm.v1.CreateToken.token:type_name -> hadispatcher.fsm.v1.Token
+	42, // 20: hadispatcher.fsm.v1.SetSchedule.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	4,  // 21: hadispatcher.fsm.v1.Schedule.driver:type_name -> hadispatcher.fsm.v1.SubmitDriver
+	43, // 22: hadispatcher.fsm.v1.Schedule.former:type_name -> hadispatcher.fsm.v1.FormerTimes
+	44, // 23: hadispatcher.fsm.v1.Schedule.backfill:type_name -> hadispatcher.fsm.v1.Backfill
+	45, // 24: hadispatcher.fsm.v1.Backfill.rules:type_name -> hadispatcher.fsm.v1.BackfillRule
+	49, // 25: hadispatcher.fsm.v1.RecordEvent.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	51, // 26: hadispatcher.fsm.v1.Result.statuses:type_name -> hadispatcher.fsm.v1.StatusResult
+	53, // 27: hadispatcher.fsm.v1.Result.launches:type_name -> hadispatcher.fsm.v1.LaunchResult
+	52, // 28: hadispatcher.fsm.v1.Result.imports:type_name -> hadispatcher.fsm.v1.ImportResult
+	91, // 29: hadispatcher.fsm.v1.Result.files:type_name -> hadispatcher.fsm.v1.File
+	1,  // 30: hadispatcher.fsm.v1.Result.first_answer:type_name -> hadispatcher.fsm.v1.Answer
+	20, // 31: hadispatcher.fsm.v1.Attempt.last:type_name -> hadispatcher.fsm.v1.Status
+	22, // 32: hadispatcher.fsm.v1.Attempt.failure:type_name -> hadispatcher.fsm.v1.Failure
+	54, // 33: hadispatcher.fsm.v1.Driver.attempts:type_name -> hadispatcher.fsm.v1.Attempt
+	57, // 34: hadispatcher.fsm.v1.Driver.origin:type_name -> hadispatcher.fsm.v1.Origin
+	5,  // 35: hadispatcher.fsm.v1.Driver.time_limits:type_name -> hadispatcher.fsm.v1.TimeLimits
+	56, // 36: hadispatcher.fsm.v1.Driver.spent:type_name -> hadispatcher.fsm.v1.Cost
+	3,  // 37: hadispatcher.fsm.v1.Driver.named_run:type_name -> hadispatcher.fsm.v1.NamedRun
+	23, // 38: hadispatcher.fsm.v1.Header.policy:type_name -> hadispatcher.fsm.v1.Policy
+	59, // 39: hadispatcher.fsm.v1.Header.framework:type_name -> hadispatcher.fsm.v1.Framework
+	91, // 40: hadispatcher.fsm.v1.Header.files:type_name -> hadispatcher.fsm.v1.File
+	95, // 41: hadispatcher.fsm.v1.Header.claims:type_name -> hadispatcher.fsm.v1.Claim
+	12, // 42: hadispatcher.fsm.v1.Header.imports:type_name -> hadispatcher.fsm.v1.ImportEntry
+	60, // 43: hadispatcher.fsm.v1.Framework.owner:type_name -> hadispatcher.fsm.v1.Ownership
+	55, // 44: hadispatcher.fsm.v1.Record.driver:type_name -> hadispatcher.fsm.v1.Driver
+	64, // 45: hadispatcher.fsm.v1.Record.request:type_name -> hadispatcher.fsm.v1.Request
+	30, // 46: hadispatcher.fsm.v1.Record.node:type_name -> hadispatcher.fsm.v1.Node
+	35, // 47: hadispatcher.fsm.v1.Record.token:type_name -> hadispatcher.fsm.v1.Token
+	49, // 48: hadispatcher.fsm.v1.Record.event:type_name -> hadispatcher.fsm.v1.ClusterEvent
+	42, // 49: hadispatcher.fsm.v1.Record.schedule:type_name -> hadispatcher.fsm.v1.Schedule
+	9,  // 50: hadispatcher.fsm.v1.Record.quota:type_name -> hadispatcher.fsm.v1.Quota
+	55, // 51: hadispatcher.fsm.v1.Record.further_run:type_name -> hadispatcher.fsm.v1.Driver
+	87, // 52: hadispatcher.fsm.v1.Record.app:type_name -> hadispatcher.fsm.v1.App
+	90, // 53: hadispatcher.fsm.v1.Record.executor:type_name -> hadispatcher.fsm.v1.Executor
+	61, // 54: hadispatcher.fsm.v1.Record.actual:type_name -> hadispatcher.fsm.v1.Record
+	62, // 55: hadispatcher.fsm.v1.Record.memos:type_name -> hadispatcher.fsm.v1.Memos
+	63, // 56: hadispatcher.fsm.v1.Memos.memos:type_name -> hadispatcher.fsm.v1.Memo
+	67, // 57: hadispatcher.fsm.v1.RegisterApp.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	66, // 58: hadispatcher.fsm.v1.RegisterApp.options:type_name -> hadispatcher.fsm.v1.AppOptions
+	68, // 59: hadispatcher.fsm.v1.ProfileTotal.hosts:type_name -> hadispatcher.fsm.v1.HostTasks
+	25, // 60: hadispatcher.fsm.v1.AppFrameworkEvent.event:type_name -> hadispatcher.fsm.v1.FrameworkEvent
+	67, // 61: hadispatcher.fsm.v1.SetTotals.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	71, // 62: hadispatcher.fsm.v1.SetTotals.excluded:type_name -> hadispatcher.fsm.v1.Hosts
+	73, // 63: hadispatcher.fsm.v1.LaunchExecutors.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	73, // 64: hadispatcher.fsm.v1.LaunchTasks.launches:type_name -> hadispatcher.fsm.v1.ExecutorLaunch
+	89, // 65: hadispatcher.fsm.v1.LaunchTasks.executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	20, // 66: hadispatcher.fsm.v1.RecordExecutorStatuses.statuses:type_name -> hadispatcher.fsm.v1.Status
+	80, // 67: hadispatcher.fsm.v1.AnnounceMaintenance.agents:type_name -> hadispatcher.fsm.v1.Maintenance
+	65, // 68: hadispatcher.fsm.v1.HostApp.app:type_name -> hadispatcher.fsm.v1.RegisterApp
+	59, // 69: hadispatcher.fsm.v1.App.framework:type_name -> hadispatcher.fsm.v1.Framework
+	67, // 70: hadispatcher.fsm.v1.App.totals:type_name -> hadispatcher.fsm.v1.ProfileTotal
+	85, // 71: hadispatcher.fsm.v1.App.exclusions:type_name -> hadispatcher.fsm.v1.Exclusion
+	89, // 72: hadispatcher.fsm.v1.App.agent_executors:type_name -> hadispatcher.fsm.v1.AgentExecutor
+	86, // 73: hadispatcher.fsm.v1.App.agents:type_name -> hadispatcher.fsm.v1.Agent
+	57, // 74: hadispatcher.fsm.v1.App.origin:type_name -> hadispatcher.fsm.v1.Origin
+	88, // 75: hadispatcher.fsm.v1.App.owner:type_name -> hadispatcher.fsm.v1.AppOwner
+	66, // 76: hadispatcher.fsm.v1.App.options:type_name -> hadispatcher.fsm.v1.AppOptions
+	56, // 77: hadispatcher.fsm.v1.App.spent:type_name -> hadispatcher.fsm.v1.Cost
+	20, // 78: hadispatcher.fsm.v1.Executor.last:type_name -> hadispatcher.fsm.v1.Status
+	91, // 79: hadispatcher.fsm.v1.AddFile.file:type_name -> hadispatcher.fsm.v1.File
+	91, // 80: hadispatcher.fsm.v1.UpdateFiles.renew:type_name -> hadispatcher.fsm.v1.File
+	91, // 81: hadispatcher.fsm.v1.UpdateFiles.expire:type_name -> hadispatcher.fsm.v1.File
+	91, // 82: hadispatcher.fsm.v1.UpdateFiles.mark:type_name -> hadispatcher.fsm.v1.File
+	91, // 83: hadispatcher.fsm.v1.UpdateFiles.prune:type_name -> hadispatcher.fsm.v1.File
+	96, // 84: hadispatcher.fsm.v1.Claim.rooms:type_name -> hadispatcher.fsm.v1.Room
+	96, // 85: hadispatcher.fsm.v1.Claim.others:type_name -> hadispatcher.fsm.v1.Room
+	95, // 86: hadispatcher.fsm.v1.EnforceGuarantees.claims:type_name -> hadispatcher.fsm.v1.Claim
+	98, // 87: hadispatcher.fsm.v1.EnforceGuarantees.preemptions:type_name -> hadispatcher.fsm.v1.Preemption
+	99, // 88: hadispatcher.fsm.v1.EnforceGuarantees.overdue:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	99, // 89: hadispatcher.fsm.v1.Preemption.executors:type_name -> hadispatcher.fsm.v1.ExecutorRef
+	90, // [90:90] is the sub-list for method output_type
+	90, // [90:90] is the sub-list for method input_type
+	90, // [90:90] is the sub-list for extension type_name
+	90, // [90:90] is the sub-list for extension extendee
+	0,  // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() }
@@ -9700,7 +10093,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 	if File_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto != nil {
 		return
 	}
-	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[59].OneofWrappers = []any{
+	file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_msgTypes[61].OneofWrappers = []any{
 		(*Record_Driver)(nil),
 		(*Record_Request)(nil),
 		(*Record_Node)(nil),
@@ -9718,7 +10111,7 @@ func file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc), len(file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   95,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2,7 +2,6 @@ package testcluster_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -85,8 +84,8 @@ func TestARetriedBackfillDoesNotDenyItsRuns(t *testing.T) {
 			await(api.TimeFailed)
 
 			out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request)
-			if err != nil || !out.Retried {
-				t.Errorf("Backfill of %s times = %+v, %v; want it to say that it was retried", name, out, err)
+			if err != nil || !out.Retried || !out.Repeated || len(out.Times) != 1 || out.DriverID == "" {
+				t.Errorf("Backfill of %s times = %+v, %v; want the first answer, as a repetition", name, out, err)
 			}
 			await(api.TimeRunning)
 
@@ -107,8 +106,8 @@ func TestARetriedDeletionOfAScheduleDoesNotClaimToHaveFailed(t *testing.T) {
 		cl := clientThatLosesAResponse(t, c, true)
 		_, err := clientOf(t, c).SetSchedule(c.Ctx(), "yearly", scheduled("0 0 1 1 *"), "")
 		c.Do(err)
-		if err := cl.DeleteSchedule(c.Ctx(), "yearly"); !errors.Is(err, client.ErrOutcomeUnknown) {
-			t.Errorf("DeleteSchedule returned %v, want ErrOutcomeUnknown", err)
+		if err := cl.DeleteSchedule(c.Ctx(), "yearly"); err != nil {
+			t.Errorf("DeleteSchedule returned %v, want the first answer", err)
 		}
 	})
 }

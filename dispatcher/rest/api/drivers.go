@@ -98,6 +98,9 @@ type Driver struct {
 	HistoryURL string `json:"historyUrl,omitempty"`
 	// Cost is nil before its first launch.
 	Cost *Cost `json:"cost,omitempty"`
+	// Forgotten means that the driver's record has been deleted, and that this is only its outcome: the id, the user, the states, the
+	// times, the number of attempts, the reason and the cause.
+	Forgotten bool `json:"forgotten,omitempty"`
 }
 
 // Cost is what a job has held so far, over all of its attempts, whether or not it has used it.
@@ -148,7 +151,8 @@ type Resubmission struct {
 	ID       string   `json:"id"` // of the new driver
 	Warnings []string `json:"warnings,omitempty"`
 	// Skipped means that nothing was submitted, because the driver had already been resubmitted as ID.
-	Skipped bool `json:"skipped,omitempty"`
+	Skipped  bool `json:"skipped,omitempty"`
+	Repeated bool `json:"repeated,omitempty"` // see SubmissionResponse
 }
 
 // Attempt is one task of a driver.

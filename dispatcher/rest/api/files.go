@@ -32,5 +32,9 @@ type StoredFile struct {
 
 // PrunedFiles is the response of POST /v1/files/prune.
 type PrunedFiles struct {
-	Deleted []File `json:"deleted"`
+	Deleted  []File `json:"deleted"`
+	Repeated bool   `json:"repeated,omitempty"` // see SubmissionResponse
+	// Retried is set by the client if it sent the request again, and the cluster did not recognize a repetition. Before command
+	// set 10 it never does, so Deleted may lack the files that the first attempt deleted.
+	Retried bool `json:"retried,omitempty"`
 }

@@ -64,4 +64,5 @@ type QuotaList struct {
 	Quotas   []Quota  `json:"quotas"`
 	Usage    []Usage  `json:"usage,omitempty"`    // queues and then users, each sorted by name; not in the response to a change
 	Warnings []string `json:"warnings,omitempty"` // about a change
+	Repeated bool     `json:"repeated,omitempty"` // see SubmissionResponse
 }

@@ -106,6 +106,7 @@ type ScheduleList struct {
 type ScheduleChange struct {
 	Schedule
 	Warnings []string `json:"warnings,omitempty"`
+	Repeated bool     `json:"repeated,omitempty"` // see SubmissionResponse
 }
 
 // SchedulePause pauses a schedule.
@@ -143,13 +144,15 @@ type ScheduledRuns struct {
 	// recovery. They may have been made up since the backup.
 	BeforeRestore []time.Time `json:"beforeRestore,omitempty"`
 	// Retried is set by the client if it sent a backfill again because the response may have been lost.
-	// No run starts twice. But the other fields describe the retry: runs that the first attempt started may
-	// count as AlreadyRequested, or be missing from Times.
-	Retried bool `json:"retried,omitempty"`
+	// No run starts twice. But unless Repeated is set, the other fields describe the retry: runs that the first
+	// attempt started may count as AlreadyRequested, or be missing from Times.
+	Retried  bool `json:"retried,omitempty"`
+	Repeated bool `json:"repeated,omitempty"` // see SubmissionResponse
 }
 
 // DeletedSchedule is the response to the deletion of a schedule.
 type DeletedSchedule struct {
-	Name    string `json:"name"`
-	Deleted bool   `json:"deleted"`
+	Name     string `json:"name"`
+	Deleted  bool   `json:"deleted"`
+	Repeated bool   `json:"repeated,omitempty"` // see SubmissionResponse
 }

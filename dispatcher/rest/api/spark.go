@@ -37,6 +37,11 @@ type SubmissionResponse struct {
 	// Warnings lists properties that are unknown or have no effect. Spark's own
 	// clients ignore this field.
 	Warnings []string `json:"warnings,omitempty"`
+	// Repeated means that an earlier request with the same idempotency key has been executed, and this one has not.
+	// The client sets it from the header Idempotency-Replayed.
+	Repeated bool `json:"repeated,omitempty"`
+	// Run is set in the response to a NamedRun.
+	Run RunDecision `json:"run,omitempty"`
 }
 
 // Request identifies a client's request, so that retrying it is safe.

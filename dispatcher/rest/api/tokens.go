@@ -34,7 +34,8 @@ type Revocation struct {
 	RevokedToken
 	// Schedules names the schedules of the token's user, if that user has no token left. They keep running.
 	Schedules []string `json:"schedules,omitempty"`
-	Advice    string   `json:"advice,omitempty"` // what to do about them
+	Advice    string   `json:"advice,omitempty"`   // what to do about them
+	Repeated  bool     `json:"repeated,omitempty"` // see SubmissionResponse
 }
 
 // TokenList is the response to GET /v1/tokens.

@@ -121,4 +121,10 @@ const (
 	TaskUserSince = 10
 	// OwnersSince: the state records a framework's generation, and that the cluster has yielded it to another.
 	OwnersSince = 10
+	// DriverOutcomesSince: a driver's outcome outlives its record.
+	DriverOutcomesSince = 10
+	// NamedRunsSince: a submission can name its run.
+	NamedRunsSince = 10
+	// AnswersSince: the state keeps the time of a request, and what the response to its repetition needs.
+	AnswersSince = 10
 )

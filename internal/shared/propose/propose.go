@@ -25,6 +25,10 @@ type Log interface {
 // up when ctx is done, with raftstore.ErrOutcomeUnknown if the command may have been applied. The result may be a
 // rejection.
 func Until(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+	trace, traced := ctx.Value(traceKey{}).(*Trace)
+	if traced && trace.Answer != nil {
+		s.Answer = trace.Answer
+	}
 	data, err := fsm.Encode(n, s, body)
 	if err != nil {
 		return nil, err
@@ -44,6 +48,12 @@ func Until(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.M
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
 	case maybeDone && isTransientRejection(r):
 		return nil, fmt.Errorf("%s: %w: an earlier attempt may still succeed, and this one was refused: %s", n.Name(), raftstore.ErrOutcomeUnknown, r.Message)
+	}
+	if maybeDone && r.FirstTimeMs == s.TimeMs {
+		r.RepeatedRequest = false // only this function has repeated it, not the client
+	}
+	if traced {
+		trace.Result = r
 	}
 	return r, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -77,4 +78,31 @@ func TestAProposalIsRetriedUntilItsOutcomeIsKnown(t *testing.T) {
 			t.Errorf("Until with a canceled context returned %v, want ErrNoLeader", err)
 		}
 	})
+}
+
+// lossyLog applies each command, but loses every other response.
+type lossyLog struct {
+	state *fsm.State
+	index uint64
+}
+
+func (l *lossyLog) Propose(_ context.Context, data []byte) ([]byte, error) {
+	l.index++
+	out := l.state.Apply(l.index, fsm.StampClock(data, 1, fsm.CommandVersion))
+	if l.index%2 == 1 {
+		return nil, raftstore.ErrOutcomeUnknown
+	}
+	return out, nil
+}
+
+func (l *lossyLog) WaitLeader(context.Context) error { return nil }
+
+func TestOnlyAClientsRepetitionIsReportedAsOne(t *testing.T) {
+	log := &lossyLog{state: fsm.New()}
+	for i, want := range []bool{false, true} {
+		r, err := Until(t.Context(), log, fsm.NumberPruneFiles, Stamp(time.Unix(int64(i+1), 0), "prune", "key"), &fsmpb.PruneFiles{})
+		if err != nil || r.RepeatedRequest != want {
+			t.Errorf("request %d: got %v, %v; want repeated = %t", i+1, r, err, want)
+		}
+	}
 }

@@ -55,6 +55,14 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	return out
 }
 
+// Outcome describes the result of fsm.View.Outcome.
+func Outcome(d *fsm.Driver) api.Driver {
+	return api.Driver{
+		Summary: Summary(d, nil), Forgotten: true, AttemptsForgotten: int(d.NextAttempt),
+		AppArgs: []string{}, Properties: map[string]string{}, Environment: map[string]string{}, Attempts: []api.Attempt{},
+	}
+}
+
 func failure(f *fsm.Failure) *api.Failure {
 	if f == nil {
 		return nil

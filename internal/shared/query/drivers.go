@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 )
 
 // Drivers selects the drivers to list. Zero values do not filter.

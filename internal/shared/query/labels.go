@@ -7,7 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/specwire"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 

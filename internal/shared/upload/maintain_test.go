@@ -30,7 +30,7 @@ func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
 		wantAfter(2*time.Hour, "while the node lags", true)
 		c.Nodes[2].Disk.Heal()
 		wantError(t, "reading on that node", c.read(2, "hello"), nil)
-		_, err := s.Prune(c.Ctx(), "ann")
+		_, err := s.Prune(c.Ctx(), "ann", "")
 		must(t, err)
 		wantAfter(time.Second, "just after an upload", true)
 

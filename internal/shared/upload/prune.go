@@ -6,14 +6,44 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 )
 
 // Prune deletes a user's files, except those of schedules and unfinished drivers, and returns the deleted ones.
-func (s *Store) Prune(ctx context.Context, user string) ([]fsm.File, error) {
+// key is the idempotency key, and may be empty.
+func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error) {
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if s.cfg.Log.MinVersion() < fsm.NumberPruneFiles.Since() {
+		return s.pruneInBatches(ctx, v, user)
+	}
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	stamp := propose.Stamp(s.cfg.Clock(), "prune files", key)
+	stamp.Answer = &fsmpb.Answer{Id: stamp.RequestID[:]}
+	r, err := propose.Until(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
+	if err != nil {
+		return nil, err
+	}
+	if r.FirstAnswer != nil {
+		r.Files = r.FirstAnswer.Files
+	}
+	if fsm.Code(r.Code) == fsm.CodeOK && len(r.Files) == 0 {
+		return nil, &fsm.RefusedError{
+			Code: fsm.CodeConflict, Message: "an earlier request with this key deleted files, but their list is no longer kept; use a new key",
+		}
+	}
+	var deleted []fsm.File
+	for _, f := range r.Files {
+		deleted = append(deleted, fsm.File{SHA256: f.Sha256, User: user, Size: f.Size})
+	}
+	return deleted, fsm.ResultError(r)
+}
+
+// pruneInBatches is Prune for earlier command sets, which do not recognize a repetition.
+func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
 	own := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
 	for part := range slices.Chunk(own, updatesPerEntry) {
 		update := new(fsmpb.UpdateFiles)

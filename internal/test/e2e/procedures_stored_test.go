@@ -40,11 +40,13 @@ var everythingStored = []stored{
 }
 
 // storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
-var storedAfterTheUpgrade []stored
+var storedAfterTheUpgrade = []stored{
+	{"memos", (*campaign).finishNamedRun, (*campaign).checkNamedRun},
+}
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
-	for _, row := range everythingStored {
+	for _, row := range slices.Concat(everythingStored, storedAfterTheUpgrade) {
 		covered = append(covered, strings.Fields(row.records)...)
 	}
 	for _, message := range []protoreflect.ProtoMessage{new(fsmpb.Header), new(fsmpb.Record)} {
@@ -170,6 +172,28 @@ func (c *campaign) checkLongDriver(t *testing.T) {
 	c.awaitState(t, c.longDriver, "RUNNING")
 	if starts := len(c.lines("long")); starts != 1 {
 		t.Errorf("%s has started %d times", c.longDriver, starts)
+	}
+}
+
+func (c *campaign) submitNamedRun(t *testing.T) (id string) {
+	return c.must(t, fmt.Sprintf("submit --name %srun --run-name once --keep-for 1s --wait %s --command 'echo ran >> %s/named'",
+		storedPrefix, small, c.cluster.dir))
+}
+
+func (c *campaign) finishNamedRun(t *testing.T) {
+	id := c.submitNamedRun(t)
+	eventually(t, "the deletion of "+id, func() string {
+		if d, err := c.api.Lookup(t.Context(), id); err != nil || !d.Forgotten {
+			return fmt.Sprint(d, err)
+		}
+		return ""
+	})
+}
+
+func (c *campaign) checkNamedRun(t *testing.T) {
+	c.submitNamedRun(t)
+	if runs := len(c.lines("named")); runs != 1 {
+		t.Errorf("the named run has run %d times", runs)
 	}
 }
 

@@ -66,6 +66,7 @@ var exposures = map[string]exposure{
 	"rest POST /v1/submissions/kill/{id}":                 forSubmit,
 	"rest GET /v1/submissions/status/{id}":                diagnosis,
 	"rest GET /v1/drivers":                                diagnosis,
+	"rest POST /v1/runs":                                  forSubmit,
 	"rest POST /v1/replacements":                          forSubmit,
 	"rest POST /v1/drivers/dry-run":                       forSubmit,
 	"rest GET /v1/drivers/{id}":                           diagnosis,

@@ -111,6 +111,9 @@ func (p *program) Work(ctx context.Context) {
 	for retry.Sleep(ctx, d.Between(100*time.Millisecond, 4*time.Second)) {
 		own := d.Fork()
 		use := sim.Pick(d, p.submitOnce, p.submitOnce, p.submitWithKey, p.submitWithKey, p.submitAndKill, p.submitAndKill, p.resize)
+		if d.OneIn(8) {
+			use = p.runTask
+		}
 		if d.OneIn(15) {
 			use = p.runApplication
 		}

@@ -137,6 +137,14 @@ func (l *ledger) runJob(p *localmesos.Process, args []string) int {
 	return j.code
 }
 
+func (l *ledger) runTry(p *localmesos.Process, args []string) int {
+	l.live(p, args[0], time.Second)
+	if args[1] == "fails" {
+		return 1
+	}
+	return 0
+}
+
 func (l *ledger) runScheduled(p *localmesos.Process, _ []string) int {
 	l.once("the run for " + p.Getenv("HA_DISPATCHER_SCHEDULED_TIME"))
 	l.scheduled.Add(1)
@@ -224,6 +232,9 @@ func progressIn(v *fsm.View, framework, task string) progress {
 				return of(a.StartedMs, !d.State.Active() || a != d.Current())
 			}
 		}
+	}
+	if _, found := v.Outcome(fsm.DriverOfTask(task)); found {
+		return over
 	}
 	for app := range v.Apps {
 		if e, found := v.Executor(app.ID, task); found && e.FrameworkID == framework {

@@ -90,6 +90,7 @@ func newProgram(w *sim.World) sim.Program {
 	})
 	programs := testcluster.NewJournal()
 	programs.Install("job", p.ledger.runJob)
+	programs.Install("task", p.ledger.runTry)
 	programs.Install("scheduled", p.ledger.runScheduled)
 	programs.Install("executor", p.ledger.runExecutor)
 	p.mesos = localmesos.ForTest(w.T, localmesos.Options{

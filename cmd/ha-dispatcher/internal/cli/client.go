@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,9 +22,10 @@ type ClientFlags struct {
 	JSON    bool           // whether to print JSON
 	Flags   *pflag.FlagSet // all flags of the command
 
-	timeout time.Duration
-	stale   bool
-	context string
+	timeout  time.Duration
+	stale    bool
+	context  string
+	repeated atomic.Bool
 }
 
 // RegisterWithoutJSON adds the flags for the connection. It also lets the shell complete the ids that c.Use names.
@@ -91,8 +93,19 @@ func (f *ClientFlags) Config() (client.Config, error) {
 		return client.Config{}, err
 	}
 	token, conf, err := f.Load()
-	return client.Config{Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf}, err
+	return client.Config{Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.noteRepeated}, err
 }
+
+func (f *ClientFlags) noteRepeated() {
+	f.repeated.Store(true)
+	fmt.Fprintln(os.Stderr, "this is a repeated request: the cluster has already executed it, and gives its first answer")
+}
+
+// Repeated reports whether a server has recognized one of the command's requests as a repetition.
+func (f *ClientFlags) Repeated() bool { return f.repeated.Load() }
+
+// Patient reports whether a command that waits for a driver outlasts any outage.
+func (f *ClientFlags) Patient() bool { return !f.Flags.Changed("timeout") }
 
 // NewClient is client.New, with a usage error.
 func NewClient(cfg client.Config) (*client.Client, error) {

@@ -52,6 +52,9 @@ func newFilesPrune() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if out.Retried {
+				cli.PrintWarnings([]string{"the response to an earlier attempt was lost; if that deleted files, they are not counted here"})
+			}
 			var size int64
 			for _, f := range out.Deleted {
 				size += f.Size

@@ -48,7 +48,7 @@ func (f *finder) register(fl *pflag.FlagSet) {
 // unless --latest is set.
 func (f finder) driver(ctx context.Context, c *client.Client, word string) (string, error) {
 	if strings.Trim(word, ".") != "" { // a path cannot end with . or ..
-		_, err := c.Get(ctx, word)
+		_, err := c.Lookup(ctx, word)
 		if err == nil {
 			return word, nil
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +14,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 func newKill() *cobra.Command {
@@ -57,7 +56,7 @@ With --json, it prints one line for each driver that was killed.`,
 					return err
 				})
 				if wait {
-					err = errors.Join(err, awaitKilled(c.Context(), cl, killed))
+					err = errors.Join(err, awaitKilled(c.Context(), cl, &cf, killed))
 				}
 				return err
 			})
@@ -87,11 +86,13 @@ func hasEnded(d *api.Driver, err error) bool {
 
 // awaitKilled waits until all of these drivers have ended. One that was never launched may be a replacement, whose
 // job still runs until the drivers that it was to replace have ended too.
-func awaitKilled(ctx context.Context, c *client.Client, ids []string) error {
+func awaitKilled(ctx context.Context, c *client.Client, cf *cli.ClientFlags, ids []string) error {
+	w := newWaiter(c, cf)
+	w.progress.out = io.Discard
 	type job struct{ user, name string }
 	unlaunched := map[job]bool{}
 	for _, id := range ids {
-		d, err := awaitEndOf(ctx, c, id)
+		d, err := awaitEndOf(ctx, w, id)
 		if err != nil {
 			return err
 		}
@@ -102,31 +103,38 @@ func awaitKilled(ctx context.Context, c *client.Client, ids []string) error {
 	if len(unlaunched) == 0 {
 		return nil
 	}
-	for d, err := range c.Drivers(ctx, client.ListOptions{States: []string{string(fsm.DriverKilling)}}) {
-		if err != nil {
-			return cli.WithExitCode(cli.ExitUnknown,
-				fmt.Errorf("it is unknown whether an earlier driver of the same name is still shutting down: %w", err))
-		}
-		if unlaunched[job{d.User, d.Name}] && d.Schedule == "" {
-			if _, err := awaitEndOf(ctx, c, d.ID); err != nil {
+	var replaced []string
+	err := w.do(ctx, func() error {
+		for d, err := range c.Drivers(ctx, client.ListOptions{States: []string{string(fsm.DriverKilling)}}) {
+			if err != nil {
 				return err
 			}
+			if unlaunched[job{d.User, d.Name}] && d.Schedule == "" {
+				replaced = append(replaced, d.ID)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return cli.WithExitCode(cli.ExitUnknown,
+			fmt.Errorf("it is unknown whether an earlier driver of the same name is still shutting down: %w", err))
+	}
+	for _, id := range replaced {
+		if _, err := awaitEndOf(ctx, w, id); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // awaitEndOf returns a killed driver once it has ended, or nil if it has been deleted.
-func awaitEndOf(ctx context.Context, c *client.Client, id string) (*api.Driver, error) {
-	for {
-		switch d, err := c.Get(ctx, id); {
-		case hasEnded(d, err):
-			return d, nil
-		case ctx.Err() != nil:
-			return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("stopped waiting, but %s is still being killed", id))
-		case err != nil:
-			return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s is being killed, but it is unknown whether it has ended: %w", id, err))
-		}
-		retry.Sleep(ctx, 200*time.Millisecond)
+func awaitEndOf(ctx context.Context, w *waiter, id string) (*api.Driver, error) {
+	switch d, err := w.untilEnded(ctx, id); {
+	case hasEnded(d, err):
+		return d, nil
+	case ctx.Err() != nil:
+		return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("stopped waiting, but %s is still being killed", id))
+	default:
+		return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s is being killed, but it is unknown whether it has ended: %w", id, err))
 	}
 }

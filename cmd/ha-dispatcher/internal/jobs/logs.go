@@ -38,9 +38,11 @@ func (f *logFlags) options(c *cobra.Command) (client.LogOptions, error) {
 		}
 		o.Tail = &f.tail
 	}
-	o.Notice = func(err error) { fmt.Fprintln(os.Stderr, "continuing:", cli.Plain(err.Error())) }
+	o.Notice = printNotice
 	return o, nil
 }
+
+func printNotice(err error) { fmt.Fprintln(os.Stderr, "continuing:", cli.Plain(err.Error())) }
 
 func newLogs() *cobra.Command {
 	var cf cli.ClientFlags

@@ -1,15 +1,12 @@
 package jobs
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // reasonInterval is the minimum interval between two reasons printed for the same state, because some reasons change
@@ -62,15 +59,4 @@ func stage(d *api.Driver) (state, why string) {
 		why = ", which is fetching its files"
 	}
 	return state, why
-}
-
-// watch prints a driver's progress until ctx ends. It omits the final state, because output may still be
-// arriving.
-func (p *progress) watch(ctx context.Context, c *client.Client, id string) {
-	for ctx.Err() == nil {
-		if d, err := c.Get(ctx, id); err == nil && d.FinishedAt == nil { // errors are reported elsewhere
-			p.report(d)
-		}
-		retry.Sleep(ctx, 500*time.Millisecond)
-	}
 }

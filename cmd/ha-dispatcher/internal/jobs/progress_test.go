@@ -73,7 +73,7 @@ func TestAQueuedDriverIsWatched(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	go func() {
 		defer close(stopped)
-		(&progress{out: &out}).watch(ctx, c, "d")
+		_, _ = (&waiter{c: c, patient: true, progress: progress{out: &out}}).untilEnded(ctx, "d") // it never ends
 	}()
 	for !out.Contains("d QUEUED: no offer yet\n") && t.Context().Err() == nil {
 		time.Sleep(time.Millisecond)

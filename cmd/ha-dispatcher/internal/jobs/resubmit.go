@@ -81,7 +81,8 @@ succeeded. Add --failed to prevent that.
 						return nil
 					}
 					started[reply.ID] = true
-					report := func() error { return after.report(c.Context(), cl, &cf, reply.ID, reply.Warnings, reply) }
+					answer := receipt{id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated}
+					report := func() error { return after.report(c.Context(), cl, &cf, answer) }
 					if after.wait || after.follow {
 						reports = append(reports, report)
 						return nil
@@ -113,7 +114,7 @@ succeeded. Add --failed to prevent that.
 	cli.NotARequiredValue(c.Flags(), "--again")
 	cli.GroupFlags(c, "Filters", "failed", "state", "user", "queue", "label", "search", "since", "cause")
 	cli.GroupFlags(c, "Resubmitting", "latest", "again", "yes", "idempotency-key")
-	cli.GroupFlags(c, "Waiting and output", "wait", "follow", "json")
+	cli.GroupFlags(c, "Waiting and output", "wait", "follow", "stderr", "json")
 	return c
 }
 
@@ -122,14 +123,19 @@ func awaitSkipped(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, s
 	for _, id := range skipped {
 		for !awaited[id] {
 			awaited[id] = true
-			switch d, failed := cl.Get(ctx, id); {
+			var d *api.Driver
+			failed := newWaiter(cl, cf).do(ctx, func() (err error) {
+				d, err = cl.Get(ctx, id)
+				return err
+			})
+			switch {
 			case cli.IsNotFound(failed): // it has ended and left the history
 			case failed != nil:
 				return errors.Join(err, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("the state of %s is unknown: %w", id, failed)))
 			case d.ResubmittedAs != "":
 				id = d.ResubmittedAs
 			default:
-				err = errors.Join(err, (&waitFlags{wait: true}).report(ctx, cl, cf, id, nil, nil))
+				err = errors.Join(err, (&waitFlags{wait: true}).report(ctx, cl, cf, receipt{id: id}))
 			}
 		}
 	}

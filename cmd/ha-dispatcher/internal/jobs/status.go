@@ -26,21 +26,30 @@ import (
 
 func newStatus() *cobra.Command {
 	var cf cli.ClientFlags
-	var watch, cost bool
+	var watch, wait, cost bool
 	var find finder
 	c := &cobra.Command{
 		Use:   "status DRIVER-ID…",
 		Short: "Show the state, settings and attempts of drivers",
 		Long: `Shows a driver's state, its settings and all of its attempts. Use it to find out why a driver is waiting or has failed.
-Passwords are hidden.
+Passwords are hidden. For a week after a driver's record is deleted, its full id still shows how it ended.
 ` + aboutDriverIDs,
 		Example: `  ha-dispatcher status driver-20261217093000-0042
 
   # Watch the latest driver named nightly until it ends
-  ha-dispatcher status --watch nightly --latest`,
+  ha-dispatcher status --watch nightly --latest
+
+  # Wait for a driver, and fail unless it succeeds
+  ha-dispatcher status --wait driver-20261217093000-0042`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if wait && watch {
+				return cli.UsageError("choose --wait, which prints a driver once it has ended, or --watch, which prints each change")
+			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
+				if wait {
+					return awaitStatuses(c.Context(), cl, &cf, find, args, cost)
+				}
 				for i, name := range args {
 					id, err := find.driver(c.Context(), cl, name)
 					if err != nil {
@@ -61,8 +70,45 @@ Passwords are hidden.
 	cf.RegisterStale(c)
 	find.register(c.Flags())
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "show each change until the driver has ended")
+	c.Flags().BoolVar(&wait, "wait", false, waitUsage)
 	c.Flags().BoolVar(&cost, "cost", false, "also show the core-hours and GiB-hours of the driver and its executors")
 	return cli.Lenient(c)
+}
+
+// awaitStatuses prints each driver once it has ended. It returns an error unless all have succeeded.
+func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, find finder, words []string, cost bool) error {
+	w := newWaiter(cl, cf)
+	w.untried = true
+	ids := make([]string, len(words))
+	for i, word := range words { // all at once, because a name may later mean another driver
+		err := w.do(ctx, func() (err error) {
+			ids[i], err = find.driver(ctx, cl, word)
+			return err
+		})
+		if err != nil {
+			return stateUnknown(ctx, word, cli.Explain(err))
+		}
+	}
+	var failures []error
+	for i, id := range ids {
+		d, err := newWaiter(cl, cf).untilExplained(ctx, id)
+		if err != nil {
+			return stateUnknown(ctx, id, fmt.Errorf("the state of %s is unknown: %w", id, err))
+		}
+		failures = append(failures, unlessFinished(d))
+		if cf.JSON {
+			failures = append(failures, cli.PrintJSON(os.Stdout, d))
+			continue
+		}
+		if i > 0 {
+			fmt.Println()
+		}
+		if !cost {
+			d.Cost = nil
+		}
+		failures = append(failures, printDriver(os.Stdout, d))
+	}
+	return cli.JoinErrors(failures...)
 }
 
 type statusOptions struct{ watch, cost, asJSON bool }
@@ -72,7 +118,7 @@ func status(ctx context.Context, cl *client.Client, id string, opts statusOption
 	watch, asJSON := opts.watch, opts.asJSON
 	var last []byte
 	for {
-		d, err := cl.Get(ctx, id)
+		d, err := cl.Lookup(ctx, id)
 		if last != nil && ctx.Err() != nil {
 			return nil // interrupted by the user
 		}
@@ -120,15 +166,19 @@ func printDriver(out *os.File, d *api.Driver) error {
 	if d.Waiting != nil {
 		row("waiting", d.Waiting.Reason)
 	}
-	row("name", d.Name)
-	linkRows(row, d.WebUIURL, d.HistoryURL)
-	row("queue", d.Queue)
-	row("cores, memory", fmt.Sprintf("%g, %d MiB", d.Cores, d.MemMiB))
-	if d.Cost != nil {
-		row("cost", d.Cost)
+	if d.Forgotten {
+		row("record", "deleted; only the outcome is kept")
+	} else {
+		row("name", d.Name)
+		linkRows(row, d.WebUIURL, d.HistoryURL)
+		row("queue", d.Queue)
+		row("cores, memory", fmt.Sprintf("%g, %d MiB", d.Cores, d.MemMiB))
+		if d.Cost != nil {
+			row("cost", d.Cost)
+		}
+		row("supervised", d.Supervise)
+		LimitRows(row, d.MaxRetries, d.MaxRunTimeMs, d.MaxQueueTimeMs)
 	}
-	row("supervised", d.Supervise)
-	LimitRows(row, d.MaxRetries, d.MaxRunTimeMs, d.MaxQueueTimeMs)
 	submitted := d.SubmittedAt.Local().Format(time.DateTime)
 	if d.User != "" {
 		submitted += " by " + d.User

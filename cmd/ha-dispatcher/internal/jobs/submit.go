@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -17,10 +16,9 @@ import (
 
 func newSubmit() *cobra.Command {
 	var cf cli.ClientFlags
-	var after waitFlags
+	var how submitFlags
 	var s DriverFlags
-	var key string
-	var dry, replace bool
+	var dry bool
 	c := &cobra.Command{
 		Use:   "submit [flags] [APP-RESOURCE [ARG…]]",
 		Short: "Submit a driver: a Spark application or a shell command",
@@ -29,7 +27,10 @@ func newSubmit() *cobra.Command {
 It takes the options of spark-submit. Put them before the jar or .py file, because everything after that is passed to
 the application. If your files are on this machine, add --upload. Otherwise, the agents must be able to fetch them.
 
-If the connection fails, the command retries. A retry never submits the driver twice.`,
+If the connection fails, the command retries. A retry never submits the driver twice.
+
+With --run-name, you can repeat the whole command, as a workflow scheduler does. It attaches to the run's driver while
+that is live, reports its success, and starts a new driver if it has failed.`,
 		Example: `  # Upload a PySpark job from this machine, and watch its output
   ha-dispatcher submit --upload --py-files mypackage --follow main.py
 
@@ -38,11 +39,17 @@ If the connection fails, the command retries. A retry never submits the driver t
     http://repo/app.jar arg1 arg2
 
   # Run a shell command, and wait until it ends
-  ha-dispatcher submit --command 'date; sleep 5' --wait`,
+  ha-dispatcher submit --command 'date; sleep 5' --wait
+
+  # Run today's report, unless it is running or has succeeded
+  ha-dispatcher submit --run-name "report $(date +%F)" --wait --upload report.py`,
 		RunE: func(c *cobra.Command, args []string) error {
 			warnOfMisplacedFlags(c, args)
-			if replace && c.Flag("name").Value.String() == "" { // a default such as main.py may be the name of unrelated drivers
+			if how.run.Replace && c.Flag("name").Value.String() == "" { // a default such as main.py may be the name of unrelated drivers
 				return cli.UsageError("--replace needs --name, which says which drivers to replace")
+			}
+			if err := how.checkRun(); err != nil {
+				return err
 			}
 			if err := cf.UseContext(); err != nil { // it may set --upload
 				return err
@@ -51,7 +58,7 @@ If the connection fails, the command retries. A retry never submits the driver t
 			if err != nil {
 				return err
 			}
-			if err := after.check(&cf); err != nil && !dry {
+			if err := how.check(&cf); err != nil && !dry {
 				return err
 			}
 			cl, err := cf.Client()
@@ -63,22 +70,21 @@ If the connection fails, the command retries. A retry never submits the driver t
 				return cli.Explain(err)
 			}
 			if dry {
-				return cli.Explain(dryRun(c.Context(), cl, r, replace, cf.JSON))
+				return cli.Explain(dryRun(c.Context(), cl, r, how.run.Replace, cf.JSON))
 			}
-			return submit(c.Context(), cl, &cf, r, cmp.Or(key, client.NewKey()), replace, after)
+			return how.submit(c.Context(), cl, &cf, r)
 		},
 	}
 	cf.Register(c)
 	fl := c.Flags()
 	s.Register(fl)
-	fl.StringVar(&key, "idempotency-key", "", keyUsage)
-	fl.BoolVar(&replace, "replace", false, "kill your drivers that have the same --name, and start this one once they have ended")
-	after.register(fl)
+	how.register(fl)
 	fl.BoolVar(&dry, "dry-run", false, "check the submission and say which agents could run it, without submitting")
 	cli.Optional(fl, "--idempotency-key")
 	cli.NeverAValue(fl, "--idempotency-key", "--dry-run")
 	cli.GroupFlags(c, "What to run", "class", "command", "name")
-	cli.GroupFlags(c, "Submitting and waiting", "wait", "follow", "dry-run", "replace", "idempotency-key", "json", "verbose")
+	cli.GroupFlags(c, "Submitting and waiting", "wait", "follow", "stderr", "dry-run", "replace", "idempotency-key", "json", "verbose")
+	cli.GroupFlags(c, "For workflow schedulers", "run-name", "run-generation", "kill-on-signal")
 	GroupDriverFlags(c)
 	return c
 }
@@ -134,17 +140,4 @@ func warnOfMisplacedFlags(c *cobra.Command, args []string) {
 			"because options of this command must come before the application. If that is intended, put -- before the application\n",
 			strings.Join(misplaced, " "))
 	}
-}
-
-func submit(ctx context.Context, c *client.Client, cf *cli.ClientFlags,
-	r api.CreateRequest, key string, replace bool, after waitFlags) error {
-	send := c.Submit
-	if replace {
-		send = c.Replace
-	}
-	reply, err := send(ctx, r, key)
-	if err != nil {
-		return cli.Explain(repeatable(err, key))
-	}
-	return after.report(ctx, c, cf, reply.SubmissionID, reply.Warnings, reply)
 }

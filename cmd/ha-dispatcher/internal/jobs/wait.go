@@ -1,67 +1,119 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// waitFlags holds the flags --wait and --follow, which say what to do once a driver is submitted.
-type waitFlags struct{ wait, follow bool }
+// waitFlags say what to do once a driver is submitted.
+type waitFlags struct{ wait, follow, stderr, killOnSignal bool }
 
 func (a *waitFlags) register(fl *pflag.FlagSet) {
-	fl.BoolVar(&a.wait, "wait", false, "wait until the driver has ended; the exit code is 1 unless it is FINISHED")
+	fl.BoolVar(&a.wait, "wait", false, waitUsage)
 	fl.BoolVarP(&a.follow, "follow", "f", false, "like --wait, and also print the driver's output")
+	fl.BoolVar(&a.stderr, "stderr", false, "with --follow, also print the driver's standard error, where Spark logs")
 	cli.NotARequiredValue(fl, "--wait", "--follow", "-f")
 }
 
+const waitUsage = "wait until the driver has ended, through any outage unless you set --timeout; the exit code is 1 unless it is FINISHED"
+
 func (a *waitFlags) check(cf *cli.ClientFlags) error {
-	if a.follow && cf.JSON {
+	switch {
+	case a.follow && cf.JSON:
 		return cli.UsageError("--follow prints the driver's output, which is not JSON; use --wait with --json")
+	case a.stderr && !a.follow:
+		return cli.UsageError("--stderr needs --follow")
+	case a.killOnSignal && !a.wait && !a.follow:
+		return cli.UsageError("--kill-on-signal needs --wait or --follow")
 	}
 	return nil
 }
 
-// report prints the new driver's id, or reply as JSON, or the driver's outcome, depending on the flags.
-func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string, warnings []string, reply any) error {
-	cli.PrintWarnings(warnings)
-	reporter := &progress{out: os.Stderr, links: a.follow}
-	if cf.JSON {
-		reporter.out = io.Discard
+// receipt is the cluster's answer to a submission or a resubmission.
+type receipt struct {
+	id       string
+	warnings []string
+	reply    any // for --json without --wait
+
+	// With --wait, --json adds these to the driver.
+	Repeated bool            `json:"repeated,omitempty"`
+	Run      api.RunDecision `json:"run,omitempty"`
+}
+
+// report prints the driver's id, or the reply as JSON, or the driver's outcome, depending on the flags.
+func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.ClientFlags, s receipt) error {
+	cli.PrintWarnings(s.warnings)
+	var failure error
+	if a.wait || a.follow {
+		d, err := a.await(ctx, c, cf, s.id)
+		if err != nil {
+			return err
+		}
+		failure = unlessFinished(d)
+		s.reply = struct {
+			*api.Driver
+			receipt
+		}{d, s}
 	}
+	var err error
+	if cf.JSON {
+		err = cli.PrintJSON(os.Stdout, s.reply)
+	} else if !a.follow {
+		_, err = fmt.Println(s.id)
+	}
+	return cmp.Or(err, failure)
+}
+
+// await returns a submitted driver once it has ended, and meanwhile prints its progress and its output.
+func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string) (*api.Driver, error) {
+	w := newWaiter(c, cf)
+	w.progress.links = a.follow
+	if a.killOnSignal {
+		var stop func()
+		ctx, stop = killOnSignal(ctx, newWaiter(c, cf), id)
+		defer stop()
+	}
+	output := new(follower)
 	if a.follow {
 		fmt.Fprintln(os.Stderr, id)
-		reading, stop := context.WithCancel(ctx)
-		var watching sync.WaitGroup
-		watching.Go(func() { reporter.watch(reading, c, id) })
-		err := followLogs(ctx, cf, id)
-		stop()
-		watching.Wait()
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "cannot print the output:", err)
-		}
-		return await(ctx, c, cf, id, io.Discard, reporter)
+		defer output.start(ctx, cf, id, a.stderr)()
 	}
-	if a.wait {
-		return await(ctx, c, cf, id, os.Stdout, reporter)
+	d, err := w.untilExplained(ctx, id)
+	if err != nil && ctx.Err() != nil && a.killOnSignal {
+		return nil, context.Cause(ctx)
 	}
-	if cf.JSON {
-		return cli.PrintJSON(os.Stdout, reply)
+	if err != nil {
+		return nil, stateUnknown(ctx, id, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err))
 	}
-	fmt.Println(id)
-	return nil
+	output.drain()
+	w.progress.report(d)
+	return d, nil
+}
+
+// stateUnknown returns the error of a wait that was interrupted or has failed. Its code is never ExitUnavailable,
+// after which a script would submit again.
+func stateUnknown(ctx context.Context, id string, err error) error {
+	if ctx.Err() != nil {
+		err = fmt.Errorf("stopped waiting, but %s continues; to stop it, run: ha-dispatcher kill %s", id, id)
+	}
+	return cli.WithExitCode(cli.ExitUnknown, err)
+}
+
+// unlessFinished returns an error unless a driver that has ended has succeeded.
+func unlessFinished(d *api.Driver) error {
+	if d.State == "FINISHED" {
+		return nil
+	}
+	return cli.WithExitCode(cli.ExitFailed, fmt.Errorf("%s ended as %s: %s", d.ID, d.State, d.Reason))
 }
 
 const keyUsage = "key that makes it safe to repeat this command (default: a new one)"
@@ -72,59 +124,4 @@ func repeatable(err error, key string) error {
 		return fmt.Errorf("%w\nto repeat it safely, add --idempotency-key %s", err, key)
 	}
 	return err
-}
-
-// followLogs runs 'logs --follow' with the same connection.
-func followLogs(ctx context.Context, cf *cli.ClientFlags, id string) error {
-	logs := newLogs()
-	logs.SetContext(ctx)
-	err := logs.Flags().Set("follow", "true")
-	cf.Flags.Visit(func(f *pflag.Flag) {
-		if f.Name == "follow" || logs.Flags().Lookup(f.Name) == nil {
-			return
-		}
-		value := f.Value.String()
-		if list, ok := f.Value.(pflag.SliceValue); ok {
-			value = strings.Join(list.GetSlice(), ",")
-		}
-		err = errors.Join(err, logs.Flags().Set(f.Name, value))
-	})
-	return errors.Join(err, logs.RunE(logs, []string{id}))
-}
-
-// reasonPolls is how many times a failed driver is polled for the reason for its failure.
-const reasonPolls = 10
-
-// explained reports whether the reason for a driver's termination is final.
-func explained(d *api.Driver) bool {
-	return d.State != "FAILED" || len(d.Attempts) == 0 || d.Attempts[len(d.Attempts)-1].Failure != nil
-}
-
-// await waits until a driver has ended, and reports its progress.
-func await(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string, out io.Writer, reporter *progress) error {
-	unexplained := 0
-	for {
-		d, err := c.Get(ctx, id)
-		if ctx.Err() != nil {
-			return cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("stopped waiting, but %s continues; to stop it, run: ha-dispatcher kill %s", id, id))
-		}
-		if err != nil { // not ExitUnavailable, or a script would submit it again
-			return cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err))
-		}
-		reporter.report(d)
-		if d.FinishedAt != nil && !explained(d) && unexplained < reasonPolls {
-			unexplained++ // the leader reads its stderr only after it has ended
-		} else if d.FinishedAt != nil {
-			if cf.JSON {
-				err = cli.PrintJSON(out, d)
-			} else {
-				_, err = fmt.Fprintln(out, id)
-			}
-			if err == nil && d.State != "FINISHED" {
-				err = cli.WithExitCode(cli.ExitFailed, fmt.Errorf("%s ended as %s: %s", id, d.State, d.Reason))
-			}
-			return err
-		}
-		retry.Sleep(ctx, 200*time.Millisecond)
-	}
 }

@@ -163,7 +163,7 @@ func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool
 // summary says how many runs a backfill starts, and for which times.
 func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	switch none := len(out.Times) == 0; {
-	case out.Retried:
+	case out.Retried && !out.Repeated:
 		return "the request succeeded after a retry, so it is not known how many runs it started; " +
 			"see 'ha-dispatcher schedule status " + name + "'"
 	case none && f.missing:

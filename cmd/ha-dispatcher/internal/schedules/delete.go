@@ -13,12 +13,13 @@ import (
 )
 
 func newScheduleDelete() *cobra.Command {
-	c := cli.ClientCommand("delete NAME", "Delete a schedule; its runs keep running", cobra.ExactArgs(1),
+	var cf cli.ClientFlags
+	c := cf.Command("delete NAME", "Delete a schedule; its runs keep running", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			if err := cl.DeleteSchedule(ctx, args[0]); err != nil {
 				return err
 			}
-			return cli.Show(asJSON, api.DeletedSchedule{Name: args[0], Deleted: true}, func(w io.Writer) {
+			return cli.Show(asJSON, api.DeletedSchedule{Name: args[0], Deleted: true, Repeated: cf.Repeated()}, func(w io.Writer) {
 				fmt.Fprintf(w, "%s is deleted\n", args[0])
 			})
 		})

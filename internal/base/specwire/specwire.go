@@ -1,7 +1,11 @@
 // Package specwire reads parts of a stored submission, an encoded specpb.Spec, without decoding the rest. It is pure.
 package specwire
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // Field numbers of Spec in spec.proto.
 const (
@@ -15,6 +19,21 @@ const (
 
 // Field numbers of KeyValue.
 const keyField, valueField = 1, 2
+
+// MasterProperty is spelled out, because Apply uses it and must not depend on the table of properties.
+const MasterProperty = "spark.master"
+
+// ForOutcome returns the little that a driver's outcome needs of its submission: whether its master began with spark://,
+// because such a client expects other names of states. Apply stores the result, so it must never change.
+func ForOutcome(spec []byte) []byte {
+	const standalone = "spark://"
+	if master, _ := Property(spec, MasterProperty); !bytes.HasPrefix(master, []byte(standalone)) {
+		return nil
+	}
+	pair := protowire.AppendString(protowire.AppendTag(nil, keyField, protowire.BytesType), MasterProperty)
+	pair = protowire.AppendString(protowire.AppendTag(pair, valueField, protowire.BytesType), standalone)
+	return protowire.AppendBytes(protowire.AppendTag(nil, propertiesField, protowire.BytesType), pair)
+}
 
 // Property returns the value of a property, which is empty if it is not set. The value is a part of spec.
 // If spec is malformed before the property, ok is false.

@@ -1,0 +1,75 @@
+package jobs
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node/nodetest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// The only server that the client was given never returns.
+func TestAWaitOutlastsAnOutageOfAnHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := mesostest.Start(t, mesostest.Options{VirtualTime: true})
+		c := nodetest.Start(t, m, node.Config{}, storetest.Options{})
+		given := c.Leader()
+		others := c.Others(given)
+		cl, err := client.New(client.Config{Servers: []string{given.Inside().URL()}, Dialer: m.Network()})
+		must(t, err)
+		defer cl.Close()
+		job := api.CreateRequest{SparkProperties: map[string]string{"spark.app.name": "d", "spark.mesos.dispatcher.command": "true"}}
+		reply, err := cl.Submit(t.Context(), job, "")
+		must(t, err)
+		time.Sleep(5 * time.Second)
+		result := make(chan error)
+		go func() {
+			d, err := (&waiter{c: cl, patient: true, progress: progress{out: io.Discard}}).untilEnded(t.Context(), reply.SubmissionID)
+			if err == nil {
+				err = unlessFinished(d)
+			}
+			result <- err
+		}()
+		time.Sleep(time.Second)
+		for _, n := range append(others, given) {
+			n.Crash()
+		}
+		m.EndTask(m.Tasks(mesos.TASK_RUNNING)[0], 0)
+		time.Sleep(time.Hour)
+		for _, n := range others {
+			n.Start()
+		}
+		select {
+		case err := <-result:
+			must(t, err)
+		case <-time.After(time.Minute):
+			t.Fatal("the wait has not ended")
+		}
+	})
+}
+
+type slowWriter time.Duration
+
+func (w slowWriter) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(w))
+	return len(p), nil
+}
+
+func TestTheLastOutputIsAwaitedOnlyWhileItFlows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, began := &follower{done: make(chan struct{})}, time.Now()
+		go func() { _, _ = countedWriter{slowWriter(time.Hour), f}.Write(nil) }()
+		f.drain()
+		if took := time.Since(began); took < time.Hour || took > time.Hour+2*drainWait {
+			t.Errorf("it has waited for %s, want just over the hour that the reader needed", took)
+		}
+	})
+}

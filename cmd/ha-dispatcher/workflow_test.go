@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+)
+
+const untilReleased = "until [ -e release ]; do sleep 0.05; done"
+
+func TestOneCommandLineServesEveryTryOfATask(t *testing.T) {
+	s := newSite(t, "")
+	name := "--run-name=dag/manual__2026-01-01T00:00:00+00:00 ü;&%\n\xff"
+	s.run(1, "submit --wait", name, s.job("false"))
+	id, _ := s.run(0, "submit", name, s.job(untilReleased))
+	out, notes := s.run(0, "submit --json", name, s.job("true"))
+	wantParts(t, out+notes, `"run": "attached"`, "attached to "+id)
+	s.create("release")
+	s.run(0, "status --wait", id)
+	s.forgetRecords()
+	out, _ = s.run(0, "submit --wait --json", name, s.job("true"))
+	wantParts(t, out, id, `"run": "succeeded"`, `"forgotten": true`)
+	s.wantStarts(2)
+	for range 2 {
+		out, notes = s.run(0, "submit --follow --stderr --run-generation 2", name, s.job("echo result; echo log line >&2"))
+		wantParts(t, out, "result")
+		wantParts(t, notes, "log line")
+	}
+	s.wantStarts(3)
+}
+
+func TestARunStartsAgainOnceItsKilledDriverHasEnded(t *testing.T) {
+	s := newSite(t, "")
+	id, _ := s.run(0, "submit --run-name a -c spark.mesos.dispatcher.driver.killGracePeriod=1h",
+		s.job("trap '' TERM; echo > ready; "+untilReleased+"; false"))
+	wait.Until(t, "the trap", func() bool { return s.read("ready") != "" })
+	s.run(0, "kill", id)
+	s.once("/v1/runs", func(*http.Response) bool { return s.create("release") != nil })
+	_, notes := s.run(0, "submit --wait --run-name a", s.job("true"))
+	wantParts(t, notes, "waiting for the end of "+id)
+	s.wantStarts(2)
+}
+
+func TestASignalKillsTheDriverWheneverItComes(t *testing.T) {
+	s := newSite(t, "")
+	for _, path := range []string{"/v1/runs", "/v1/drivers/"} {
+		ctx, signal := context.WithCancel(t.Context())
+		s.once(path, func(*http.Response) bool {
+			signal()
+			return false
+		})
+		_, notes := s.runUntil(ctx, 1, "submit --follow --kill-on-signal --run-name a", s.job(untilReleased))
+		wantParts(t, notes, "ended as KILLED")
+	}
+}
+
+func TestAnOutcomeAnswersForADeletedRecord(t *testing.T) {
+	s := newSite(t, "")
+	const submit = "submit --wait --idempotency-key k -c spark.master=spark://host:7077"
+	job := s.job("echo no such table >&2; exit 3")
+	id, _ := s.run(1, submit, job)
+	s.run(0, "status --watch", id) // until the reason is known
+	s.forgetRecords()
+	out, notes := s.run(1, submit+" --json", job)
+	wantParts(t, out, `"repeated": true`, `"cause": "no such table"`)
+	wantParts(t, notes, "repeated request", id+" ended as FAILED")
+	out, _ = s.run(0, "status", id)
+	wantParts(t, out, "FAILED", "no such table", "only the outcome")
+	s.run(1, "status --wait", id)
+	s.run(cli.ExitUnknown, "status --wait nobody")
+	s.wantStarts(1)
+
+	c, err := client.New(client.Config{Servers: []string{s.url}})
+	must(t, err)
+	defer c.Close()
+	status, err := c.Status(t.Context(), id)
+	must(t, err)
+	wantEqual(t, "Spark's state", status.DriverState, "FAILED")
+	if _, err := c.Get(t.Context(), id); !errors.Is(err, client.ErrNotFound) {
+		t.Errorf("Get returned %v, want ErrNotFound", err)
+	}
+}
+
+func TestARepeatedResubmissionOutlivesItsOriginal(t *testing.T) {
+	s := newSite(t, "")
+	original, _ := s.run(0, "submit --wait", s.job("true"))
+	id, _ := s.run(0, "resubmit --wait --idempotency-key k", original)
+	out, _ := s.run(0, "resubmit --json --idempotency-key k", original)
+	wantParts(t, out, id, `"repeated": true`)
+	s.run(1, "resubmit --idempotency-key other", original)
+	s.wantStarts(2)
+}
+
+func TestPruningDoesNotDenyItsWorkAfterALostResponse(t *testing.T) {
+	for set, want := range map[string][]string{
+		"":  {`"size": 4`, `"repeated": true`, "repeated request"},
+		"9": {`"retried": true`, "they are not counted here"},
+	} {
+		s := newSite(t, set)
+		s.run(0, "submit --wait --upload --command true --files", clitest.File(t, "in.csv", "rows"))
+		s.once("/prune", lose)
+		out, notes := s.run(0, "files prune --json")
+		wantParts(t, out+notes, want...)
+		out, notes = s.run(0, "files prune")
+		wantEqual(t, "another request", out+notes, "deleted 0 files (0 B)")
+	}
+}
+
+func TestOnlyATimeoutEndsAWaitInAnOutage(t *testing.T) {
+	s := newSite(t, "")
+	id, _ := s.run(0, "submit --wait --run-name a --command true")
+	for _, line := range []string{"submit --wait --run-name a --command true", "status --wait " + id} {
+		for flag, want := range map[string]int{"": cli.ExitOK, " --timeout 1s": cli.ExitUnknown} {
+			s.once("/v1/drivers/", func(r *http.Response) bool {
+				r.StatusCode = http.StatusInternalServerError // which the client itself does not retry
+				return true
+			})
+			s.run(want, line+flag)
+		}
+	}
+}
+
+func TestMistakesWithRunsStartNothing(t *testing.T) {
+	s := newSite(t, "9")
+	for flags, want := range map[string]string{
+		"--run-name=":                             "empty",
+		"--run-name a --run-generation=":          "empty",
+		"--run-generation 1":                      "needs --run-name",
+		"--run-name a --idempotency-key k":        "remove --idempotency-key",
+		"--run-name " + strings.Repeat("x", 4097): "at most 4096 bytes",
+		"--kill-on-signal":                        "needs --wait or --follow",
+		"--wait --stderr":                         "needs --follow",
+	} {
+		_, notes := s.run(cli.ExitUsage, "submit "+flags, s.job("true"))
+		wantParts(t, notes, want)
+	}
+	s.run(cli.ExitUsage, "status --wait --watch a")
+	_, notes := s.run(1, "submit --run-name a", s.job("true"))
+	wantParts(t, notes, "too old for run names")
+	out, _ := s.run(0, "list -q")
+	wantEqual(t, "drivers", out, "")
+}

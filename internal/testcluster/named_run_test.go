@@ -1,0 +1,31 @@
+package testcluster_test
+
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
+)
+
+func TestEachUserHasTheirOwnRunsAcrossAFailover(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := testcluster.New(t, testcluster.Options{})
+		job := launch.Submission{Properties: map[string]string{
+			"spark.app.name": "too large to start", "spark.mesos.dispatcher.command": "true", "spark.driver.cores": "999",
+		}}
+		for _, want := range []api.RunDecision{api.RunStarted, api.RunAttached} {
+			leader := c.Ready()
+			for user, name := range map[string]string{"ann": "etl", "bob": "etl", "anne": "tl", "": "etl"} {
+				op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: api.NamedRun{Name: name}, Submission: job}}
+				got, err := leader.Inside().Service().Perform(c.Ctx(), op, dispatcher.Request{User: user})
+				if err != nil || got.Run != want {
+					t.Errorf("run %q of %q: got %+v, %v; want %s", name, user, got, err, want)
+				}
+			}
+			leader.Crash()
+			leader.Start()
+		}
+	})
+}
