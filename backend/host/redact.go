@@ -30,9 +30,9 @@ func (h *Host) redactor(a *fsm.App) func(string) string {
 		return h.cfg.secretsIn(spec.Properties)
 	})
 	return func(text string) string {
-		if text = query.Text(text); a != nil && len(text) >= redact.RepeatedLength {
+		if a != nil && len(text) >= redact.RepeatedLength {
 			text = secrets().Known(text)
 		}
-		return text
+		return query.Text(text)
 	}
 }

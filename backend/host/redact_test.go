@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
@@ -18,5 +19,12 @@ func TestAPropertyIsSecretWhateverTheOthersSay(t *testing.T) {
 		if got := secrets.Known(fmt.Sprintf("xyzzy-%02d", i)); got != redact.Mark {
 			t.Fatalf("the secret %q is shown", got)
 		}
+	}
+}
+
+func TestASecretThatContainsAnotherIsHiddenEntirely(t *testing.T) {
+	app := &fsm.App{Spec: []byte(`{"properties": {"spark.db.password": "xyzzy/token=42"}}`)}
+	if got := new(Host).redactor(app)("xyzzy/token=42"); got != redact.Mark {
+		t.Errorf("the secret is shown as %q", got)
 	}
 }

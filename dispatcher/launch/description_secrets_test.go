@@ -74,3 +74,25 @@ func TestASwitchDoesNotHideTheNextProperty(t *testing.T) {
 		t.Errorf("got %q, want the property as it is", got)
 	}
 }
+
+func TestASecretThatIsANameUnhidesNothing(t *testing.T) {
+	d := Description{Environment: []KV{{"DB_PASS", "password"}}}
+	for _, text := range []string{"password=xyzzy-42", "load --password xyzzy-42"} {
+		if got := redact.Text(redact.DefaultPattern, d.WithoutSecrets(redact.DefaultPattern, text)); strings.Contains(got, "xyzzy") {
+			t.Errorf("%q is shown as %q", text, got)
+		}
+	}
+}
+
+func TestNamesInARowUnhideNothing(t *testing.T) {
+	for _, args := range [][]string{
+		{`"password", "password","password", "xyzzy-42"`},
+		{"token= secret = token=xyzzy-42"},
+		{"password:", "token= token:xyzzy-42"},
+	} {
+		d := Description{Args: args, Environment: []KV{{"COPY", "xyzzy-42"}}}
+		if got := fmt.Sprint(d.Display(redact.DefaultPattern)); strings.Contains(got, "xyzzy") {
+			t.Errorf("%q is shown as %s", args, got)
+		}
+	}
+}

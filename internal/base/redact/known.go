@@ -102,5 +102,12 @@ func Repeatable(secrets []string) (out []string) {
 	return out
 }
 
-// Known redacts only the known secrets in a text.
-func (r Redactor) Known(text string) string { return hide(text, r.known.find(text)) }
+// Known redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
+// be the name by which a later search would have found them.
+func (r Redactor) Known(text string) string {
+	known := r.known.find(text)
+	if len(known) == 0 {
+		return text
+	}
+	return hide(text, append(known, find(DefaultPattern, text, false)...))
+}

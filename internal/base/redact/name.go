@@ -94,8 +94,16 @@ func isNameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '-' || c == '.'
 }
 
+// reading says how to understand the word after a secret's name. Each reading finds secrets that the other misses.
+type reading int
+
+const (
+	asValue reading = iota
+	asName          // it may also be the next name, as in --no-password --db.token x
+)
+
 // byName returns the values that follow the name of a secret.
-func byName(pattern *regexp.Regexp, text string, words bool) (secrets []span) {
+func byName(pattern *regexp.Regexp, text string, words bool, next reading) (secrets []span) {
 	s := scan{text: text}
 	covered := 0 // the end of the values so far
 	for i := 0; i < len(text); i++ {
@@ -110,9 +118,8 @@ func byName(pattern *regexp.Regexp, text string, words bool) (secrets []span) {
 			v := s.valueOf(i, end, words)
 			if v.from < v.to && !isHarmless(pattern, name, text[v.from:v.to]) {
 				secrets = append(secrets, v)
-				// A value in another word may really be the next name, as in --no-password --db.token x, so it is
-				// searched too. Values within it are not, which would take quadratic time.
-				if v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
+				// Searching the values within a value would take quadratic time.
+				if next == asValue || v.from < covered || !strings.ContainsAny(text[end:v.from], blanks) {
 					end = max(end, v.to)
 				}
 				covered = max(covered, v.to)

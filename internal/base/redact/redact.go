@@ -83,7 +83,8 @@ func Secrets(pattern *regexp.Regexp, words []string) []string {
 
 // secretsIn returns the secrets in words that are separated by wordEnd.
 func secretsIn(pattern *regexp.Regexp, text string) (secrets []string) {
-	for _, s := range merged(find(pattern, text, true)) {
+	first, second := findBothWays(pattern, text, true)
+	for _, s := range slices.Concat(merged(first), merged(second)) {
 		secret := text[s.from:s.to]
 		if strings.HasSuffix(text[:s.from], "://") {
 			_, secret, _ = strings.Cut(secret, ":")
@@ -133,6 +134,20 @@ func isOff(pattern *regexp.Regexp) bool { return pattern == nil || pattern.Strin
 
 // find returns the secrets in a text, or in words that are separated by wordEnd.
 func find(pattern *regexp.Regexp, text string, words bool) []span {
+	first, second := findBothWays(pattern, text, words)
+	return append(first, second...)
+}
+
+// findBothWays returns the secrets of each reading. The readings only differ after a secret.
+func findBothWays(pattern *regexp.Regexp, text string, words bool) (first, second []span) {
+	first = findOneWay(pattern, text, words, asValue)
+	if len(first) == 0 || !strings.ContainsAny(text, blanks) {
+		return first, nil
+	}
+	return first, findOneWay(pattern, text, words, asName)
+}
+
+func findOneWay(pattern *regexp.Regexp, text string, words bool, next reading) []span {
 	bytes := bytesOf(text)
 	secrets := inURLs(text, bytes)
 	if isOff(pattern) {
@@ -140,7 +155,7 @@ func find(pattern *regexp.Regexp, text string, words bool) []span {
 	}
 	secrets = append(secrets, byShape(text, bytes)...)
 	if bytes.hasAny(separators) {
-		secrets = append(secrets, byName(pattern, text, words)...)
+		secrets = append(secrets, byName(pattern, text, words, next)...)
 	}
 	if words {
 		secrets = withinWords(text, secrets)
