@@ -13,14 +13,21 @@ import (
 const linksVariable = "ha_dispatcher_links"
 
 // makeLinks creates the directory for the sandbox $s, links its arguments there, and prints its path. It uses the sandbox only if
-// nothing else is writable.
-//
-// A task that is killed cannot clean up, so each task deletes the directories whose sandboxes are gone. Their names have a checksum
-// of the agent's work directory, because a task in a container cannot see the sandboxes of others.
+// nothing else has room. A container with a read-only image still has /dev/shm.
 const makeLinks = `n=.spark-resources-$(echo "${s%/slaves/*}" | cksum | tr ' ' -); ` +
-	`for t in /var/tmp /tmp "$s"; do d=$(mktemp -d "$t/$n.XXXXXX" 2>/dev/null) && break; done; ` +
-	`for o in "$t/$n".*; do [ -O "$o" ] && [ -L "$o/sandbox" ] && ! [ -e "$o/sandbox" ] && rm -rf "$o"; done 2>/dev/null; ` +
-	`chmod 755 "$d" && ln -s "$s" "$d/sandbox" && mkdir "$d/files" && ln -s "$@" "$d/files" && echo "$d/files"`
+	`for t in /var/tmp /tmp /dev/shm "$s"; do ` + deleteUnused + `d=$(mktemp -d "$t/$n.XXXXXX") || continue; ` +
+	`chmod 755 "$d" && ln -s "$s" "$d/sandbox" && mkdir -m 755 "$d/files" && ln -s "$@" "$d/files" && echo "$d/files" && exit; ` +
+	`rm -rf "$d"; done 2>/dev/null; echo "Cannot put the uploaded files on the class path" >&2; exit 1`
+
+// deleteUnused deletes the directories in $t whose sandboxes are gone, because a task that is killed cannot clean up. With
+// containers, a sandbox may only seem to be gone. So a directory must also have the name $n, which stands for the same agent, or have
+// lost its lock.
+const deleteUnused = `for o in "$t"/.spark-resources-*; do [ -O "$o" ] && [ -L "$o/sandbox" ] && ! [ -e "$o/sandbox" ] && ` +
+	`{ [ "${o%.*}" = "$t/$n" ] || { [ -e "$o/locked" ] && flock -sn "$o" true; }; } && rm -rf "$o"; done; `
+
+// lockLinks locks the directory until the task ends, if the agent has flock. That also keeps systemd-tmpfiles from deleting the links
+// of a job that runs for weeks.
+const lockLinks = `{ command exec 7<"$` + linksVariable + `/.." && flock -n 7 && touch "$` + linksVariable + `/../locked"; } 2>/dev/null; `
 
 // Prepare returns the shell commands that put the resources at the end of Spark's class path, and delete what remains of the
 // bundle. sandbox is a shell word for an absolute path.
@@ -28,7 +35,7 @@ func Prepare(sandbox string, bundled, single Files) string {
 	var command string
 	if slices.ContainsFunc(slices.Concat(bundled, single), func(f File) bool { return f.Resource }) {
 		command = linksVariable + "=$(s=" + sandbox + "; " + linkTargets(bundled, single) + makeLinks + ") && " +
-			`export SPARK_DIST_CLASSPATH="${SPARK_DIST_CLASSPATH:+$SPARK_DIST_CLASSPATH:}$` + linksVariable + `"; `
+			`export SPARK_DIST_CLASSPATH="${SPARK_DIST_CLASSPATH:+$SPARK_DIST_CLASSPATH:}$` + linksVariable + `" && ` + lockLinks
 	}
 	if len(bundled) > 0 {
 		command += "rm -rf " + sandbox + "/" + bundleName + " " + sandbox + "/" + bundledLinks + " 2>/dev/null; "

@@ -47,7 +47,8 @@ func startTask(t *testing.T, sandbox, workDir string, bundled, single Files) str
 		}
 	}
 	word := "'" + sandbox + "'"
-	out := shell(t, workDir, Prepare(word, bundled, single)+LinkResources(word)+`echo "$SPARK_DIST_CLASSPATH"`, nil)
+	const withoutLocks = "flock() { false; }; " // as on macOS
+	out := shell(t, workDir, withoutLocks+Prepare(word, bundled, single)+LinkResources(word)+`echo "$SPARK_DIST_CLASSPATH"`, nil)
 	own := filepath.Dir(out[0])
 	if len(out) != 1 || !strings.HasPrefix(filepath.Base(own), ".spark-resources-") {
 		t.Fatalf("got %q, want only the directory of the links", out)
