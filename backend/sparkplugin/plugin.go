@@ -27,6 +27,7 @@ var Jar []byte
 const (
 	executorClasses  = "io/github/hadispatcher/spark/executor/" // for fine-grained mode
 	bootstrapClasses = "io/github/hadispatcher/spark/bootstrap/"
+	runAndExitClass  = "io/github/hadispatcher/spark/RunAndExit.class" // optional, and a command has little room
 )
 
 // Driver returns a gzip-compressed jar with only the classes that a driver needs. Compressing the jar
@@ -38,7 +39,7 @@ func Driver() ([]byte, error) {
 
 var driver = sync.OnceValues(func() ([]byte, error) {
 	return gzipped(func(class string) bool {
-		return !strings.HasPrefix(class, executorClasses) && !strings.HasPrefix(class, bootstrapClasses)
+		return !strings.HasPrefix(class, executorClasses) && !strings.HasPrefix(class, bootstrapClasses) && class != runAndExitClass
 	})
 })
 

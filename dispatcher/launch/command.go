@@ -106,13 +106,15 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	f = b.besideFiles(f)
 	f.enter = before + f.enter + b.restoreApplication(f) + b.unpack(f) + b.unpackPyFiles(f) + b.prepareUploads(f)
 	shown, hidden, expanded := b.properties()
-	words := append(b.options(f), confOptions(shown)...)
+	class, firstArgs := b.entryPoint(f)
+	words := append(b.options(f, class), confOptions(shown)...)
 	hasSecrets := len(hidden)+len(expanded) > 0
 	if hasSecrets {
 		f.enter += writeSecrets(f, b.beforeSecrets(f), expanded)
 		words = append(words, "--properties-file", f.file(secretsFile))
 	}
 	words = append(words, b.primaryResource(f))
+	words = append(words, firstArgs...)
 	if b.writesPlugin() {
 		f.enter += b.writePlugin(f)
 	}
@@ -133,7 +135,7 @@ func (b *builder) preparation() (string, error) {
 }
 
 // options returns the options between the executable and the properties.
-func (b *builder) options(f sparkForm) []string {
+func (b *builder) options(f sparkForm, class string) []string {
 	esc := mesosutil.ShellWord
 	words := []string{"--name", variableWord(b.d.Name), "--master", esc(b.master())}
 	if b.conf.KeepAgentSettings {
@@ -146,8 +148,8 @@ func (b *builder) options(f sparkForm) []string {
 		words = append(words, "--driver-cores", strconv.FormatFloat(b.d.Cores, 'f', 0, 64))
 	}
 	words = append(words, "--driver-memory", strconv.FormatInt(b.d.MemoryMiB, 10)+"M")
-	if b.d.MainClass != "" {
-		words = append(words, "--class", esc(b.d.MainClass))
+	if class != "" {
+		words = append(words, "--class", esc(class))
 	}
 	if v, ok := b.submitted.Lookup(sparkconf.ExecutorMemory.Name); ok {
 		words = append(words, "--executor-memory", esc(v))

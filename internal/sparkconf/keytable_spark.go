@@ -33,6 +33,7 @@ var (
 	DriverOverhead           = memory(Key{Name: "spark.driver.memoryOverhead", Unit: "m"})
 	DriverOverheadFactor     = double(Key{Name: "spark.driver.memoryOverheadFactor", Default: "0.1"})
 	DriverPort               = text(Key{Name: "spark.driver.port"})
+	ExitOnMainExit           = boolean(Key{Name: "spark.submit.callSystemExitOnMainExit", Default: "false"})
 	Supervise                = boolean(Key{Name: "spark.driver.supervise", Default: "false"})
 )
 

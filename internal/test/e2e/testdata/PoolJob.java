@@ -15,22 +15,13 @@ public class PoolJob {
         case "start-in-pool" -> pool.submit(() -> SparkContext.getOrCreate()).get();
         case "stop" -> SparkContext.getOrCreate().stop();
         case "default-handler" -> Thread.setDefaultUncaughtExceptionHandler((thread, cause) -> System.exit(0));
-        case "own-handler" -> setHandler(main);
+        case "own-handler" -> main.setUncaughtExceptionHandler((thread, cause) -> {});
         case "report" -> main.getUncaughtExceptionHandler().uncaughtException(main, new Exception("only reported"));
         case "throw" -> throw new IllegalStateException("a table is missing");
         case "throw-7" -> throw new SparkUserAppException(7);
         case "outlive" -> pool.submit(() -> outlive(main));
         default -> throw new IllegalArgumentException(step);
       }
-    }
-  }
-
-  /** Returns once the plug-in has noticed the handler. */
-  private static void setHandler(Thread main) throws InterruptedException {
-    Thread.UncaughtExceptionHandler handler = (thread, cause) -> {};
-    main.setUncaughtExceptionHandler(handler);
-    while (main.getUncaughtExceptionHandler() == handler) {
-      Thread.sleep(1);
     }
   }
 

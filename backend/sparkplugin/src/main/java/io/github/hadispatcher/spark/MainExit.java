@@ -6,13 +6,14 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Ends the JVM with the application's main method, as spark-submit does on request since Spark 4.1: with 0 if it
- * returns, and with 1 if it throws. Where spark-submit exits by itself, its thread never ends, and this has no effect.
+ * Ends the JVM with a main method that {@link RunAndExit} has not called. Where that class or spark-submit exits by
+ * itself, the main thread never ends, and this has no effect.
+ *
+ * <p>An application can replace this handler unnoticed, so seeing no exception proves success only for a script.
  */
 final class MainExit implements Thread.UncaughtExceptionHandler {
   private static final Logger LOG = LoggerFactory.getLogger(MainExit.class);
   private static final String PROPERTY = "spark.submit.callSystemExitOnMainExit";
-  private static final long CHECK_MILLIS = 5;
 
   private static boolean installed;
   private static volatile boolean threw;
@@ -46,21 +47,26 @@ final class MainExit implements Thread.UncaughtExceptionHandler {
 
   /** Returns false if it is too late to learn how the thread ends. */
   private static boolean watch(Thread main) {
-    intercept(main);
-    if (!inSparkSubmit(main.getStackTrace())) {
+    main.setUncaughtExceptionHandler(new MainExit(main, main.getUncaughtExceptionHandler()));
+    StackTraceElement[] stack = main.getStackTrace();
+    if (!inSparkSubmit(stack)) {
       return false;
     }
-    Thread watcher = new Thread(() -> exitAfter(main), "ha-dispatcher-main-exit");
+    Thread watcher = new Thread(() -> exitAfter(main, runsScript(stack)), "ha-dispatcher-main-exit");
     watcher.setDaemon(true);
     watcher.start();
     return true;
   }
 
-  private static void intercept(Thread main) {
-    Thread.UncaughtExceptionHandler current = main.getUncaughtExceptionHandler();
-    if (!(current instanceof MainExit)) {
-      main.setUncaughtExceptionHandler(new MainExit(main, current));
+  private static boolean runsScript(StackTraceElement[] stack) {
+    // An application may call a runner too, so only the outermost main method after spark-submit's counts.
+    for (int i = stack.length - 1; i >= 0; i--) {
+      String name = stack[i].getClassName();
+      if (stack[i].getMethodName().equals("main") && !name.startsWith("org.apache.spark.deploy.SparkSubmit")) {
+        return name.equals("org.apache.spark.deploy.PythonRunner") || name.equals("org.apache.spark.deploy.RRunner");
+      }
     }
+    return false;
   }
 
   @Override
@@ -71,7 +77,12 @@ final class MainExit implements Thread.UncaughtExceptionHandler {
       return;
     }
     // As in Spark, the application's handler is not called. It might block, or exit with another code.
-    System.err.print("Exception in thread \"" + thread.getName() + "\" ");
+    print(cause);
+  }
+
+  /** Prints an exception as the JVM does if nothing catches it. */
+  static void print(Throwable cause) {
+    System.err.print("Exception in thread \"" + Thread.currentThread().getName() + "\" ");
     cause.printStackTrace();
   }
 
@@ -82,18 +93,21 @@ final class MainExit implements Thread.UncaughtExceptionHandler {
     return !threw;
   }
 
-  private static void exitAfter(Thread main) {
+  private static void exitAfter(Thread main, boolean script) {
     while (main.isAlive()) {
-      intercept(main); // Java doesn't announce that the application has set a handler of its own
       try {
-        main.join(CHECK_MILLIS);
+        main.join();
       } catch (InterruptedException e) {
         LOG.debug("still waiting for the main method", e);
       }
     }
-    if (isKeptAlive() && !ShutdownHookManager.inShutdown()) {
+    if (!isKeptAlive() || ShutdownHookManager.inShutdown()) {
+      return;
+    }
+    if (threw || script) {
       System.exit(threw ? 1 : 0);
     }
+    LOG.warn("The main method has ended with an unknown result. To exit with it, use {}", RunAndExit.class.getName());
   }
 
   /** If not, the JVM ends by itself with the right code. */
