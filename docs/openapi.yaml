@@ -2122,7 +2122,7 @@ components:
       in: header
       description: |
         1 to 255 printable ASCII characters. Retrying a request with the same key returns the original result. Reusing
-        the key for a different request returns 422. Keys are scoped to the user. The cluster remembers a key for as
+        the key for a different submission returns 422. Keys are scoped to the user. The cluster remembers a key for as
         long as it keeps the driver or application that the request created. After that, or if the request created
         nothing, it remembers the key for a day, unless 262,144 newer keys (four times
         `spark.mesos.dispatcher.requestsKept`) push it out first.

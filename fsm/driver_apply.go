@@ -70,9 +70,7 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 // queue stores an accepted driver. repeats is the driver that it submits again, if any.
 func (t *txn) queue(d *Driver, repeats string) *fsmpb.Result {
 	if d.NamedRun != nil && repeats == "" {
-		if previous := t.records.latestOfRun(d.NamedRun); previous != nil {
-			repeats = previous.ID
-		}
+		t.markRetried(d)
 	}
 	if t.set >= commandset.ResubmissionsSince {
 		t.linkResubmission(d, repeats)
@@ -98,6 +96,9 @@ func (t *txn) newDriverID(prefix string) (id string, seq uint64) {
 
 func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 	d, found := t.records.driver(c.DriverId)
+	if !found {
+		d, found = t.records.outcome(c.DriverId) // earlier command sets keep none
+	}
 	if !found {
 		r := refuse(CodeNotFound, "Cannot find driver")
 		r.DriverId = c.DriverId

@@ -79,3 +79,13 @@ func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
 	c.NamedRun = latest.NamedRun
 	return nil
 }
+
+// markRetried keeps a selection of failed drivers from resubmitting the one before d in its run. Unlike a resubmission, d does not
+// push that driver out of the history, because nobody may have looked at its failure yet.
+func (t *txn) markRetried(d *Driver) {
+	if previous := t.records.latestOfRun(d.NamedRun); previous != nil {
+		if record, kept := t.records.driver(previous.ID); kept {
+			t.markResubmitted(record, d)
+		}
+	}
+}

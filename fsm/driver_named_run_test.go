@@ -113,3 +113,13 @@ func TestEarlierCommandSetsKeepNoRunsOutcomesOrAnswers(t *testing.T) {
 	n.finish(3)
 	wantEqual(t, "new records", n.s.records.memoRecords()+n.s.records.namedRuns.Len(), 0)
 }
+
+func TestARetryLeavesTheFailedTryInAFullHistory(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.RetainedDrivers = 3 })
+	n.finish(3)
+	first := n.launch(n.wantRun("a", 0, CodeOK))
+	n.status(first, TaskFailed)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	wantState(t, n.driver(first), DriverFailed)
+}

@@ -74,6 +74,8 @@ func TestAnOutcomeAnswersForADeletedRecord(t *testing.T) {
 	out, _ = s.run(0, "status", id)
 	wantParts(t, out, "FAILED", "no such table", "only the outcome")
 	s.run(1, "status --wait", id)
+	out, _ = s.run(0, "kill --wait", id)
+	wantParts(t, out, "already terminated")
 	s.run(cli.ExitUnknown, "status --wait nobody")
 	s.wantStarts(1)
 
@@ -146,4 +148,12 @@ func TestMistakesWithRunsStartNothing(t *testing.T) {
 	wantParts(t, notes, "too old for run names")
 	out, _ := s.run(0, "list -q")
 	wantEqual(t, "drivers", out, "")
+}
+
+func TestARepeatedRefusalIsNotAnUnknownOutcome(t *testing.T) {
+	s := newSite(t, "")
+	id, _ := s.run(0, "submit --run-name a --cores 999 --command true")
+	s.once("/resubmit", lose)
+	_, notes := s.run(1, "resubmit", id)
+	wantParts(t, notes, "repeated request", "has not ended")
 }

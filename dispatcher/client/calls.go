@@ -117,7 +117,8 @@ func (c *Client) change(ctx context.Context, r *request) (*api.SubmissionRespons
 	}
 	if !reply.Success {
 		outcome := api.OutcomeNotExecuted
-		if a.maybeExecuted && r.body != nil { // the queue may have had room for an earlier attempt, whose response was lost
+		// The queue may have had room for an earlier attempt, whose response was lost.
+		if a.maybeExecuted && !a.repeated && r.body != nil {
 			outcome = api.OutcomeUnknown
 		}
 		return reply, &APIError{Server: a.server, Status: http.StatusOK, Message: reply.Message, Outcome: outcome}

@@ -34,6 +34,8 @@ type Config struct {
 	// RetryFor is how long to retry if that is safe; default 30 s. If it is
 	// negative, each server is tried once.
 	RetryFor time.Duration
+	// KeepTrying is called with the latest error when RetryFor has passed. If it returns true, that time starts again. Optional.
+	KeepTrying func(error) bool
 	// Stale lets any node answer reads from its own state, without a leader.
 	Stale bool
 	// OnRepeated is called when a server responds with the result of an earlier request that had the same idempotency key.

@@ -69,6 +69,9 @@ func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 			a.maybeExecuted = maybeExecuted
 			return a, nil
 		}
+		if a.repeated && a.status < http.StatusInternalServerError {
+			return nil, a.err // the first attempt was refused too
+		}
 		if !a.retry {
 			return nil, withOutcome(a.err, maybeExecuted)
 		}

@@ -69,6 +69,9 @@ func (s *search) next(ctx context.Context, err error) error {
 	if err := s.permanentError(round); err != nil {
 		return err
 	}
+	if cfg := s.c.cfg; cfg.KeepTrying != nil && time.Since(s.since) > cfg.RetryFor && cfg.KeepTrying(errors.Join(round...)) {
+		s.since = time.Now()
+	}
 	if s.pause(ctx) {
 		return nil
 	}

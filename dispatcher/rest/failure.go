@@ -130,7 +130,7 @@ func classify(err error, write bool) *failure {
 	case errors.As(err, &refused):
 		return classifyRefusal(refused)
 	case errors.Is(err, dispatcher.ErrNotFound):
-		return &failure{status: http.StatusNotFound, message: "No driver has this id."}
+		return &failure{status: http.StatusNotFound, message: notFoundText(dispatcher.Linearizable)}
 	case errors.Is(err, raftstore.ErrTooLarge):
 		return &failure{
 			status: http.StatusRequestEntityTooLarge, outcome: notExecuted,

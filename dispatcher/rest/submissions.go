@@ -76,6 +76,9 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 		return
 	}
 	x.arg = receipt.DriverID
+	if receipt.Run != "" && receipt.Run != api.RunStarted {
+		x.outcome = notExecuted
+	}
 	if receipt.Repeated {
 		x.w.Header().Set(headerReplayed, "true")
 	}

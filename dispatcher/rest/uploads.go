@@ -91,6 +91,9 @@ func (x *exchange) pruneFiles() {
 		x.fail(f)
 		return
 	}
+	if _, malformed := x.idempotencyKey(); malformed != nil {
+		x.r.Header.Del("Idempotency-Key") // earlier releases accept any
+	}
 	request, ok := x.beginChange()
 	if !ok {
 		return

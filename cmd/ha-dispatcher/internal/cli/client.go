@@ -98,7 +98,7 @@ func (f *ClientFlags) Config() (client.Config, error) {
 
 func (f *ClientFlags) noteRepeated() {
 	f.repeated.Store(true)
-	fmt.Fprintln(os.Stderr, "this is a repeated request: the cluster has already executed it, and gives its first answer")
+	fmt.Fprintln(os.Stderr, "this is a repeated request: the cluster has handled it before, and gives its first answer")
 }
 
 // Repeated reports whether a server has recognized one of the command's requests as a repetition.

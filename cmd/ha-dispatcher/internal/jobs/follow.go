@@ -1,10 +1,12 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"math"
+	"net/http"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -12,80 +14,78 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// drainWait is how long the output of a driver that has ended may fail to arrive.
-const drainWait = 30 * time.Second
+// lastOutputWait is how long to wait for the rest of the output after a signal has killed the driver. Nobody may be reading it.
+const lastOutputWait = 3 * time.Second
 
-// follower prints a driver's output in the background.
+// follower prints a driver's output.
 type follower struct {
-	done chan struct{} // nil unless it was started
-	// The writes that have begun and ended. Their reader, such as a pager, may block them for any time.
-	begun, ended atomic.Int64
+	id          string
+	out, errOut io.Writer // errOut is nil without --stderr
+	patient     bool
+	ended       atomic.Bool // the driver has
 }
 
-// start begins to print standard output and, if asked, standard error.
-func (f *follower) start(ctx context.Context, cf *cli.ClientFlags, id string, stderr bool) (stop func()) {
-	ctx, stop = context.WithCancel(ctx)
-	c, err := followingClient(cf)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "cannot print the output:", err)
-		return stop
-	}
-	var streams sync.WaitGroup
-	streams.Go(func() { f.print(ctx, c, id, os.Stdout, false) })
-	if stderr {
-		streams.Go(func() { f.print(ctx, c, id, os.Stderr, true) })
-	}
-	f.done = make(chan struct{})
-	go func() {
-		streams.Wait()
-		c.Close()
-		close(f.done)
-	}()
-	return stop
-}
-
-// followingClient returns a client that never gives up, because a new request would repeat the output. The waiter decides when to stop.
-func followingClient(cf *cli.ClientFlags) (*client.Client, error) {
-	cfg, err := cf.Config()
-	if err != nil {
-		return nil, err
-	}
-	cfg.RetryFor = math.MaxInt64
-	return cli.NewClient(cfg)
-}
-
-func (f *follower) print(ctx context.Context, c *client.Client, id string, to io.Writer, stderr bool) {
-	err := c.Logs(ctx, countedWriter{to, f}, id, client.LogOptions{Follow: true, Stderr: stderr, Notice: printNotice})
-	if err != nil && ctx.Err() == nil {
-		fmt.Fprintln(os.Stderr, "cannot print the output:", cli.PlainLines(cli.Explain(err).Error()))
-	}
-}
-
-// drain waits for the rest of the output of a driver that has ended, for as long as some arrives.
-func (f *follower) drain() {
-	for f.done != nil {
-		before := f.ended.Load()
+// follow returns once the output is complete or cannot be read, and meanwhile reports the driver's progress. signalled is ctx, unless
+// a signal kills the driver. It reports whether a signal has cut the output short.
+func (f *follower) follow(ctx, signalled context.Context, config func() (client.Config, error), w *waiter) (interrupted bool) {
+	ctx, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer stop()
+	watching.Go(func() {
+		for ctx.Err() == nil && !hasEnded(w.untilEnded(ctx, f.id)) { // the output may flow even without a leader
+			retry.Sleep(ctx, time.Second)
+		}
+		f.ended.Store(true)
 		select {
-		case <-f.done:
-			return
-		case <-time.After(drainWait):
+		case <-signalled.Done():
+			retry.Sleep(ctx, lastOutputWait)
+			stop()
+		case <-ctx.Done():
 		}
-		if f.begun.Load() == before {
-			fmt.Fprintln(os.Stderr, "cannot print the rest of the output, because it does not arrive; try 'ha-dispatcher logs' later")
-			return
-		}
+	})
+	printed := make(chan error, 1)
+	if cfg, err := config(); err != nil {
+		printed <- err
+	} else {
+		go func() { printed <- f.print(ctx, cfg) }() // it is left behind if a write blocks
 	}
+	select {
+	case err := <-printed:
+		if err != nil && ctx.Err() == nil {
+			fmt.Fprintln(os.Stderr, "cannot print the output:", cli.PlainLines(cli.Explain(err).Error()))
+		}
+	case <-ctx.Done():
+	}
+	return ctx.Err() != nil
 }
 
-type countedWriter struct {
-	to io.Writer
-	f  *follower
+func (f *follower) print(ctx context.Context, cfg client.Config) error {
+	cfg.KeepTrying = f.keepTrying // calling Logs again would repeat the output
+	c, err := cli.NewClient(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	logs := func(to io.Writer, stderr bool) error {
+		return c.Logs(ctx, to, f.id, client.LogOptions{Follow: true, Stderr: stderr, Notice: printNotice})
+	}
+	var second sync.WaitGroup
+	var errOfSecond error
+	if f.errOut != nil {
+		second.Go(func() { errOfSecond = logs(f.errOut, true) })
+	}
+	err = logs(f.out, false)
+	second.Wait()
+	return cmp.Or(err, errOfSecond)
 }
 
-func (w countedWriter) Write(p []byte) (int, error) {
-	w.f.begun.Add(1)
-	defer w.f.ended.Add(1)
-	return w.to.Write(p)
+// keepTrying outlasts outages. But if working nodes keep refusing the output, that must not hold up the result.
+func (f *follower) keepTrying(err error) bool {
+	refusal, ok := errors.AsType[*client.APIError](err)
+	refused := ok && refusal.Status < http.StatusBadGateway
+	return f.patient && (!refused || !f.ended.Load())
 }

@@ -12,11 +12,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 )
 
-// prepareToKill is called after the first signal. That may also have ended the reader of our output, which must not end us.
-// A later Ctrl-C does, but not the copy of the first signal that tools such as timeout send to the process group.
-func prepareToKill() {
-	signal.Ignore(syscall.SIGPIPE)
-	time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt) })
+// prepareToKill keeps the command alive until the kill. The signal may end the reader of our output before it reaches us.
+// A later Ctrl-C ends the command, but not the copy of the first signal that tools such as timeout send to the process group.
+func prepareToKill(signalled context.Context) (stop func() bool) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	return context.AfterFunc(signalled, func() {
+		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt) })
+	})
 }
 
 // killOnSignal kills a driver when signalled ends. The returned context ends only if that fails, with the error as its cause.

@@ -48,7 +48,7 @@ func (f *submitFlags) checkRun() error {
 
 func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.ClientFlags, r api.CreateRequest) error {
 	if f.killOnSignal {
-		defer context.AfterFunc(ctx, prepareToKill)()
+		defer prepareToKill(ctx)()
 	}
 	reply, err := f.send(ctx, c, r)
 	for err == nil && reply.Run == api.RunStopping {
@@ -78,6 +78,9 @@ func (f *submitFlags) send(ctx context.Context, c *client.Client, r api.CreateRe
 		if reply, again := f.sendWithKey(context.WithoutCancel(ctx), c, r, key); again == nil {
 			return reply, nil
 		}
+	}
+	if f.run.Name != "" && f.killOnSignal && ctx.Err() != nil && err != nil {
+		return nil, fmt.Errorf("%w\nnothing was killed, so a driver of this run may still be live; repeat the command to attach to it", err)
 	}
 	if f.run.Name != "" && errors.Is(err, client.ErrOutcomeUnknown) {
 		return nil, fmt.Errorf("%w\nit is safe to repeat the command, because it has a --run-name", err)

@@ -68,7 +68,7 @@ func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.Client
 	if cf.JSON {
 		err = cli.PrintJSON(os.Stdout, s.reply)
 	} else if !a.follow {
-		_, err = fmt.Println(s.id)
+		fmt.Println(s.id) // an error would make a script submit again
 	}
 	return cmp.Or(err, failure)
 }
@@ -77,15 +77,20 @@ func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.Client
 func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string) (*api.Driver, error) {
 	w := newWaiter(c, cf)
 	w.progress.links = a.follow
+	signalled := ctx
 	if a.killOnSignal {
 		var stop func()
 		ctx, stop = killOnSignal(ctx, newWaiter(c, cf), id)
 		defer stop()
 	}
-	output := new(follower)
+	interrupted := false
 	if a.follow {
 		fmt.Fprintln(os.Stderr, id)
-		defer output.start(ctx, cf, id, a.stderr)()
+		output := &follower{id: id, out: os.Stdout, patient: cf.Patient()}
+		if a.stderr {
+			output.errOut = os.Stderr
+		}
+		interrupted = output.follow(ctx, signalled, cf.Config, w)
 	}
 	d, err := w.untilExplained(ctx, id)
 	if err != nil && ctx.Err() != nil && a.killOnSignal {
@@ -94,8 +99,10 @@ func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientF
 	if err != nil {
 		return nil, stateUnknown(ctx, id, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err))
 	}
-	output.drain()
 	w.progress.report(d)
+	if interrupted && unlessFinished(d) == nil {
+		return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s has finished, but its output is incomplete; see 'ha-dispatcher logs'", id))
+	}
 	return d, nil
 }
 

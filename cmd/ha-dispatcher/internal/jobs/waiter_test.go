@@ -55,21 +55,3 @@ func TestAWaitOutlastsAnOutageOfAnHour(t *testing.T) {
 		}
 	})
 }
-
-type slowWriter time.Duration
-
-func (w slowWriter) Write(p []byte) (int, error) {
-	time.Sleep(time.Duration(w))
-	return len(p), nil
-}
-
-func TestTheLastOutputIsAwaitedOnlyWhileItFlows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f, began := &follower{done: make(chan struct{})}, time.Now()
-		go func() { _, _ = countedWriter{slowWriter(time.Hour), f}.Write(nil) }()
-		f.drain()
-		if took := time.Since(began); took < time.Hour || took > time.Hour+2*drainWait {
-			t.Errorf("it has waited for %s, want just over the hour that the reader needed", took)
-		}
-	})
-}

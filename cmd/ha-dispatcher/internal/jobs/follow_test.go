@@ -1,0 +1,100 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+// pipes is both ends of a network in memory.
+type pipes chan net.Conn
+
+func (p pipes) Dial(context.Context, string) (net.Conn, error) {
+	ours, theirs := net.Pipe()
+	p <- theirs
+	return ours, nil
+}
+
+func (p pipes) Accept() (net.Conn, error) {
+	if conn := <-p; conn != nil {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (p pipes) Close() error {
+	p <- nil
+	return nil
+}
+
+// followFinished follows a finished driver, whose output breaks off in the middle with a status that lasts for an hour.
+func followFinished(signalled context.Context, t *testing.T, f *follower, status int) (interrupted bool) {
+	const output = "first second"
+	back := time.Now().Add(time.Hour)
+	network := make(pipes, 10)
+	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		offset, _ := strconv.Atoi(r.FormValue("offset"))
+		w.Header().Set(api.HeaderOffset, strconv.Itoa(offset))
+		switch {
+		case !strings.HasSuffix(r.URL.Path, "/logs"):
+			fmt.Fprint(w, `{"id": "d", "state": "FINISHED", "finishedAt": "2000-01-01T00:00:00Z", "attempts": [{"number": 1}]}`)
+		case offset == 0:
+			w.Header().Set("Content-Length", strconv.Itoa(len(output)))
+			fmt.Fprint(w, "first")
+		case time.Now().Before(back):
+			w.WriteHeader(status)
+		default:
+			fmt.Fprint(w, output[offset:])
+		}
+	})}
+	go func() { _ = server.Serve(network) }() // until Close
+	defer server.Close()
+	cfg := client.Config{Servers: []string{"node"}, Dialer: network}
+	c, err := client.New(cfg)
+	must(t, err)
+	defer c.Close()
+	return f.follow(t.Context(), signalled, func() (client.Config, error) { return cfg, nil }, &waiter{c: c})
+}
+
+func TestFollowingOutlastsAnOutageButNotARefusal(t *testing.T) {
+	for _, c := range []struct {
+		status  int
+		patient bool
+		want    string
+	}{
+		{http.StatusServiceUnavailable, true, "first second"},
+		{http.StatusServiceUnavailable, false, "first"},
+		{http.StatusGatewayTimeout, false, "first second"}, // of the agent
+		{http.StatusTooManyRequests, true, "first"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			followFinished(t.Context(), t, &follower{id: "d", out: &out, patient: c.patient}, c.status)
+			wantEqual(t, fmt.Sprint("the output for ", c), out.String(), c.want)
+		})
+	}
+}
+
+func TestAfterAKillNobodyNeedsToReadTheOutput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		unread, out := io.Pipe()
+		defer unread.Close()
+		signalled, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		wantEqual(t, "interrupted", followFinished(signalled, t, &follower{id: "d", out: out}, http.StatusOK), true)
+		wantEqual(t, "the wait", time.Since(began), time.Minute+lastOutputWait)
+	})
+}
