@@ -46,7 +46,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release vulncheck plugin test test-release test-plugin test-real test-portable test-often simulate planted robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-release test-plugin test-airflow test-real test-portable test-often simulate planted robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -79,6 +79,21 @@ plugin: ## build the Spark plug-in from its sources (needs Maven and a JDK 17)
 
 test-plugin: ## the plug-in's unit tests (needs Maven and a JDK 17); RUN=NodesTest
 	mvn -q -B -f $(PLUGIN) test $(if $(RUN),-Dtest='$(RUN)')
+
+AIRFLOW_ENV    := $(CURDIR)/.cache/airflow
+AIRFLOW_PYTHON := src tests ../../internal/test/e2e/testdata/airflow
+IN_AIRFLOW     := cd tools/airflow && PATH='$(AIRFLOW_ENV)/bin':"$$PATH" AIRFLOW_HOME='$(AIRFLOW_ENV)/home'
+.cache/airflow/complete: tools/airflow/pyproject.toml
+	python3 -m venv --clear '$(AIRFLOW_ENV)'
+	$(IN_AIRFLOW) pip install -q --disable-pip-version-check uv==0.9.18
+	$(IN_AIRFLOW) uv pip install -q --python '$(AIRFLOW_ENV)/bin/python' --editable '.[test]'
+	touch $@
+
+test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Airflow operator (needs Python)
+	$(IN_AIRFLOW) ruff format --config pyproject.toml --no-cache --diff $(AIRFLOW_PYTHON)
+	$(IN_AIRFLOW) ruff check --config pyproject.toml --no-cache $(AIRFLOW_PYTHON)
+	$(IN_AIRFLOW) mypy --strict --cache-dir '$(AIRFLOW_ENV)/mypy' $(AIRFLOW_PYTHON)
+	$(IN_AIRFLOW) pytest -q -p no:cacheprovider
 
 # Package fixture holds tests that use foreign programs to this pattern.
 REAL := Real|OnEachMesos

@@ -1,0 +1,70 @@
+"""An Airflow DAG for each way to run a job and each scenario of airflow_scheduler_test.go."""
+
+import os
+import signal
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+from airflow.providers.standard.sensors.time_delta import TimeDeltaSensor
+from airflow.sdk import DAG, Context, get_parsing_context
+
+from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
+
+HOME = Path(os.environ["AIRFLOW_HOME"])
+
+
+def record_worker(context: Context) -> None:
+    (HOME / "jobs" / context["ti"].dag_id / "worker").write_text(f"{os.getppid()} {os.getpid()}")
+
+
+def die_on_first_try(context: Context, result: object) -> None:
+    if context["ti"].try_number == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
+class DiesBeforeDeferring(HaDispatcherSubmitOperator):
+    def execute(self, context: Context) -> str:
+        try:
+            return super().execute(context)
+        finally:
+            die_on_first_try(context, None)
+
+
+SCENARIOS: dict[str, dict[str, Any]] = {
+    "retry": {"retries": 1},
+    "clear": {},
+    "mark": {},
+    "timeout": {"retries": 1, "execution_timeout": timedelta(minutes=1)},
+    "worker": {"retries": 1, "pre_execute": record_worker},
+    "success": {"retries": 1, "post_execute": die_on_first_try},
+    "leader": {},
+    "triggerer": {},
+    "mapped": {},
+}
+
+
+def add_task(way: str, scenario: str) -> None:
+    command = f"exec bash {HOME}/dags/job.sh {HOME}/jobs/{way}_{scenario}"
+    if way == "bash":
+        example = (HOME / "bash_example.py").read_text()
+        exec(example.replace("--upload /opt/jobs/report.py", f'--command="{command}"'), {})
+    elif (way, scenario) == ("deferred", "worker"):
+        DiesBeforeDeferring(task_id="report", command=command, deferrable=True)
+    elif scenario == "mapped":
+        task = HaDispatcherSubmitOperator.partial(task_id="report", deferrable=way == "deferred")
+        # flock makes the two jobs take turns.
+        task.expand(command=[command.replace("exec", f"exec flock {HOME}/jobs/{way}.lock", 1)] * 2)
+    else:
+        template = command.replace(f"{way}_{scenario}", "{{ ti.dag_id }}")
+        HaDispatcherSubmitOperator(task_id="report", command=template, deferrable=way == "deferred")
+
+
+for way in ("bash", "plain", "deferred"):
+    for scenario, arguments in SCENARIOS.items():
+        dag_id = f"{way}_{scenario}"
+        if get_parsing_context().dag_id in (None, dag_id):
+            with DAG(dag_id, default_args={"retry_delay": timedelta(0), **arguments}, is_paused_upon_creation=False):
+                add_task(way, scenario)
+                if scenario == "clear":  # while the DAG run goes on, a clear changes only max_tries
+                    TimeDeltaSensor(task_id="linger", delta=timedelta(days=1), mode="reschedule", poke_interval=3600)

@@ -1,0 +1,160 @@
+import os
+import signal
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from airflow.sdk import Context
+from airflow.sdk.exceptions import AirflowException, TaskDeferralError, TaskDeferralTimeout, TaskDeferred
+from conftest import Answer, Binary, ended, submitted
+
+from ha_dispatcher_airflow import operators
+from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
+
+
+def operator(**arguments: Any) -> HaDispatcherSubmitOperator:
+    arguments.setdefault("application", "app.jar")
+    return HaDispatcherSubmitOperator(task_id="task", **arguments)
+
+
+def context(try_number: int = 1, max_tries: int = 0) -> Context:
+    ti = Mock(dag_id="dag", task_id="task", map_index=3, run_id="a 'run'", try_number=try_number, max_tries=max_tries)
+    ti.start_date = datetime.now(timezone.utc) - timedelta(hours=1)
+    ti.xcom_pull.return_value = "driver-1"
+    return Context(ti=ti, dag_run=Mock(start_date="DATE"), ds="2026-12-17")
+
+
+@pytest.fixture
+def stoppable() -> Iterator[HaDispatcherSubmitOperator]:
+    """Return an operator that handles SIGTERM as it does in Airflow."""
+    task = operator()
+    previous = signal.signal(signal.SIGTERM, lambda *_: task.on_kill())
+    yield task
+    signal.signal(signal.SIGTERM, previous)
+
+
+def test_arguments_are_rendered_and_stay_text(binary: Binary) -> None:
+    task = operator(
+        application_args=["--wait", "{{ ds }}", 1, ""],
+        java_class="App",
+        name="--dry-run",
+        conf={"a": "{{ ds }}, $x", "b": True},
+        env_vars={"DAY": "{{ ds }}"},
+        options=["--queue", "etl"],
+    )
+    task.render_template_fields(context())
+    assert task.execute(context()) == "driver-1"
+    assert binary.calls("submit")[0]["args"][2:] == [
+        *("--json", "--run-name=dag/task/3/a 'run'", "--run-generation=0/DATE", "--class=App", "--name=--dry-run"),
+        *("--conf=a=2026-12-17, $x", "--conf=b=true", "--env=DAY=2026-12-17", "--queue", "etl"),
+        *("--", "app.jar", "--wait", "2026-12-17", "1", ""),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"application": ""}, "either application or command"),
+        ({"command": "date"}, "either application or command"),
+        ({"options": ["--run-name=x"]}, "cannot contain --run-name"),
+        ({"application_args": "a b"}, "must be a list"),
+    ],
+)
+def test_mistakes_submit_nothing(binary: Binary, arguments: dict[str, object], message: str) -> None:
+    with pytest.raises((ValueError, TypeError), match=message):
+        operator(**arguments).execute(context())
+    assert not binary.calls("submit")
+
+
+@pytest.mark.parametrize(
+    ("command", "answer", "message"),
+    [
+        ("submit", Answer(error="no leader", code=3), r"no leader \(exit code 3\)"),
+        ("status", ended("FAILED", reason="no input", attempts=[{"failure": {"stderr": "at App.main"}}]), "FAILED: no input\nat App.main"),
+        ("status", ended("KILLED", reason="by ann", forgotten=True), "driver-1 ended as KILLED: by ann"),
+        ("status", Answer(error="revoked", code=1), "may still be running: revoked"),
+    ],
+)
+def test_a_failure_names_its_cause(binary: Binary, command: str, answer: Answer, message: str) -> None:
+    binary.answer(command, answer)
+    with pytest.raises(AirflowException, match=message):
+        operator().execute(context())
+    assert not binary.killed()
+
+
+@pytest.mark.parametrize("logs", [Answer(error="gone", code=1), Answer(hang=True)])
+def test_missing_output_does_not_fail_a_success(binary: Binary, monkeypatch: pytest.MonkeyPatch, logs: Answer) -> None:
+    monkeypatch.setattr(operators, "_SECONDS_FOR_LAST_OUTPUT", 0)
+    binary.answer("logs", logs)
+    assert operator().execute(context()) == "driver-1"
+
+
+@pytest.mark.parametrize("during", ["submit", "cluster", "status"])
+def test_sigterm_kills_the_driver(
+    binary: Binary, stoppable: HaDispatcherSubmitOperator, monkeypatch: pytest.MonkeyPatch, during: str
+) -> None:
+    monkeypatch.setattr(operators, "_SECONDS_FOR_LAST_REPLY", 60)
+    binary.answer(during, replace(submitted(), signal_parent=signal.SIGTERM))
+    with pytest.raises(AirflowException, match="stopped the task"):
+        stoppable.execute(context())
+    assert binary.killed() == {"driver-1"}
+    assert binary.calls("kill")[0]["group"] != os.getpgrp(), "Airflow's SIGKILL would end the kill"
+    assert binary.calls("submit")[0]["group"] != os.getpgrp(), "Airflow's SIGTERM would lose the driver's id"
+
+
+def test_sigterm_ends_a_submission_that_hangs(
+    binary: Binary, stoppable: HaDispatcherSubmitOperator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operators, "_SECONDS_FOR_LAST_REPLY", 0)
+    binary.answer("submit", Answer(signal_parent=signal.SIGTERM, hang=True))
+    with pytest.raises(AirflowException, match="stopped the task"):
+        stoppable.execute(context())
+
+
+def test_a_stopped_task_submits_nothing(binary: Binary) -> None:
+    task = operator()
+    task.on_kill()
+    with pytest.raises(AirflowException, match="stopped the task"):
+        task.execute(context())
+    assert not binary.calls("submit")
+
+
+@pytest.mark.parametrize(
+    ("try_number", "max_tries", "killed", "awaited"),
+    [
+        pytest.param(2, 2, set(), "driver-1", id="retry"),
+        pytest.param(2, 3, {"driver-1"}, "driver-2", id="clear"),
+        pytest.param(3, 3, set(), "driver-1", id="retry after a clear"),
+    ],
+)
+def test_only_a_clear_replaces_a_deferred_tasks_driver(
+    binary: Binary, try_number: int, max_tries: int, killed: set[str], awaited: str
+) -> None:
+    binary.answer("submit", submitted(run="attached"), submitted("driver-2"))
+    with pytest.raises(TaskDeferred) as deferred:
+        operator(deferrable=True, retries=2).execute(context(try_number, max_tries))
+    assert binary.killed() == killed
+    assert deferred.value.trigger.driver_id == awaited
+
+
+def test_an_earlier_success_needs_no_deferral(binary: Binary) -> None:
+    binary.answer("submit", submitted(run="succeeded"))
+    assert operator(deferrable=True).execute(context()) == "driver-1"
+
+
+def test_a_deferral_gets_the_rest_of_the_timeout(binary: Binary) -> None:
+    with pytest.raises(TaskDeferred) as deferred:
+        operator(deferrable=True, execution_timeout=timedelta(hours=3)).execute(context())
+    assert timedelta(hours=1) < deferred.value.timeout <= timedelta(hours=2)
+
+
+def test_a_triggers_timeout_kills_the_driver_but_its_failure_does_not(binary: Binary) -> None:
+    with pytest.raises(TaskDeferralError):
+        operator().resume_execution("__fail__", {"error": "Trigger failure"}, context())
+    assert not binary.killed()
+    with pytest.raises(TaskDeferralTimeout):
+        operator().resume_execution("__fail__", {"error": "Trigger timeout"}, context())
+    assert binary.killed() == {"driver-1"}
