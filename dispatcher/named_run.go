@@ -27,7 +27,7 @@ func (s *Service) submitRun(ctx context.Context, r NamedRun, req Request) (Recei
 	key := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(req.User), req.User, r.Run.Name))
 	generation := sha256.Sum256([]byte(r.Run.Generation))
 	run := &fsmpb.NamedRun{Key: key[:16], Generations: []uint64{binary.BigEndian.Uint64(generation[:])}}
-	return s.describeAndSubmit(ctx, r.Submission, submitOptions{run: run, replace: r.Run.Replace}, req)
+	return s.describeAndSubmit(ctx, r.Submission, submitOptions{run: run, supersede: r.Run.Supersede, replace: r.Run.Replace}, req)
 }
 
 var runDecisions = map[fsm.Code]api.RunDecision{

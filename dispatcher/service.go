@@ -67,10 +67,11 @@ func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, 
 
 // submitOptions relate a submission to earlier drivers.
 type submitOptions struct {
-	repeats string // the id of the driver that is submitted again
-	once    bool   // unless that has been resubmitted already
-	replace bool   // see Service.Replace
-	run     *fsmpb.NamedRun
+	repeats   string // the id of the driver that is submitted again
+	once      bool   // unless that has been resubmitted already
+	replace   bool   // see Service.Replace
+	run       *fsmpb.NamedRun
+	supersede bool // see api.NamedRun
 }
 
 // submit proposes a driver.
@@ -80,7 +81,7 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 		return Receipt{}, err
 	}
 	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
-	cmd.NamedRun = opts.run
+	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
 	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
 		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.Unsettled}
 	}

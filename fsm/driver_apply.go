@@ -11,7 +11,7 @@ import (
 
 func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
 	if c.NamedRun != nil && t.set >= commandset.NamedRunsSince {
-		if r := t.joinRun(c.NamedRun); r != nil {
+		if r := t.joinRun(c); r != nil {
 			return r
 		}
 	}

@@ -43,7 +43,8 @@ func (t *trees) latestOfRun(run *fsmpb.NamedRun) (latest *Driver) {
 }
 
 // joinRun answers a submission with its run's latest driver. It returns nil if the run needs a new one.
-func (t *txn) joinRun(run *fsmpb.NamedRun) *fsmpb.Result {
+func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
+	run := c.NamedRun
 	if len(run.Key) != namedRunKeyLength || len(run.Generations) != 1 {
 		return refuse(CodeMalformed, "a named run needs a key of %d bytes and one generation", namedRunKeyLength)
 	}
@@ -58,6 +59,9 @@ func (t *txn) joinRun(run *fsmpb.NamedRun) *fsmpb.Result {
 	case d.State.Terminal():
 		return nil
 	case d.State == DriverKilling: // it may yet succeed, so the client must ask again
+		return &fsmpb.Result{Code: uint32(CodeKillingRunning), DriverId: d.ID}
+	case !counts && c.Supersede && d.User == c.User: // and not an operator's resubmission, which this user may not kill
+		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: "superseded by another generation of its run", User: c.User})
 		return &fsmpb.Result{Code: uint32(CodeKillingRunning), DriverId: d.ID}
 	case !counts: // or a retry would repeat the success that this client is about to see
 		generations := slices.Concat(d.NamedRun.GetGenerations(), run.Generations)

@@ -123,3 +123,16 @@ func TestARetryLeavesTheFailedTryInAFullHistory(t *testing.T) {
 	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
 	wantState(t, n.driver(first), DriverFailed)
 }
+
+func TestASupersededDriverDoesNotCountEvenIfItSucceeds(t *testing.T) {
+	n := subscribed(t)
+	old := n.launch(n.wantRun("a", 0, CodeOK))
+	for generation, want := range []DriverState{DriverLaunching, DriverKilling} {
+		c := namedRun("a", uint64(generation))
+		c.Supersede = true
+		n.do(NumberSubmitDriver, c)
+		wantState(t, n.driver(old), want)
+	}
+	n.status(old, TaskFinished)
+	n.wantRun("a", 1, CodeOK)
+}

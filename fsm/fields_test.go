@@ -101,10 +101,10 @@ func TestCommandsPassOnEveryField(t *testing.T) {
 		c.NamedRun = namedRun("a", 1).NamedRun
 		c.User, c.Files = "ann", []string{someHash}
 		c.Once, c.Replace = false, false
-	}, "IdPrefix Labels Repeats")
+	}, "IdPrefix Labels Repeats Supersede")
 	applied(t, NumberImportDriver, newNode, func(c *fsmpb.ImportDriver) {
 		c.State, c.TaskId, c.Last.State = string(DriverRetrying), TaskID(c.Driver.DriverId, c.Attempt), int32(TaskFailed)
-	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Driver.NamedRun.Key Driver.NamedRun.Generations Last.TaskId")
+	}, "Driver.IdPrefix Driver.Labels Driver.Repeats Driver.Once Driver.Replace Driver.NamedRun Driver.Supersede Last.TaskId")
 	applied(t, NumberSetSchedule, withFile, func(c *fsmpb.SetSchedule) {
 		c.Schedule.Driver.User, c.Schedule.Driver.Files = "ann", []string{someHash}
 		c.Revision, c.Schedule.Overlap, c.Schedule.Driver.DriverId = 0, OverlapAllow, ""

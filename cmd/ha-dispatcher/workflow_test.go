@@ -48,15 +48,24 @@ func TestARunStartsAgainOnceItsKilledDriverHasEnded(t *testing.T) {
 	s.wantStarts(2)
 }
 
+func TestANewGenerationCanSupersedeALiveDriver(t *testing.T) {
+	s := newSite(t, "")
+	old, _ := s.run(0, "submit --run-name a --cores 999 --command true")
+	s.run(0, "submit --wait --run-name a --run-generation 2 --supersede", s.job("true"))
+	_, notes := s.run(1, "status --wait", old)
+	wantParts(t, notes, "superseded")
+	s.wantStarts(1)
+}
+
 func TestASignalKillsTheDriverWheneverItComes(t *testing.T) {
 	s := newSite(t, "")
-	for _, path := range []string{"/v1/runs", "/v1/drivers/"} {
+	for path, flag := range map[string]string{"/v1/runs": "--json", "/v1/drivers/": "--follow"} {
 		ctx, signal := context.WithCancel(t.Context())
 		s.once(path, func(*http.Response) bool {
 			signal()
 			return false
 		})
-		_, notes := s.runUntil(ctx, 1, "submit --follow --kill-on-signal --run-name a", s.job(untilReleased))
+		_, notes := s.runUntil(ctx, 1, "submit --kill-on-signal --run-name a", flag, s.job(untilReleased))
 		wantParts(t, notes, "ended as KILLED")
 	}
 }
@@ -137,7 +146,7 @@ func TestMistakesWithRunsStartNothing(t *testing.T) {
 		"--run-generation 1":                      "needs --run-name",
 		"--run-name a --idempotency-key k":        "remove --idempotency-key",
 		"--run-name " + strings.Repeat("x", 4097): "at most 4096 bytes",
-		"--kill-on-signal":                        "needs --wait or --follow",
+		"--supersede":                             "needs --run-name",
 		"--wait --stderr":                         "needs --follow",
 	} {
 		_, notes := s.run(cli.ExitUsage, "submit "+flags, s.job("true"))

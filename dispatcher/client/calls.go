@@ -38,6 +38,7 @@ func (c *Client) Replace(ctx context.Context, r api.CreateRequest, key string) (
 // Errors: those of Submit; ErrNotOffered if the servers are too old.
 func (c *Client) SubmitRun(ctx context.Context, r api.CreateRequest, run api.NamedRun, key string) (*api.SubmissionResponse, error) {
 	q := url.Values{"name": {run.Name}, "generation": {run.Generation}, "replace": {strconv.FormatBool(run.Replace)}}
+	q.Set("supersede", strconv.FormatBool(run.Supersede))
 	return c.create(ctx, "/v1/runs?"+q.Encode(), r, key)
 }
 

@@ -48,7 +48,7 @@ func (s *Server) table() []*route {
 		{name: "replace", path: "/v1/replacements", role: fsm.RoleSubmit, methods: onPost((*exchange).replace)},
 		{
 			name: "named-run", path: "/v1/runs", role: fsm.RoleSubmit,
-			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace"},
+			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace", "supersede"},
 		},
 		{name: "drivers", path: "/v1/drivers", role: fsm.RoleRead, methods: onGet((*exchange).listDrivers)},
 		{name: "dry-run", path: "/v1/drivers/dry-run", role: fsm.RoleSubmit, methods: onPost((*exchange).dryRun), noAudit: true, parameters: []string{"replace"}},

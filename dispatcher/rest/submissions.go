@@ -37,12 +37,16 @@ func (x *exchange) replace() {
 // submitRun handles POST /v1/runs, which is a separate path for the same reason.
 func (x *exchange) submitRun() {
 	parameters := x.r.URL.Query()
-	replace := parameters.Get("replace")
-	if parameters.Has("replace") && replace != "true" && replace != "false" {
-		x.fail(badRequest("replace must be true or false"))
-		return
+	for _, name := range []string{"replace", "supersede"} {
+		if value := parameters.Get(name); parameters.Has(name) && value != "true" && value != "false" {
+			x.fail(badRequest("%s must be true or false", name))
+			return
+		}
 	}
-	run := api.NamedRun{Name: parameters.Get("name"), Generation: parameters.Get("generation"), Replace: replace == "true"}
+	run := api.NamedRun{
+		Name: parameters.Get("name"), Generation: parameters.Get("generation"),
+		Replace: parameters.Get("replace") == "true", Supersede: parameters.Get("supersede") == "true",
+	}
 	x.createWith(func(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error) {
 		op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: run, Submission: s}}
 		return x.s.service.perform(ctx, op, r, "This node does not support run names.")
@@ -76,7 +80,7 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 		return
 	}
 	x.arg = receipt.DriverID
-	if receipt.Run != "" && receipt.Run != api.RunStarted {
+	if receipt.Run == api.RunAttached || receipt.Run == api.RunSucceeded {
 		x.outcome = notExecuted
 	}
 	if receipt.Repeated {

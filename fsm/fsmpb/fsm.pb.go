@@ -347,6 +347,7 @@ type SubmitDriver struct {
 	Once        bool                   `protobuf:"varint,19,opt,name=once,proto3" json:"once,omitempty"`                                  // do nothing if that driver has been resubmitted already; since command set 7
 	Replace     bool                   `protobuf:"varint,20,opt,name=replace,proto3" json:"replace,omitempty"`                            // kill the user's drivers of this name, and wait for them; since command set 8
 	NamedRun    *NamedRun              `protobuf:"bytes,21,opt,name=named_run,json=namedRun,proto3" json:"named_run,omitempty"`           // with one generation; since command set 10
+	Supersede   bool                   `protobuf:"varint,22,opt,name=supersede,proto3" json:"supersede,omitempty"`                        // kill the named run's live driver if it is of another generation
 	// Of the executor for which room is left at the launch, if any; since command set 7.
 	ExecutorCores  float64 `protobuf:"fixed64,17,opt,name=executor_cores,json=executorCores,proto3" json:"executor_cores,omitempty"`
 	ExecutorMemMib int64   `protobuf:"varint,18,opt,name=executor_mem_mib,json=executorMemMib,proto3" json:"executor_mem_mib,omitempty"`
@@ -522,6 +523,13 @@ func (x *SubmitDriver) GetNamedRun() *NamedRun {
 		return x.NamedRun
 	}
 	return nil
+}
+
+func (x *SubmitDriver) GetSupersede() bool {
+	if x != nil {
+		return x.Supersede
+	}
+	return false
 }
 
 func (x *SubmitDriver) GetExecutorCores() float64 {
@@ -9046,7 +9054,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x05value\x18\x02 \x01(\tR\x05value\">\n" +
 	"\bNamedRun\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12 \n" +
-	"\vgenerations\x18\x02 \x03(\x06R\vgenerations\"\xab\x05\n" +
+	"\vgenerations\x18\x02 \x03(\x06R\vgenerations\"\xc9\x05\n" +
 	"\fSubmitDriver\x12\x1b\n" +
 	"\tid_prefix\x18\x01 \x01(\tR\bidPrefix\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -9071,7 +9079,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\arepeats\x18\x10 \x01(\tR\arepeats\x12\x12\n" +
 	"\x04once\x18\x13 \x01(\bR\x04once\x12\x18\n" +
 	"\areplace\x18\x14 \x01(\bR\areplace\x12:\n" +
-	"\tnamed_run\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.NamedRunR\bnamedRun\x12%\n" +
+	"\tnamed_run\x18\x15 \x01(\v2\x1d.hadispatcher.fsm.v1.NamedRunR\bnamedRun\x12\x1c\n" +
+	"\tsupersede\x18\x16 \x01(\bR\tsupersede\x12%\n" +
 	"\x0eexecutor_cores\x18\x11 \x01(\x01R\rexecutorCores\x12(\n" +
 	"\x10executor_mem_mib\x18\x12 \x01(\x03R\x0eexecutorMemMib\"W\n" +
 	"\n" +

@@ -11,6 +11,8 @@ type NamedRun struct {
 	Name string
 	// Generation is any such text, or empty. A run that has succeeded is repeated only for another generation.
 	Generation string
+	// Supersede kills a live driver of another generation, instead of attaching to it. The decision is then RunStopping.
+	Supersede bool
 	// Replace makes a new driver a replacement, as in POST /v1/replacements.
 	Replace bool
 }

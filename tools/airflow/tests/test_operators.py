@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 from airflow.sdk import Context
 from airflow.sdk.exceptions import AirflowException, TaskDeferralError, TaskDeferralTimeout, TaskDeferred
 from conftest import Answer, Binary, ended, submitted
 
-from ha_dispatcher_airflow import operators
+from ha_dispatcher_airflow import _arguments, operators
 from ha_dispatcher_airflow.operators import HaDispatcherSubmitOperator
 
 
@@ -48,7 +48,8 @@ def test_arguments_are_rendered_and_stay_text(binary: Binary) -> None:
     task.render_template_fields(context())
     assert task.execute(context()) == "driver-1"
     assert binary.calls("submit")[0]["args"][2:] == [
-        *("--json", "--run-name=dag/task/3/a 'run'", "--run-generation=0/DATE", "--class=App", "--name=--dry-run"),
+        *("--json", "--run-name=dag/task/3/a 'run'", "--run-generation=0/DATE", "--supersede", "--kill-on-signal"),
+        *("--class=App", "--name=--dry-run"),
         *("--conf=a=2026-12-17, $x", "--conf=b=true", "--env=DAY=2026-12-17", "--queue", "etl"),
         *("--", "app.jar", "--wait", "2026-12-17", "1", ""),
     ]
@@ -61,6 +62,9 @@ def test_arguments_are_rendered_and_stay_text(binary: Binary) -> None:
         ({"command": "date"}, "either application or command"),
         ({"options": ["--run-name=x"]}, "cannot contain --run-name"),
         ({"application_args": "a b"}, "must be a list"),
+        ({"application_args": [None]}, "type NoneType"),
+        ({"env_vars": {"JSON": {"a": 1}}}, "type dict"),
+        ({"conf": "a=b"}, "must be a dictionary"),
     ],
 )
 def test_mistakes_submit_nothing(binary: Binary, arguments: dict[str, object], message: str) -> None:
@@ -81,7 +85,7 @@ def test_mistakes_submit_nothing(binary: Binary, arguments: dict[str, object], m
 def test_a_failure_names_its_cause(binary: Binary, command: str, answer: Answer, message: str) -> None:
     binary.answer(command, answer)
     with pytest.raises(AirflowException, match=message):
-        operator().execute(context())
+        operator().execute(context(max_tries=1))
     assert not binary.killed()
 
 
@@ -122,22 +126,24 @@ def test_a_stopped_task_submits_nothing(binary: Binary) -> None:
     assert not binary.calls("submit")
 
 
-@pytest.mark.parametrize(
-    ("try_number", "max_tries", "killed", "awaited"),
-    [
-        pytest.param(2, 2, set(), "driver-1", id="retry"),
-        pytest.param(2, 3, {"driver-1"}, "driver-2", id="clear"),
-        pytest.param(3, 3, set(), "driver-1", id="retry after a clear"),
-    ],
-)
-def test_only_a_clear_replaces_a_deferred_tasks_driver(
-    binary: Binary, try_number: int, max_tries: int, killed: set[str], awaited: str
-) -> None:
-    binary.answer("submit", submitted(run="attached"), submitted("driver-2"))
-    with pytest.raises(TaskDeferred) as deferred:
-        operator(deferrable=True, retries=2).execute(context(try_number, max_tries))
-    assert binary.killed() == killed
-    assert deferred.value.trigger.driver_id == awaited
+def test_the_last_try_leaves_no_driver_behind(binary: Binary) -> None:
+    last = context()
+    last["ti"].xcom_push.side_effect = OSError  # type: ignore[attr-defined]
+    with pytest.raises(OSError, match=r"^$"):
+        operator().execute(last)
+    with pytest.raises(TaskDeferralError):
+        operator().resume_execution("__fail__", {"error": "Trigger failure"}, last)
+    assert len(binary.calls("kill")) == 2
+
+
+def test_each_line_of_a_secret_is_masked(binary: Binary) -> None:
+    with patch.object(_arguments, "mask_secret") as mask:
+        operator(env_vars={"PRIVATE_KEY": "first line\nsecond line"}).execute(context())
+    mask.assert_any_call("second line", "PRIVATE_KEY")
+
+
+def test_a_late_triggerer_does_not_fail_a_success(binary: Binary) -> None:
+    assert operator().resume_execution("__fail__", {"error": "Trigger timeout"}, context()) == "driver-1"
 
 
 def test_an_earlier_success_needs_no_deferral(binary: Binary) -> None:
@@ -149,12 +155,26 @@ def test_a_deferral_gets_the_rest_of_the_timeout(binary: Binary) -> None:
     with pytest.raises(TaskDeferred) as deferred:
         operator(deferrable=True, execution_timeout=timedelta(hours=3)).execute(context())
     assert timedelta(hours=1) < deferred.value.timeout <= timedelta(hours=2)
+    assert not binary.killed()
 
 
 def test_a_triggers_timeout_kills_the_driver_but_its_failure_does_not(binary: Binary) -> None:
     with pytest.raises(TaskDeferralError):
-        operator().resume_execution("__fail__", {"error": "Trigger failure"}, context())
+        operator().resume_execution("__fail__", {"error": "Trigger failure"}, context(max_tries=1))
     assert not binary.killed()
+    binary.answer("status", ended("KILLED"))
     with pytest.raises(TaskDeferralTimeout):
         operator().resume_execution("__fail__", {"error": "Trigger timeout"}, context())
     assert binary.killed() == {"driver-1"}
+
+
+def test_resuming_needs_only_the_event(binary: Binary) -> None:
+    binary.answer("status", ended("FAILED", reason="no input"))
+    with pytest.raises(AirflowException, match="driver-1 ended as FAILED: no input"):
+        operator().resume_execution("execute_complete", {"event": {"state": "FAILED", "cause": ""}}, context())
+
+
+@pytest.mark.parametrize("program", ["true", "no-such-program"])
+def test_a_wrong_program_names_the_argument(binary: Binary, program: str) -> None:
+    with pytest.raises((AirflowException, FileNotFoundError), match="argument binary"):
+        operator(binary=program).execute(context())

@@ -21,9 +21,9 @@ async def events(trigger: DriverTrigger) -> list[object]:
     return [event.payload async for event in trigger.run()]
 
 
-def test_airflow_stores_neither_the_token_nor_the_drivers_settings(binary: Binary, trigger: DriverTrigger) -> None:
+def test_airflow_stores_neither_the_token_nor_the_drivers_output(binary: Binary, trigger: DriverTrigger) -> None:
     binary.answer("status", ended("FAILED", reason="no input", properties={"a": "b"}))
-    assert asyncio.run(events(trigger)) == [{"state": "FAILED", "cause": "no input"}]
+    assert asyncio.run(events(trigger)) == [{"state": "FAILED", "cause": ""}]
     assert TOKEN not in repr(trigger.serialize())
 
 

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +24,7 @@ type ClientFlags struct {
 	timeout  time.Duration
 	stale    bool
 	context  string
-	repeated atomic.Bool
+	repeated bool // no command makes changes concurrently
 }
 
 // RegisterWithoutJSON adds the flags for the connection. It also lets the shell complete the ids that c.Use names.
@@ -97,12 +96,12 @@ func (f *ClientFlags) Config() (client.Config, error) {
 }
 
 func (f *ClientFlags) noteRepeated() {
-	f.repeated.Store(true)
+	f.repeated = true
 	fmt.Fprintln(os.Stderr, "this is a repeated request: the cluster has handled it before, and gives its first answer")
 }
 
 // Repeated reports whether a server has recognized one of the command's requests as a repetition.
-func (f *ClientFlags) Repeated() bool { return f.repeated.Load() }
+func (f *ClientFlags) Repeated() bool { return f.repeated }
 
 // Patient reports whether a command that waits for a driver outlasts any outage.
 func (f *ClientFlags) Patient() bool { return !f.Flags.Changed("timeout") }

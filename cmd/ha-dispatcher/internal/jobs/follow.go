@@ -39,7 +39,7 @@ func (f *follower) follow(ctx, signalled context.Context, config func() (client.
 		for ctx.Err() == nil && !hasEnded(w.untilEnded(ctx, f.id)) { // the output may flow even without a leader
 			retry.Sleep(ctx, time.Second)
 		}
-		f.ended.Store(true)
+		f.ended.Store(ctx.Err() == nil)
 		select {
 		case <-signalled.Done():
 			retry.Sleep(ctx, lastOutputWait)

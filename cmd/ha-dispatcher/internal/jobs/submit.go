@@ -84,7 +84,7 @@ that is live, reports its success, and starts a new driver if it has failed.`,
 	cli.NeverAValue(fl, "--idempotency-key", "--dry-run")
 	cli.GroupFlags(c, "What to run", "class", "command", "name")
 	cli.GroupFlags(c, "Submitting and waiting", "wait", "follow", "stderr", "dry-run", "replace", "idempotency-key", "json", "verbose")
-	cli.GroupFlags(c, "For workflow schedulers", "run-name", "run-generation", "kill-on-signal")
+	cli.GroupFlags(c, "For workflow schedulers", "run-name", "run-generation", "supersede", "kill-on-signal")
 	GroupDriverFlags(c)
 	return c
 }

@@ -27,6 +27,7 @@ func (f *submitFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.run.Replace, "replace", false, "kill your drivers that have the same --name, and start this one once they have ended")
 	fl.StringVar(&f.run.Name, "run-name", "", "any text that identifies this work; no driver starts if one for it is live or has succeeded")
 	fl.StringVar(&f.run.Generation, "run-generation", "", "any text; change it to repeat a run that has succeeded")
+	fl.BoolVar(&f.run.Supersede, "supersede", false, "if the run's live driver is of another generation, kill it and start a new one")
 	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait for its end")
 }
 
@@ -34,6 +35,8 @@ func (f *submitFlags) checkRun() error {
 	switch {
 	case f.run.Name == "" && f.run.Generation != "":
 		return cli.UsageError("--run-generation needs --run-name")
+	case f.run.Name == "" && f.run.Supersede:
+		return cli.UsageError("--supersede needs --run-name")
 	case f.run.Name == "":
 		return nil
 	case f.key != "":

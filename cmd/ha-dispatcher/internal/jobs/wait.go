@@ -32,8 +32,6 @@ func (a *waitFlags) check(cf *cli.ClientFlags) error {
 		return cli.UsageError("--follow prints the driver's output, which is not JSON; use --wait with --json")
 	case a.stderr && !a.follow:
 		return cli.UsageError("--stderr needs --follow")
-	case a.killOnSignal && !a.wait && !a.follow:
-		return cli.UsageError("--kill-on-signal needs --wait or --follow")
 	}
 	return nil
 }
@@ -53,7 +51,7 @@ type receipt struct {
 func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.ClientFlags, s receipt) error {
 	cli.PrintWarnings(s.warnings)
 	var failure error
-	if a.wait || a.follow {
+	if a.wait || a.follow || (a.killOnSignal && ctx.Err() != nil) {
 		d, err := a.await(ctx, c, cf, s.id)
 		if err != nil {
 			return err
@@ -91,6 +89,9 @@ func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientF
 			output.errOut = os.Stderr
 		}
 		interrupted = output.follow(ctx, signalled, cf.Config, w)
+		if ctx.Err() != nil && output.ended.Load() {
+			return nil, outputIncomplete(id)
+		}
 	}
 	d, err := w.untilExplained(ctx, id)
 	if err != nil && ctx.Err() != nil && a.killOnSignal {
@@ -101,9 +102,13 @@ func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientF
 	}
 	w.progress.report(d)
 	if interrupted && unlessFinished(d) == nil {
-		return nil, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s has finished, but its output is incomplete; see 'ha-dispatcher logs'", id))
+		return nil, outputIncomplete(id)
 	}
 	return d, nil
+}
+
+func outputIncomplete(id string) error {
+	return cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s has ended, but its output was cut short; see 'ha-dispatcher logs %s'", id, id))
 }
 
 // stateUnknown returns the error of a wait that was interrupted or has failed. Its code is never ExitUnavailable,

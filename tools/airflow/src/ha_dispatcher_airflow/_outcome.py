@@ -8,7 +8,7 @@ UNKNOWN = "UNKNOWN"
 
 
 class Outcome(TypedDict):
-    """Airflow stores and logs this as the trigger's event, so it has none of the driver's settings."""
+    """The cause may quote the driver's output, unless the state is UNKNOWN."""
 
     state: str
     cause: str

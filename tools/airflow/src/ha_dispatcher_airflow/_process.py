@@ -69,6 +69,10 @@ class Process:
         """End the process, if it still runs. That never affects a driver."""
         self._child.kill()
 
+    def terminate(self) -> None:
+        """Send SIGTERM, if it still runs."""
+        self._child.terminate()
+
     def succeeded(self) -> bool:
         return self._child.returncode == 0
 

@@ -1,6 +1,7 @@
 """Runs the binary with the settings of a Connection."""
 
 import os
+import shutil
 from functools import cached_property
 from typing import Any
 from urllib.parse import quote
@@ -37,6 +38,8 @@ class HaDispatcherHook(BaseHook):
         on_stderr: LineHandler | None = None,
     ) -> Process:
         """Start a command. If it is detached, it doesn't get the signals that Airflow sends to the task's process group."""
+        if not shutil.which(self.binary):
+            raise FileNotFoundError(f"cannot find {self.binary}; put it in the PATH of workers and triggerers, or set the argument binary")
         return Process(
             [self.binary, *command.split(), *self._flags(), *args],
             env={name: value for name, value in os.environ.items() if name not in _IGNORED_VARIABLES},

@@ -8,8 +8,9 @@ from typing import Any
 
 from airflow.sdk import BaseOperator, Context
 from airflow.sdk.configuration import conf as airflow_conf
-from airflow.sdk.exceptions import AirflowException, TaskDeferralTimeout
+from airflow.sdk.exceptions import AirflowException, AirflowTaskTimeout, TaskDeferralTimeout
 
+from ha_dispatcher_airflow._arguments import mask_secrets, pairs, text, words
 from ha_dispatcher_airflow._outcome import UNKNOWN, Outcome, outcome_of
 from ha_dispatcher_airflow._process import Process
 from ha_dispatcher_airflow.hooks import HaDispatcherHook
@@ -21,10 +22,15 @@ DRIVER_ID = "driver_id"
 _DEFAULT_DEFERRABLE = airflow_conf.getboolean("operators", "default_deferrable", fallback=False)
 _SECONDS_FOR_LAST_OUTPUT = 60.0
 _SECONDS_FOR_LAST_REPLY = 3.0  # Airflow sends SIGKILL five seconds after SIGTERM
+_THROUGH_ANY_OUTAGE = "--timeout=365d"
 _RESERVED_OPTIONS = {
-    *("--wait", "--follow", "-f", "--kill-on-signal", "--json", "--dry-run"),
+    *("--wait", "--follow", "-f", "--kill-on-signal", "--json", "--dry-run", "--supersede"),
     *("--run-name", "--run-generation", "--idempotency-key", "--server", "--context", "--token-file"),
 }
+
+
+class DriverFailedError(AirflowException):
+    """The driver has ended without success."""
 
 
 class HaDispatcherSubmitOperator(BaseOperator):
@@ -92,38 +98,39 @@ class HaDispatcherSubmitOperator(BaseOperator):
         return HaDispatcherHook(self.conn_id, self.binary)
 
     def execute(self, context: Context) -> str:
+        self._mask_secrets()
         driver_id, run = self._submit(context)
-        if run == "attached" and self.deferrable and not self._is_retry(context):
-            # The task was cleared while it was deferred. Airflow doesn't wait for the old trigger to kill this driver.
-            self._kill(driver_id)
-            driver_id, run = self._submit(context)
+        with self._killing_unless_retried(context, driver_id):
+            return self._await(context, driver_id, run)
+
+    def _await(self, context: Context, driver_id: str, run: str) -> str:
         self._publish(context, driver_id)
         self._fail_if_stopped()
         if self.deferrable and run != "succeeded":
             self.defer(
                 trigger=DriverTrigger(driver_id, self.conn_id, self.binary),
                 method_name="execute_complete",
-                kwargs={"driver_id": driver_id},
                 timeout=self._time_left(context),
             )
-        with self._logging_output(driver_id):
-            outcome = self._wait(driver_id)
-        return _result(driver_id, outcome)
+        return self._report(driver_id)
 
-    def execute_complete(self, context: Context, driver_id: str, event: Outcome) -> str:
+    def execute_complete(self, context: Context, event: Outcome) -> str:
         """Finish a deferred task."""
-        if event["state"] != UNKNOWN:
-            with self._logging_output(driver_id):
-                self.log.info("%s %s", driver_id, event["state"])
-        return _result(driver_id, event)
+        driver_id = _published_id(context)
+        if event["state"] == UNKNOWN:
+            return _result(driver_id, event)
+        return self._report(driver_id)
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Kill the driver if the task has timed out while it was deferred, because Airflow then calls no on_kill."""
+        self._mask_secrets()
+        driver_id = _published_id(context)
         try:
-            return super().resume_execution(next_method, next_kwargs, context)
+            with self._killing_unless_retried(context, driver_id):
+                return super().resume_execution(next_method, next_kwargs, context)
         except TaskDeferralTimeout:
-            ti = context["ti"]
-            self._kill(ti.xcom_pull(task_ids=ti.task_id, key=DRIVER_ID, map_indexes=ti.map_index))
+            if self._kill(driver_id) and self._follow(driver_id)["state"] == "FINISHED":
+                return driver_id  # it was the triggerer that was late
             raise
 
     def on_kill(self) -> None:
@@ -131,13 +138,29 @@ class HaDispatcherSubmitOperator(BaseOperator):
         self._stopped = True
         if self._submission is None:
             return
+        self._submission.terminate()  # if it is still at work, it kills its driver, even after the task is gone
         self._submission.wait(_SECONDS_FOR_LAST_REPLY)
-        self._submission.stop()
         driver_id = self._submission.reply().get("submissionId")
         if driver_id:
             self._kill(driver_id)
         else:
-            self.log.warning("The cluster has not confirmed the submission. If this task has a driver, it keeps running")
+            self.log.warning("Stopped during the submission. Its driver is killed if the cluster responds. %s", self._submission.messages())
+
+    @contextmanager
+    def _killing_unless_retried(self, context: Context, driver_id: str) -> Iterator[None]:
+        """Kill the driver if the task's last try loses track of it. Otherwise, the next try attaches to it."""
+        try:
+            yield
+        except (DriverFailedError, TaskDeferralTimeout):
+            raise
+        except Exception:
+            if context["ti"].try_number > context["ti"].max_tries and not self._stopped:
+                self._kill(driver_id)
+            raise
+
+    def _mask_secrets(self) -> None:
+        mask_secrets(pairs("conf", self.conf))
+        mask_secrets(pairs("env_vars", self.env_vars))
 
     def _submit(self, context: Context) -> tuple[str, str]:
         """Return the id of the run's driver, and what the cluster has decided: started, attached or succeeded."""
@@ -152,6 +175,8 @@ class HaDispatcherSubmitOperator(BaseOperator):
         for line in self._submission.messages().splitlines():
             self.log.info("%s", line)
         reply = self._submission.reply()
+        if "run" not in reply:
+            raise AirflowException(f"{self.binary} has not answered as ha-dispatcher does; check the argument binary")
         self.log.info("%s: %s", reply["submissionId"], reply["run"])
         return reply["submissionId"], reply["run"]
 
@@ -159,10 +184,10 @@ class HaDispatcherSubmitOperator(BaseOperator):
         if bool(self.application) == bool(self.command):
             raise ValueError("set either application or command")
         values = {"--command": self.command, "--class": self.java_class, "--name": self.name}
-        arguments = [f"{flag}={value}" for flag, value in values.items() if value]
-        arguments += [f"--conf={key}={_property(value)}" for key, value in (self.conf or {}).items()]
-        arguments += [f"--env={key}={value}" for key, value in (self.env_vars or {}).items()]
-        for option in _words("options", self.options):
+        arguments = [f"{flag}={text(flag, value)}" for flag, value in values.items() if value]
+        arguments += [f"--conf={key}={value}" for key, value in pairs("conf", self.conf).items()]
+        arguments += [f"--env={key}={value}" for key, value in pairs("env_vars", self.env_vars).items()]
+        for option in words("options", self.options):
             flag = option.partition("=")[0]
             if flag in _RESERVED_OPTIONS:
                 raise ValueError(f"options cannot contain {flag}, because the operator decides that")
@@ -170,12 +195,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         arguments.append("--")
         if self.application:
             arguments.append(str(self.application))
-        return arguments + _words("application_args", self.application_args)
-
-    def _is_retry(self, context: Context) -> bool:
-        ti = context["ti"]
-        tries_before_clear = ti.max_tries - (self.retries or 0)
-        return ti.try_number > tries_before_clear + 1
+        return arguments + words("application_args", self.application_args)
 
     def _time_left(self, context: Context) -> timedelta | None:
         if not self.execution_timeout:
@@ -189,6 +209,20 @@ class HaDispatcherSubmitOperator(BaseOperator):
         if page:
             context["ti"].xcom_push(DRIVER_URL, page)
             self.log.info("The driver's page: %s", page)
+
+    def _report(self, driver_id: str) -> str:
+        return _result(driver_id, self._follow(driver_id))
+
+    def _follow(self, driver_id: str) -> Outcome:
+        outcome = None
+        try:
+            with self._logging_output(driver_id):
+                outcome = self._wait(driver_id)
+        except AirflowTaskTimeout:
+            if outcome is None:
+                raise
+            self.log.warning("No time is left for the rest of the output; to see it, run: ha-dispatcher logs %s", driver_id)
+        return outcome
 
     def _wait(self, driver_id: str) -> Outcome:
         def log_progress(line: str) -> None:
@@ -207,7 +241,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         """Copy the driver's output to the task's log. Missing output never fails the task."""
         info = partial(self.log.info, "%s")
         warn = partial(self.log.warning, "%s")
-        follow = partial(self.hook.start, "logs", "--follow", on_stdout=info, on_stderr=warn)
+        follow = partial(self.hook.start, "logs", "--follow", _THROUGH_ANY_OUTAGE, on_stdout=info, on_stderr=warn)
         streams = [follow(driver_id), follow("--stderr", driver_id)]
         try:
             yield
@@ -217,12 +251,14 @@ class HaDispatcherSubmitOperator(BaseOperator):
             for stream in streams:
                 stream.stop()
 
-    def _kill(self, driver_id: str) -> None:
+    def _kill(self, driver_id: str) -> bool:
+        """Return whether the driver has ended."""
         kill = self.hook.start_kill(driver_id)
         self.log.info("Killing %s", driver_id)
         kill.wait()
         if not kill.succeeded():
             self.log.error("Cannot kill %s, so it may still be running: %s", driver_id, kill.problem())
+        return kill.succeeded()
 
     def _fail_if_stopped(self) -> None:
         # After SIGTERM, Airflow calls on_kill and lets execute go on.
@@ -237,17 +273,15 @@ def _run_flags(context: Context) -> list[str]:
         f"--run-name={ti.dag_id}/{ti.task_id}/{ti.map_index}/{ti.run_id}",
         # A clear raises max_tries, and a retry doesn't. The date tells a deleted DAG run from a new one with the same id.
         f"--run-generation={ti.max_tries}/{context['dag_run'].start_date}",
+        "--supersede",
+        "--kill-on-signal",
     ]
 
 
-def _words(parameter: str, values: Sequence[object] | None) -> list[str]:
-    if isinstance(values, str):
-        raise TypeError(f"{parameter} must be a list, not a string")
-    return [str(value) for value in values or ()]
-
-
-def _property(value: object) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
+def _published_id(context: Context) -> str:
+    """Return the driver of a deferred task. Neither a failed trigger nor `airflow dags test` passes on the arguments of a deferral."""
+    ti = context["ti"]
+    return str(ti.xcom_pull(task_ids=ti.task_id, key=DRIVER_ID, map_indexes=ti.map_index))
 
 
 def _finish(process: Process) -> None:
@@ -261,5 +295,5 @@ def _result(driver_id: str, outcome: Outcome) -> str:
     if outcome["state"] == UNKNOWN:
         raise AirflowException(f"The state of {driver_id} is unknown, and it may still be running: {outcome['cause']}")
     if outcome["state"] != "FINISHED":
-        raise AirflowException(f"{driver_id} ended as {outcome['state']}: {outcome['cause']}")
+        raise DriverFailedError(f"{driver_id} ended as {outcome['state']}: {outcome['cause']}")
     return driver_id

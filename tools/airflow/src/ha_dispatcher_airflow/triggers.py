@@ -35,6 +35,8 @@ class DriverTrigger(BaseTrigger):
             self.log.warning("Lost track of %s, and will try once more: %s", self.driver_id, outcome["cause"])
             await asyncio.sleep(_SECONDS_BEFORE_SECOND_WAIT)
             outcome = await self._wait()
+        if outcome["state"] != UNKNOWN:
+            outcome["cause"] = ""  # the triggerer logs each event, and doesn't know the task's secrets
         yield TriggerEvent(outcome)  # type: ignore[no-untyped-call]
 
     async def on_kill(self) -> None:

@@ -36,7 +36,7 @@ public final class RunAndExit implements SparkApplication {
     if (args.length == 0) {
       throw new IllegalArgumentException("The first argument must be the application's main class");
     }
-    if (!args[0].contains("/")) {
+    if (!args[0].contains("/") && !args[0].endsWith(".jar")) {
       return args[0];
     }
     try (JarFile jar = new JarFile(Utils.resolveURI(args[0]).getPath())) {
