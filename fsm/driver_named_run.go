@@ -15,7 +15,7 @@ import (
 const (
 	namedRunKeyLength = 16
 	// maxGenerations is how many generations a driver counts for. It is more than one, so that a delayed request of
-	// an earlier generation cannot displace the current one.
+	// an earlier generation does not make a retry repeat the success.
 	maxGenerations = 8
 	// namedRunOverhead is the memory of an entry in trees.namedRuns, in bytes.
 	namedRunOverhead = 100

@@ -54,7 +54,9 @@ func startAirflow(t *testing.T, python string, c *cluster) *airflowInstallation 
 		"AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT=180",
 		"AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS=true",
 		"AIRFLOW__DATABASE__SQL_ALCHEMY_CONN="+a.database.url(),
-		"AIRFLOW__CORE__FERNET_KEY=", // so that a stored token would be visible
+		"AIRFLOW__DATABASE__SQL_ALCHEMY_MAX_OVERFLOW=-1",  // the API server deadlocks if its requests use up the pool
+		"AIRFLOW__SCHEDULER__USE_ROW_LEVEL_LOCKING=false", // or the scheduler drops a worker's exit while the task's row is locked
+		"AIRFLOW__CORE__FERNET_KEY=",                      // so that a stored token would be visible
 		"AIRFLOW__SCHEDULER__ALLOWED_RUN_ID_PATTERN=.*",
 		"AIRFLOW__SCHEDULER__TASK_INSTANCE_HEARTBEAT_TIMEOUT=60",
 		"AIRFLOW__SCHEDULER__TRIGGER_TIMEOUT_CHECK_INTERVAL=3",

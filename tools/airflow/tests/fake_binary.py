@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import sys
 import time
 from pathlib import Path
@@ -19,8 +18,6 @@ with calls.open("a") as file:
 answers = json.loads((directory / f"{command}.answers").read_text())
 answer = answers[min(earlier, len(answers) - 1)]
 if answer["signal_parent"]:
-    if not answer["hang"]:
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # as if it came too late
     os.kill(os.getppid(), answer["signal_parent"])
 if answer["hang"]:
     time.sleep(600)

@@ -138,13 +138,14 @@ class HaDispatcherSubmitOperator(BaseOperator):
         self._stopped = True
         if self._submission is None:
             return
-        self._submission.terminate()  # if it is still at work, it kills its driver, even after the task is gone
-        self._submission.wait(_SECONDS_FOR_LAST_REPLY)
+        if not self._submission.wait(_SECONDS_FOR_LAST_REPLY):  # only its reply names the driver of an earlier try
+            self._submission.terminate()  # if it has sent its request, it kills the driver, even after the task is gone
+            self._submission.wait(1)
         driver_id = self._submission.reply().get("submissionId")
         if driver_id:
             self._kill(driver_id)
         else:
-            self.log.warning("Stopped during the submission. Its driver is killed if the cluster responds. %s", self._submission.messages())
+            self.log.warning("Stopped during the submission. If this task has a driver, it may keep running. %s", self._submission.messages())
 
     @contextmanager
     def _killing_unless_retried(self, context: Context, driver_id: str) -> Iterator[None]:
