@@ -132,23 +132,11 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 		return refuse(CodeMalformed, "framework event of %s without an event, or too long", a.ID)
 	case e.FrameworkId != "" && fw.ID != "" && e.FrameworkId != fw.ID:
 		return refuse(CodeFrameworkID, "framework %s is committed for %s; %s is another one", fw.ID, a.ID, e.FrameworkId)
-	case e.Event == FrameworkSubscribe && e.FrameworkId == "":
-		return refuse(CodeMalformed, "a subscription without a framework id")
-	}
-	state, err := frameworkLifecycle.Next(fw.State, e.Event)
-	if err != nil {
-		return refuse(CodeIllegal, "application %s: %v", a.ID, err)
 	}
 	was := fw
-	fw.State, fw.Message = state, clip(e.Message)
-	fw.ID, fw.Master = cmp.Or(e.FrameworkId, fw.ID), cmp.Or(e.Master, fw.Master)
-	switch e.Event {
-	case FrameworkRemove:
-		t.endAll(a, EventLost, "framework "+fw.ID+" was removed from Mesos")
-	case FrameworkTearDown:
-		t.endAll(a, EventEnded, "framework "+fw.ID+" was torn down")
-	case FrameworkReset:
-		fw = Framework{State: fw.State}
+	fw.Message = clip(e.Message)
+	if r := t.fireFramework(&fw, a, e); r != nil {
+		return about("application "+a.ID, r)
 	}
 	if fw.State != was.State || fw.Master != was.Master {
 		fw.SinceMs = t.timeMs
@@ -162,7 +150,8 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 		next.AgentExecutors = nil
 	}
 	t.records.apps.Set(next.ID, &next)
-	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(was.State), To: string(state), Reason: fw.Message, App: &next})
+	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(was.State), To: string(fw.State),
+		Reason: fw.Message, App: &next})
 	return &fsmpb.Result{AppId: a.ID}
 }
 
@@ -316,6 +305,6 @@ func (t *txn) stopApp(a *App, reason string) {
 	for _, e := range t.liveOf(a.ID) {
 		after := *e
 		after.Reason = cmp.Or(after.Reason, "the application was stopped")
-		t.moveExecutor(e, &after, EventKill)
+		t.fireExecutor(e, &after, executorEvent{name: EventKill, reason: after.Reason})
 	}
 }

@@ -53,8 +53,9 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 	} else if _, taken := t.records.driver(id); taken {
 		return nil, refuse(CodeConflict, "driver %s exists already", id)
 	}
-	d := newDriver(c, t.timeMs)
-	d.ID, d.Seq, d.State, d.WaitingMs = id, seq, DriverQueued, t.clockMs
+	d := newDriver(c, DriverQueued, t.timeMs)
+	d.ID, d.Seq = id, seq
+	d.WaitingMs = t.clockMs
 	d.Origin, d.Run, d.TimeLimits = t.origin, run, c.TimeLimits
 	if t.set >= commandset.NamedRunsSince {
 		d.NamedRun = c.NamedRun
@@ -110,11 +111,7 @@ func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 		return r
 	}
 	was := d.State
-	next := *d
-	if was != DriverKilling { // keep the reason given by the first kill
-		next.Reason = clip(c.Reason)
-	}
-	if r := t.move(d, &next, EventKill, ""); r != nil {
+	if r := t.fireDriver(d, driverEvent{name: EventKill, reason: c.Reason}); r != nil {
 		return r
 	}
 	if was != DriverKilling {
@@ -150,33 +147,8 @@ func (t *txn) launch(l *fsmpb.Launch) *fsmpb.Result {
 		return refuse(CodeNotReady, "no driver can be launched: the framework is %s", fw)
 	case !found:
 		return refuse(CodeNotFound, "no driver %s", l.DriverId)
-	case l.Attempt != d.NextAttempt:
-		return refuse(CodeConflict, "driver %s is at attempt %d, not %d", d.ID, d.NextAttempt, l.Attempt)
-	case d.Run.Held:
-		return refuse(CodeConflict, "run %s is waiting for its turn", d.ID)
-	case d.Run.Uncertain:
-		return refuse(CodeConflict, "run %s may have happened after the restored backup was made", d.ID)
-	case d.Replacing:
-		return refuse(CodeConflict, "driver %s is waiting for those that it replaces", d.ID)
-	case l.TaskId != TaskID(d.ID, l.Attempt):
-		return refuse(CodeMalformed, "task id %s does not name attempt %d of %s", l.TaskId, l.Attempt, d.ID)
-	case len(l.AgentId)+len(l.AgentHost)+len(l.FrameworkId)+len(l.SecretHash)+len(l.FetchHash) > maxText:
-		return refuse(CodeMalformed, "names in the launch of %s are longer than %d bytes", d.ID, maxText)
 	}
-	if r := t.withinLimits(d.Accounts(), d.Usage()); r != nil {
-		return r
-	}
-	a := &Attempt{
-		Number: l.Attempt, TaskID: l.TaskId, AgentID: l.AgentId, AgentHost: l.AgentHost,
-		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash,
-	}
-	if t.set >= commandset.SharingSince {
-		a.LaunchedClockMs = t.clockMs
-	}
-	t.interner.ofAttempt(d, a)
-	next := *d
-	next.begin(a)
-	return t.move(d, &next, EventLaunch, l.TaskId)
+	return t.fireDriver(d, driverEvent{name: EventLaunch, taskID: l.TaskId, launch: l})
 }
 
 // begin makes a the current attempt.
@@ -196,107 +168,8 @@ func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 	if !found {
 		return refuse(CodeNotFound, "no driver %s", c.DriverId)
 	}
-	next := *d
-	next.Reason = clip(c.Reason)
-	if r := t.move(d, &next, EventReject, ""); r != nil {
+	if r := t.fireDriver(d, driverEvent{name: EventReject, reason: c.Reason}); r != nil {
 		return r
 	}
 	return &fsmpb.Result{DriverId: d.ID}
-}
-
-// move applies event to d, where next is d with the event's other changes. It
-// returns nil, or a refusal if the transition is illegal.
-func (t *txn) move(d, next *Driver, event, taskID string) *fsmpb.Result {
-	state, err := driverLifecycle.Next(d.State, event)
-	if err != nil {
-		return refuse(CodeIllegal, "driver %s: %v", d.ID, err)
-	}
-	if next.State = state; state != DriverQueued {
-		next.Run.Held, next.Replacing = false, false
-	}
-	if next.State != d.State {
-		next.ChangedMs, next.WaitingMs = t.timeMs, 0
-		if next.State == DriverQueued || next.State == DriverRetrying {
-			next.WaitingMs = t.clockMs
-		}
-	}
-	ended := next.State.Terminal()
-	if ended {
-		switch {
-		case next.hasRetention():
-			next.FinishedClockMs = t.clockMs
-			if t.records.kept.Len() >= maxKept {
-				_, oldest, _ := t.records.kept.PopMin()
-				t.forget(oldest)
-			}
-		case !next.scheduled() && !t.trimOriginal(next):
-			t.trim()
-		}
-		next.FinishedMs = t.timeMs
-		next.FinishSeq = t.scalars.nextFinish
-		next.NotBeforeMs, next.DueMs = 0, 0
-		t.scalars.nextFinish++
-	}
-	if d.State != next.State {
-		t.updateDriver(d, next, Change{Event: event, TaskID: taskID, Reason: next.Reason})
-	} else {
-		t.updateSilently(d, next)
-	}
-	switch {
-	case !next.scheduled() && ended:
-		t.releaseReplacement(next)
-	case !next.scheduled():
-	case ended:
-		t.runEnded(next)
-	case next.Run.Kind != RunRegular && (t.givesWay(d) || t.givesWay(next)):
-		// The next run of a backfill may follow, or this one may have to give way.
-		if s, found := t.records.schedules.Get(next.Run.Schedule); found && t.set >= commandset.OutcomesSince {
-			t.holdBackfill(s)
-		}
-		t.startRuns(next.Run.Schedule)
-	}
-	return nil
-}
-
-// forgetAtOnce is the maximum number of records that one entry deletes: Apply
-// must not block for as long as deleting 100,000 would take.
-const forgetAtOnce = 1000
-
-// trim makes room for one more finished driver. Like upstream, it deletes a tenth
-// of the limit at once, oldest first: with a limit of 20, 25 finished drivers
-// leave 19. For large limits, it is less than a tenth.
-func (t *txn) trim() {
-	if limit := int(t.scalars.policy.RetainedDrivers); t.records.finished.Len() >= limit {
-		t.forgetFinished(min(max(limit/10, 1), forgetAtOnce))
-	}
-}
-
-// forgetExcess deletes finished drivers beyond a lowered limit, a few with every entry.
-func (t *txn) forgetExcess() {
-	if excess := t.records.finished.Len() - max(int(t.scalars.policy.RetainedDrivers), 1); excess > 0 {
-		t.forgetFinished(min(excess, forgetAtOnce))
-	}
-}
-
-// forgetFinished deletes the n drivers that finished first, or all if there are fewer.
-func (t *txn) forgetFinished(n int) {
-	for ; n > 0 && t.records.finished.Len() > 0; n-- {
-		_, old, _ := t.records.finished.PopMin()
-		t.forget(old)
-	}
-}
-
-// forget deletes a driver that has already been removed from the index for its state.
-func (t *txn) forget(d *Driver) {
-	if d.Deadline() != 0 {
-		t.records.deadlines.Delete(d)
-	}
-	if _, found := t.records.bySeq.Delete(d.Seq); found {
-		t.releaseFiles(d.User, d.Files)
-	}
-	t.records.foreign.Delete(d.ID)
-	t.keepOrigin(d.Origin, NumberSubmitDriver, d.ID)
-	if t.set >= commandset.DriverOutcomesSince || d.NamedRun != nil {
-		t.keepOutcome(d)
-	}
 }

@@ -117,8 +117,8 @@ func invalidImport(c *fsmpb.ImportDriver) string {
 }
 
 func (t *txn) imported(c *fsmpb.ImportDriver) *Driver {
-	d := newDriver(c.Driver, t.timeMs)
-	d.ID, d.Seq, d.State = c.Driver.DriverId, t.scalars.nextSeq, DriverState(c.State)
+	d := newDriver(c.Driver, DriverState(c.State), t.timeMs)
+	d.ID, d.Seq = c.Driver.DriverId, t.scalars.nextSeq
 	if t.set >= commandset.ImportedLimitsSince {
 		d.TimeLimits = c.Driver.TimeLimits
 	}

@@ -1,52 +1,15 @@
 package fsm
 
-// DriverState is the state of a driver.
-type DriverState string
+import (
+	"fmt"
+	"strconv"
+	"strings"
 
-// The states of a driver.
-const (
-	DriverQueued    DriverState = "QUEUED"    // accepted, waiting for an offer
-	DriverLaunching DriverState = "LAUNCHING" // intent committed, no status yet
-	DriverRunning   DriverState = "RUNNING"   // Mesos reported that the attempt is alive
-	DriverKilling   DriverState = "KILLING"   // kill committed; KILL is repeated until a terminal status arrives
-	DriverRetrying  DriverState = "RETRYING"  // supervised and failed; waiting for its back-off
-	DriverFinished  DriverState = "FINISHED"  // TASK_FINISHED
-	DriverFailed    DriverState = "FAILED"    // TASK_FAILED
-	DriverKilled    DriverState = "KILLED"    // killed on request or by Mesos
-	DriverLost      DriverState = "LOST"      // its agent or its task is gone
-	DriverError     DriverState = "ERROR"     // Mesos or the dispatcher can't run it
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
-
-// DriverStates lists all states in the order of a driver's life.
-var DriverStates = []DriverState{
-	DriverQueued, DriverLaunching, DriverRunning, DriverKilling, DriverRetrying,
-	DriverFinished, DriverFailed, DriverKilled, DriverLost, DriverError,
-}
-
-// Terminal reports whether the state is final.
-func (s DriverState) Terminal() bool {
-	switch s {
-	case DriverFinished, DriverFailed, DriverKilled, DriverLost, DriverError:
-		return true
-	}
-	return false
-}
-
-// Active reports whether an attempt may be running in Mesos.
-func (s DriverState) Active() bool {
-	return s == DriverLaunching || s == DriverRunning || s == DriverKilling
-}
-
-// Spark returns the state in terms of Spark's protocol and pages, which have only four states.
-func (s DriverState) Spark() string {
-	switch {
-	case s.Active():
-		return "RUNNING"
-	case s.Terminal():
-		return "FINISHED"
-	}
-	return string(s) // QUEUED, RETRYING
-}
 
 // The events of a driver.
 const (
@@ -88,3 +51,255 @@ var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverSta
 	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventReject, To: DriverError},
 	{From: []DriverState{DriverQueued, DriverRetrying, DriverLaunching, DriverRunning}, On: EventAdopt, To: DriverLaunching},
 })
+
+var driverMachine machine[DriverState, Driver, driverEvent]
+
+// An event runs its guard, the old state's Leave, its action, and the new state's Enter, in this order. If the state stays the same,
+// only the guard and the action run. Hooks fire events on other drivers, so Go cannot initialize this in the declaration.
+func init() {
+	driverMachine = newMachine(driverLifecycle, lifecycle.Hooks[DriverState, string, Driver, driverEvent]{
+		State: func(d *Driver) *DriverState { return &d.State },
+		Guards: map[string]func(Driver, driverEvent) error{
+			EventLaunch: mayLaunch,
+			EventAdopt:  mayAdopt,
+		},
+		Leave: map[DriverState]func(*Driver, driverEvent){
+			DriverQueued:   stopWaiting,
+			DriverRetrying: stopWaiting,
+		},
+		Actions: map[string]func(*Driver, driverEvent){
+			EventLaunch:  beginAttempt,
+			EventAdopt:   adoptAttempt,
+			EventStarted: resetDrops,
+			EventDropped: delayRelaunch,
+			EventRetry:   backOff,
+			EventKill:    noteReason,
+			EventReject:  noteReason,
+			EventFailed:  explainEnd,
+			EventLost:    explainEnd,
+			EventError:   explainEnd,
+			EventEnded:   explainEnd,
+		},
+		Enter: map[DriverState]func(*Driver, driverEvent){
+			DriverQueued:    startWaiting,
+			DriverRetrying:  startWaiting,
+			DriverLaunching: announceDriver,
+			DriverRunning:   announceDriver,
+			DriverKilling:   announceDriver,
+			DriverFinished:  endDriver,
+			DriverFailed:    endDriver,
+			DriverKilled:    endDriver,
+			DriverLost:      endDriver,
+			DriverError:     endDriver,
+		},
+	})
+}
+
+// driverEvent is an event with its details. Records are immutable, so hooks change a copy, which Enter then stores.
+type driverEvent struct {
+	name   string
+	taskID string
+	reason string        // of a kill or a rejection
+	launch *fsmpb.Launch // of EventLaunch
+	status *Status       // if Mesos has reported the event
+
+	t   *txn
+	was *Driver // the stored record
+}
+
+// fireDriver is the only way to change a driver's state. It returns nil, or the refusal.
+func (t *txn) fireDriver(d *Driver, e driverEvent) *fsmpb.Result {
+	return t.fireDriverWith(d, new(*d), e)
+}
+
+// fireDriverWith is fireDriver with next, a copy of d that has news about its attempt.
+func (t *txn) fireDriverWith(d, next *Driver, e driverEvent) *fsmpb.Result {
+	e.t, e.was = t, d
+	if r := driverMachine.fire(next, e.name, e); r != nil {
+		return about("driver "+d.ID, r)
+	}
+	if next.State == d.State {
+		t.updateSilently(d, next)
+	}
+	return nil
+}
+
+// mayLaunch allows only the next attempt of a driver that nothing holds back, within the limits of its user and its queue.
+func mayLaunch(_ Driver, e driverEvent) error {
+	d, l := e.was, e.launch
+	switch {
+	case l.Attempt != d.NextAttempt:
+		return veto(CodeConflict, "driver %s is at attempt %d, not %d", d.ID, d.NextAttempt, l.Attempt)
+	case d.Run.Held:
+		return veto(CodeConflict, "run %s is waiting for its turn", d.ID)
+	case d.Run.Uncertain:
+		return veto(CodeConflict, "run %s may have happened after the restored backup was made", d.ID)
+	case d.Replacing:
+		return veto(CodeConflict, "driver %s is waiting for those that it replaces", d.ID)
+	case l.TaskId != TaskID(d.ID, l.Attempt):
+		return veto(CodeMalformed, "task id %s does not name attempt %d of %s", l.TaskId, l.Attempt, d.ID)
+	case len(l.AgentId)+len(l.AgentHost)+len(l.FrameworkId)+len(l.SecretHash)+len(l.FetchHash) > maxText:
+		return veto(CodeMalformed, "names in the launch of %s are longer than %d bytes", d.ID, maxText)
+	}
+	if r := e.t.withinLimits(d.Accounts(), d.Usage()); r != nil {
+		return ResultError(r)
+	}
+	return nil
+}
+
+// mayAdopt allows only a live task that was launched after the restored backup was made.
+func mayAdopt(d Driver, e driverEvent) error {
+	n, valid := attemptOfTask(d.ID, e.taskID)
+	if !e.t.scalars.framework.Restored || !TaskState(e.status.State).Alive() || !valid || n < d.NextAttempt {
+		return veto(CodeConflict, "task %s is not a later attempt", e.taskID)
+	}
+	return nil
+}
+
+func attemptOfTask(driverID, taskID string) (number uint32, valid bool) {
+	n, err := strconv.ParseUint("0"+strings.TrimPrefix(taskID[len(driverID):], retrySuffix), 10, 32)
+	return uint32(n), err == nil && TaskID(driverID, uint32(n)) == taskID && n <= maxImportedAttempt
+}
+
+// stopWaiting ends the wait, and any hold.
+func stopWaiting(d *Driver, _ driverEvent) {
+	d.WaitingMs = 0
+	d.Run.Held, d.Replacing = false, false
+}
+
+// beginAttempt records the task and its agent.
+func beginAttempt(d *Driver, e driverEvent) {
+	t, l := e.t, e.launch
+	a := &Attempt{
+		Number: l.Attempt, TaskID: l.TaskId, AgentID: l.AgentId, AgentHost: l.AgentHost,
+		FrameworkID: l.FrameworkId, LaunchedMs: t.timeMs, SecretHash: l.SecretHash, FetchHash: l.FetchHash,
+	}
+	if t.set >= commandset.SharingSince {
+		a.LaunchedClockMs = t.clockMs
+	}
+	t.interner.ofAttempt(d, a)
+	d.begin(a)
+}
+
+// adoptAttempt makes the task that Mesos has reported the current attempt.
+func adoptAttempt(d *Driver, e driverEvent) {
+	t := e.t
+	if e.was.State.Active() {
+		before := *d.Current()
+		before.EndedMs = t.timeMs
+		d.Attempts = d.withAttempt(len(d.Attempts)-1, &before)
+	}
+	n, _ := attemptOfTask(d.ID, e.taskID)
+	d.AttemptsForgotten += n - d.NextAttempt
+	a := &Attempt{Number: n, TaskID: e.taskID, AgentID: e.status.AgentId, LaunchedMs: t.timeMs}
+	if t.set >= commandset.AdoptedIdentitySince {
+		a.FrameworkID = t.scalars.framework.ID + "-" + e.taskID // unless it was launched after another restore
+		a.LaunchedClockMs, a.Restored = t.clockMs, true
+	}
+	d.Run.Uncertain = false
+	d.begin(a)
+}
+
+// resetDrops forgets the launches that never reached an agent.
+func resetDrops(d *Driver, _ driverEvent) { d.Drops = 0 }
+
+// Back-off after launches that Mesos dropped, in milliseconds. It doubles each
+// time, so that a master that refuses every launch isn't retried in a tight loop.
+const (
+	dropWaitMs    = 50
+	dropWaitMaxMs = 10_000
+)
+
+// delayRelaunch marks the attempt as dropped, and delays the next one a little. That does not count as a retry.
+func delayRelaunch(d *Driver, e driverEvent) {
+	e.t.wait(d, min(int64(dropWaitMs)<<min(d.Drops, 10), dropWaitMaxMs))
+	d.Drops++
+	a := *d.Current()
+	a.Dropped = true
+	d.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
+}
+
+// backOff counts the failure, and delays the next attempt: by 1 s, and then twice as long each time, up to the policy's limit.
+// If the policy says so, a long healthy run resets the series.
+func backOff(d *Driver, e driverEvent) {
+	if e.t.healthy(e.was.Current()) {
+		d.Retries, d.WaitSeconds = 0, 0
+	}
+	d.Retries++
+	wait := max(2*int64(d.WaitSeconds), 1)
+	d.WaitSeconds = int32(min(wait, int64(max(e.t.scalars.policy.RetryWaitMaxS, 1))))
+	e.t.wait(d, int64(d.WaitSeconds)*1000)
+	if e.status != nil { // which explains the failure itself
+		d.Reason, d.Drops = "", 0
+	}
+}
+
+// wait delays the driver's next launch by the given number of milliseconds.
+func (t *txn) wait(next *Driver, ms int64) {
+	next.NotBeforeMs, next.DueMs = t.timeMs+ms, 0
+	if t.clockMs > 0 {
+		next.DueMs = t.clockMs + ms
+	}
+}
+
+// noteReason records why the driver must end. A repeated kill keeps the first reason.
+func noteReason(d *Driver, e driverEvent) {
+	if e.was.State != DriverKilling {
+		d.Reason = clip(e.reason)
+	}
+}
+
+// explainEnd takes the reason from Mesos' status, unless the driver has one, as it does after a kill.
+func explainEnd(d *Driver, e driverEvent) {
+	switch {
+	case d.Reason != "":
+	case d.Run.Uncertain:
+		d.Reason = scheduleoutcome.UncertainReason
+	case e.t.retryable(e.was, TaskState(e.status.State)) && e.t.exhausted(d, e.was.Current()):
+		d.Reason = fmt.Sprintf("gave up after %d retries: %s", d.Retries, e.status.Message)
+	default:
+		d.Reason = e.status.Message
+	}
+}
+
+// startWaiting notes when the wait began, and then does the same as announceDriver.
+func startWaiting(d *Driver, e driverEvent) {
+	d.WaitingMs = e.t.clockMs
+	announceDriver(d, e)
+}
+
+// announceDriver stores the driver and wakes the leader, which sends KILL to Mesos for as long as a driver is KILLING.
+// In a backfill, the next run may now follow, or this one may have to give way.
+func announceDriver(d *Driver, e driverEvent) {
+	t := e.t
+	storeDriver(d, e)
+	if d.scheduled() && d.Run.Kind != RunRegular && (t.givesWay(e.was) || t.givesWay(d)) {
+		if s, found := t.records.schedules.Get(d.Run.Schedule); found && t.set >= commandset.OutcomesSince {
+			t.holdBackfill(s)
+		}
+		t.startRuns(d.Run.Schedule)
+	}
+}
+
+// endDriver moves the driver to the history, which frees its share of the limits. Then its schedule, or its replacement, may go on.
+func endDriver(d *Driver, e driverEvent) {
+	t := e.t
+	t.makeRoomInHistory(d)
+	if d.hasRetention() {
+		d.FinishedClockMs = t.clockMs
+	}
+	d.FinishedMs, d.FinishSeq = t.timeMs, t.scalars.nextFinish
+	t.scalars.nextFinish++
+	d.NotBeforeMs, d.DueMs = 0, 0
+	storeDriver(d, e)
+	if d.scheduled() {
+		t.runEnded(d)
+	} else {
+		t.releaseReplacement(d)
+	}
+}
+
+func storeDriver(d *Driver, e driverEvent) {
+	d.ChangedMs = e.t.timeMs
+	e.t.updateDriver(e.was, d, Change{Event: e.name, TaskID: e.taskID, Reason: d.Reason})
+}

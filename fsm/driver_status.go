@@ -3,11 +3,9 @@ package fsm
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
@@ -33,7 +31,7 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: t.scalars.framework.Restored && state.Alive()}
 	}
 	i, a := d.Attempt(st.TaskId)
-	if a == nil && t.adopt(d, st) {
+	if a == nil && t.fireDriver(d, driverEvent{name: EventAdopt, taskID: st.TaskId, status: st}) == nil {
 		return t.recordStatus(st)
 	}
 	if a == nil {
@@ -61,9 +59,8 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		t.updateSilently(d, &next)
 		return &fsmpb.StatusResult{DriverId: d.ID}
 	}
-	t.prepare(&next, a, event, st)
 	res := &fsmpb.StatusResult{DriverId: d.ID}
-	if r := t.move(d, &next, event, st.TaskId); r != nil {
+	if r := t.fireDriverWith(d, &next, driverEvent{name: event, taskID: st.TaskId, status: st}); r != nil {
 		res.Code = r.Code
 	}
 	return res
@@ -158,65 +155,4 @@ func (t *txn) healthy(a *Attempt) bool {
 		ran = t.clockMs - a.StartedClockMs
 	}
 	return reset > 0 && a.StartedMs > 0 && ran >= reset
-}
-
-// Back-off after launches that Mesos dropped, in milliseconds. It doubles each
-// time, so that a master that refuses every launch isn't retried in a tight loop.
-const (
-	dropWaitMs    = 50
-	dropWaitMaxMs = 10_000
-)
-
-// prepare sets the fields that an event changes besides the state.
-func (t *txn) prepare(next *Driver, before *Attempt, event string, st *Status) {
-	switch event {
-	case EventStarted:
-		next.Drops = 0
-	case EventRetry:
-		t.backOff(next, before)
-		next.Reason, next.Drops = "", 0
-	case EventDropped:
-		wait := min(int64(dropWaitMs)<<min(next.Drops, 10), dropWaitMaxMs)
-		t.wait(next, wait)
-		next.Drops++
-		last := len(next.Attempts) - 1
-		a := *next.Attempts[last]
-		a.Dropped = true
-		next.Attempts[last] = &a
-	case EventFailed, EventLost, EventError, EventEnded:
-		if next.Reason == "" {
-			next.Reason = t.endReason(next, before, st)
-		}
-	}
-}
-
-// backOff counts the failure and sets the earliest time for the next launch:
-// after 1 s, then doubling up to the policy's limit. If the policy says so, a
-// long healthy run resets the series.
-func (t *txn) backOff(next *Driver, before *Attempt) {
-	if t.healthy(before) {
-		next.Retries, next.WaitSeconds = 0, 0
-	}
-	next.Retries++
-	wait := max(2*int64(next.WaitSeconds), 1)
-	next.WaitSeconds = int32(min(wait, int64(max(t.scalars.policy.RetryWaitMaxS, 1))))
-	t.wait(next, int64(next.WaitSeconds)*1000)
-}
-
-// wait delays the driver's next launch by the given number of milliseconds.
-func (t *txn) wait(next *Driver, ms int64) {
-	next.NotBeforeMs, next.DueMs = t.timeMs+ms, 0
-	if t.clockMs > 0 {
-		next.DueMs = t.clockMs + ms
-	}
-}
-
-func (t *txn) endReason(d *Driver, a *Attempt, st *Status) string {
-	if d.Run.Uncertain {
-		return scheduleoutcome.UncertainReason
-	}
-	if t.retryable(d, TaskState(st.State)) && t.exhausted(d, a) {
-		return fmt.Sprintf("gave up after %d retries: %s", d.Retries, st.Message)
-	}
-	return st.Message
 }

@@ -7,7 +7,7 @@ func (t *txn) addDriver(d *Driver, event, taskID string) {
 }
 
 // updateDriver replaces old with next, a modified copy, and emits c. The caller sets only Event, TaskID and
-// Reason. To change the driver's state, use move, which checks the transition.
+// Reason. To change the driver's state, use fireDriver.
 func (t *txn) updateDriver(old, next *Driver, c Change) {
 	t.updateSilently(old, next)
 	c.Kind, c.ID, c.From, c.To, c.Driver = ChangeDriver, next.ID, string(old.State), string(next.State), next

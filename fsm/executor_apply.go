@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -101,11 +100,7 @@ func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
 	}
 	for _, e := range kill {
 		e, _ = t.records.executors.Get(executorKey(a.ID, e.Number)) // it may be listed twice
-		next := *e
-		if next.State != ExecutorDraining {
-			next.Reason = clip(c.Reason)
-		}
-		t.moveExecutor(e, &next, EventKill)
+		t.fireExecutor(e, new(*e), executorEvent{name: EventKill, reason: c.Reason})
 	}
 	return &fsmpb.Result{Code: uint32(CodeOK), AppId: a.ID}
 }
@@ -154,26 +149,13 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	if state == TaskRunning && next.RunningMs == 0 {
 		next.RunningMs, next.RunningClockMs = t.timeMs, t.clockMs
 	}
-	event := t.executorEvent(e, st)
+	event := t.executorEventOf(e, st)
 	if event == "" {
 		t.indexExecutor(&next)
 		return &fsmpb.StatusResult{}
 	}
-	next.Dropped = event == EventDropped
 	notified := drained(st) && t.giveNotice(&next, 0, leaveForDrain)
-	if next.Reason == "" && !state.Alive() {
-		next.Reason = st.Message
-		if drained(st) && next.LeaveReason != "" {
-			next.Reason = clip(strings.TrimSuffix(leaveForDrain+": "+st.Message, ": "))
-		} else if e.PreemptedBy != "" && state == TaskFinished {
-			next.Reason = e.LeaveReason
-		} else if t.set >= commandset.FaultsSince && taskfault.Rebooted(st, e.StartedMs != 0) {
-			next.Reason = clip("its host rebooted: " + st.Message)
-		} else if t.lacksUser(st, e.StartedMs) {
-			next.Reason = clip(taskfault.ExplainUser(st, e.Host))
-		}
-	}
-	if r := t.moveExecutor(e, &next, event); r != nil {
+	if r := t.fireExecutor(e, &next, executorEvent{name: event, status: st}); r != nil {
 		return &fsmpb.StatusResult{Code: r.Code}
 	}
 	if notified && next.State == e.State { // otherwise, the change of state has announced it
@@ -182,20 +164,15 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	if e.RunningMs == 0 && next.RunningMs != 0 && a.Options.GetReportRunning() {
 		_ = t.observe(&next) // only a launch can be refused
 	}
-	switch {
-	case event == EventDropped:
-		t.countDrop(&next)
-	case event == EventRunning && e.RunningMs == 0:
+	if event == EventRunning && e.RunningMs == 0 {
 		t.forgetDrops(&next)
 		t.recordAgent(&next)
-	case next.State.Terminal() && e.State != ExecutorDraining && e.PreemptedBy == "":
-		t.countEnd(&next)
 	}
 	return &fsmpb.StatusResult{}
 }
 
-// executorEvent maps a status to a lifecycle event, or "" if there is none.
-func (t *txn) executorEvent(e *Executor, st *Status) string {
+// executorEventOf maps a status to a lifecycle event, or "" if there is none.
+func (t *txn) executorEventOf(e *Executor, st *Status) string {
 	switch state := TaskState(st.State); {
 	case state == TaskStaging:
 		return ""
@@ -228,7 +205,7 @@ func (t *txn) endAll(a *App, event, why string) {
 	for _, e := range t.liveOf(a.ID) {
 		next := *e
 		next.Reason = why
-		t.moveExecutor(e, &next, event)
+		t.fireExecutor(e, &next, executorEvent{name: event})
 	}
 }
 
@@ -238,33 +215,6 @@ func (t *txn) liveOf(appID string) (list []*Executor) {
 		return true
 	})
 	return list
-}
-
-// moveExecutor applies event to e, where next is e with the event's other
-// changes. It returns nil, or a refusal if the transition is illegal.
-func (t *txn) moveExecutor(e, next *Executor, event string) *fsmpb.Result {
-	state, err := executorLifecycle.Next(e.State, event)
-	if err != nil {
-		return refuse(CodeIllegal, "executor %d of %s: %v", e.Number, e.AppID, err)
-	}
-	next.State = state
-	if next.State.Terminal() {
-		a, _ := t.records.apps.Get(e.AppID)
-		app := *a
-		next.EndedMs, next.EndSeq = t.timeMs, app.NextEnd
-		app.NextEnd++
-		t.spend(&app, e.usage(), e.LaunchedMs)
-		t.records.apps.Set(app.ID, &app)
-	}
-	t.indexExecutor(next)
-	if next.State.Terminal() {
-		t.trimExecutors(e.AppID)
-		_ = t.observe(next) // an end cannot be refused
-	}
-	if next.State != e.State {
-		t.executorChanged(next, event, e.State)
-	}
-	return nil
 }
 
 func (t *txn) indexExecutor(e *Executor) {

@@ -1,5 +1,14 @@
 package fsm
 
+import (
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
+)
+
 // ExecutorState is the state of an executor.
 type ExecutorState string
 
@@ -50,3 +59,97 @@ var executorLifecycle = MustDeclare("executor", ExecutorLaunching, []Transition[
 	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventEnded, To: ExecutorKilled},
 	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventKill, To: ExecutorDraining},
 })
+
+// executorMachine has no guards, because a launch is checked before the record exists, and nothing can refuse what Mesos reports.
+var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorState, string, Executor, executorEvent]{
+	State: func(x *Executor) *ExecutorState { return &x.State },
+	Actions: map[string]func(*Executor, executorEvent){
+		EventKill:    noteKill,
+		EventDropped: markDropped,
+	},
+	Enter: map[ExecutorState]func(*Executor, executorEvent){
+		ExecutorStarting: announceExecutor,
+		ExecutorRunning:  announceExecutor,
+		ExecutorDraining: announceExecutor,
+		ExecutorFinished: endExecutor,
+		ExecutorFailed:   endExecutor,
+		ExecutorKilled:   endExecutor,
+		ExecutorLost:     endExecutor,
+	},
+})
+
+// executorEvent is an event with its details, like driverEvent.
+type executorEvent struct {
+	name   string
+	reason string  // of a kill
+	status *Status // if Mesos has reported the event
+
+	t   *txn
+	was *Executor // the stored record
+}
+
+// fireExecutor is the only way to change an executor's state. next is a copy of x, which may have a new status or reason.
+// It returns nil, or the refusal.
+func (t *txn) fireExecutor(x, next *Executor, e executorEvent) *fsmpb.Result {
+	e.t, e.was = t, x
+	r := executorMachine.fire(next, e.name, e)
+	if r == nil && next.State == x.State {
+		t.indexExecutor(next)
+	}
+	return r
+}
+
+// noteKill records why the executor must end. A repeated kill keeps the first reason.
+func noteKill(x *Executor, e executorEvent) {
+	if e.was.State != ExecutorDraining {
+		x.Reason = clip(e.reason)
+	}
+}
+
+// markDropped records that the executor never started.
+func markDropped(x *Executor, _ executorEvent) { x.Dropped = true }
+
+// announceExecutor stores the executor, and tells its application and the leader, which sends KILL for as long as it is DRAINING.
+func announceExecutor(x *Executor, e executorEvent) {
+	e.t.indexExecutor(x)
+	e.t.executorChanged(x, e.name, e.was.State)
+}
+
+// endExecutor explains the end, adds the executor's cost to its application, frees its share of the limits, and announces it.
+// A dropped launch, or an end that nobody asked for, may count against the agent and delay the next launch.
+func endExecutor(x *Executor, e executorEvent) {
+	t := e.t
+	if x.Reason == "" && e.status != nil {
+		x.Reason = whyExecutorEnded(x, e)
+	}
+	a, _ := t.records.apps.Get(x.AppID)
+	app := *a
+	x.EndedMs, x.EndSeq = t.timeMs, app.NextEnd
+	app.NextEnd++
+	t.spend(&app, x.usage(), x.LaunchedMs)
+	t.records.apps.Set(app.ID, &app)
+	t.indexExecutor(x)
+	t.trimExecutors(x.AppID)
+	_ = t.observe(x) // an end cannot be refused
+	t.executorChanged(x, e.name, e.was.State)
+	switch {
+	case x.Dropped:
+		t.countDrop(x)
+	case e.status != nil && e.was.State != ExecutorDraining && x.PreemptedBy == "":
+		t.countEnd(x)
+	}
+}
+
+func whyExecutorEnded(x *Executor, e executorEvent) string {
+	switch st := e.status; {
+	case drained(st) && x.LeaveReason != "":
+		return clip(strings.TrimSuffix(leaveForDrain+": "+st.Message, ": "))
+	case x.PreemptedBy != "" && TaskState(st.State) == TaskFinished:
+		return e.was.LeaveReason
+	case e.t.set >= commandset.FaultsSince && taskfault.Rebooted(st, x.StartedMs != 0):
+		return clip("its host rebooted: " + st.Message)
+	case e.t.lacksUser(st, x.StartedMs):
+		return clip(taskfault.ExplainUser(st, x.Host))
+	}
+	return e.status.Message
+}

@@ -83,12 +83,12 @@ func missingEvent(number Number, before *View, s *State) error {
 			return fmt.Errorf("%s was added without an event; use addDriver", d.ID)
 		}
 		if fields := unannounced(number, *was, *d); len(fields) > 0 {
-			return fmt.Errorf("%s changed in %v without an event; use move or updateDriver", d.ID, fields)
+			return fmt.Errorf("%s changed in %v without an event; use fireDriver or updateDriver", d.ID, fields)
 		}
 	}
 	for _, d := range known {
 		if !d.State.Terminal() {
-			return fmt.Errorf("%s was deleted while %s; end it with move first", d.ID, d.State)
+			return fmt.Errorf("%s was deleted while %s; end it with fireDriver first", d.ID, d.State)
 		}
 	}
 	return nil

@@ -7,32 +7,15 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	if c.FrameworkId != "" && fw.ID != "" && c.FrameworkId != fw.ID {
 		return refuse(CodeFrameworkID, "framework %s is committed; %s is another one", fw.ID, c.FrameworkId)
 	}
-	if c.Event == FrameworkSubscribe && c.FrameworkId == "" {
-		return refuse(CodeMalformed, "a subscription without a framework id")
-	}
-	state, err := frameworkLifecycle.Next(fw.State, c.Event)
-	if err != nil {
-		return refuse(CodeIllegal, "%v", err)
-	}
 	was := fw.State
-	fw.State, fw.Message = state, c.Message
-	if c.FrameworkId != "" {
-		fw.ID = c.FrameworkId
-	}
-	if c.Master != "" {
-		fw.Master = c.Master
-	}
-	if c.Event == FrameworkSubscribe {
-		fw.Former = ""
-	}
-	if c.Event == FrameworkReset {
-		t.abandonActive(fw.ID)
-		fw = Framework{State: fw.State}
+	fw.Message = c.Message
+	if r := t.fireFramework(&fw, nil, c); r != nil {
+		return r
 	}
 	if was != fw.State || t.scalars.framework.Master != fw.Master {
 		fw.SinceMs = t.timeMs
 		t.scalars.framework = fw
-		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: string(state), Reason: c.Message})
+		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: string(fw.State), Reason: c.Message})
 		t.recordFrameworkEvent(c)
 		return ok()
 	}
@@ -55,9 +38,6 @@ func (t *txn) abandonActive(frameworkID string) {
 		a.EndedMs = t.timeMs
 		next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
 		next.Reason = "framework " + frameworkID + " was removed from Mesos"
-		if event == EventRetry {
-			t.backOff(&next, &a)
-		}
-		t.move(d, &next, event, a.TaskID)
+		t.fireDriverWith(d, &next, driverEvent{name: event, taskID: a.TaskID})
 	}
 }

@@ -1,5 +1,12 @@
 package fsm
 
+import (
+	"cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+)
+
 // FrameworkState is the state of our registration with Mesos.
 type FrameworkState string
 
@@ -39,3 +46,74 @@ var frameworkLifecycle = MustDeclare("framework", FrameworkNew, []Transition[Fra
 	{From: []FrameworkState{FrameworkSubscribed, FrameworkDisconnected}, On: FrameworkTearDown, To: FrameworkTornDown},
 	{From: []FrameworkState{FrameworkTornDown, FrameworkRemoved}, On: FrameworkReset, To: FrameworkNew},
 })
+
+// frameworkMachine serves both the dispatcher's framework and those of applications. A Framework is a part of another record,
+// so the caller stores it.
+var frameworkMachine = newMachine(frameworkLifecycle, lifecycle.Hooks[FrameworkState, string, Framework, frameworkEvent]{
+	State: func(f *Framework) *FrameworkState { return &f.State },
+	Guards: map[string]func(Framework, frameworkEvent) error{
+		FrameworkSubscribe: namesFramework,
+	},
+	Actions: map[string]func(*Framework, frameworkEvent){
+		FrameworkSubscribe: forgetFormer,
+		FrameworkRemove:    loseExecutors,
+		FrameworkTearDown:  endExecutors,
+	},
+	Enter: map[FrameworkState]func(*Framework, frameworkEvent){
+		FrameworkNew: startAfresh,
+	},
+})
+
+// frameworkEvent has the details of an event.
+type frameworkEvent struct {
+	t   *txn
+	app *App   // nil for the dispatcher's framework
+	id  string // that the command names, if any
+}
+
+// fireFramework applies a command to a copy of a framework. It returns nil, or the refusal.
+func (t *txn) fireFramework(f *Framework, app *App, c *fsmpb.FrameworkEvent) *fsmpb.Result {
+	f.ID, f.Master = cmp.Or(c.FrameworkId, f.ID), cmp.Or(c.Master, f.Master)
+	return frameworkMachine.fire(f, c.Event, frameworkEvent{t: t, app: app, id: c.FrameworkId})
+}
+
+// stayAway records that no leader holds the subscription, and why. A restore calls it too, so FrameworkDisconnect must need no txn.
+func (f *Framework) stayAway(why string) {
+	f.Message = why
+	if f.State == FrameworkSubscribed {
+		frameworkMachine.fire(f, FrameworkDisconnect, frameworkEvent{})
+	}
+}
+
+// namesFramework allows only a subscription that has an id.
+func namesFramework(_ Framework, e frameworkEvent) error {
+	if e.id == "" {
+		return veto(CodeMalformed, "a subscription without a framework id")
+	}
+	return nil
+}
+
+// forgetFormer forgets the framework that a restore has replaced.
+func forgetFormer(f *Framework, _ frameworkEvent) { f.Former = "" }
+
+// loseExecutors fires "lost" on the live executors of an application.
+func loseExecutors(f *Framework, e frameworkEvent) {
+	if e.app != nil {
+		e.t.endAll(e.app, EventLost, "framework "+f.ID+" was removed from Mesos")
+	}
+}
+
+// endExecutors fires "ended" on the live executors of an application.
+func endExecutors(f *Framework, e frameworkEvent) {
+	if e.app != nil {
+		e.t.endAll(e.app, EventEnded, "framework "+f.ID+" was torn down")
+	}
+}
+
+// startAfresh forgets the id. The dispatcher's launched drivers have ended with it, so it fires "retry" or "lost" on them.
+func startAfresh(f *Framework, e frameworkEvent) {
+	if e.app == nil {
+		e.t.abandonActive(f.ID)
+	}
+	*f = Framework{State: f.State}
+}

@@ -51,14 +51,6 @@ func (f *Framework) subscribable() bool {
 	return f.ID != "" && f.State != FrameworkRemoved && f.State != FrameworkTornDown
 }
 
-// stayAway records that no leader holds the subscription, and why.
-func (f *Framework) stayAway(why string) {
-	f.Message = why
-	if f.State == FrameworkSubscribed {
-		f.State = FrameworkDisconnected
-	}
-}
-
 // storeFramework stores the framework of an application, or the dispatcher's if app is nil. With announce, it tells the
 // leader and the clients.
 func (t *txn) storeFramework(app *App, fw Framework, announce bool) {

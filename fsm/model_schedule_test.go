@@ -260,7 +260,7 @@ func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 		return false
 	}
 	b, usage := countedBacklog(v)
-	d := newDriver(c, 0)
+	d := newDriver(c, DriverQueued, 0)
 	accounts := d.Accounts()
 	if !v.QuotaOf(accounts[0]).GetPaused() {
 		slices.Reverse(accounts)

@@ -3,8 +3,6 @@ package fsm
 import (
 	"cmp"
 	"io"
-	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -118,36 +116,6 @@ func (s *scalars) continueFrom(before *scalars) {
 	if before.framework.ID != s.framework.ID && before.framework.Owner.YieldedTo == "" {
 		s.framework.Former = before.framework.ID
 	}
-}
-
-// adopt makes the task in a status the current attempt of its driver, if the
-// driver was restored from an archive and the task was launched after the archive
-// was made.
-func (t *txn) adopt(d *Driver, st *Status) bool {
-	n, err := strconv.ParseUint("0"+strings.TrimPrefix(st.TaskId[len(d.ID):], retrySuffix), 10, 32)
-	switch {
-	case !t.scalars.framework.Restored || !TaskState(st.State).Alive():
-		return false
-	case err != nil || TaskID(d.ID, uint32(n)) != st.TaskId || uint32(n) < d.NextAttempt || n > maxImportedAttempt:
-		return false
-	}
-	next := *d
-	if d.State.Active() {
-		before := *d.Current()
-		before.EndedMs = t.timeMs
-		next.Attempts = d.withAttempt(len(d.Attempts)-1, &before)
-	}
-	next.AttemptsForgotten += uint32(n) - d.NextAttempt
-	a := &Attempt{Number: uint32(n), TaskID: st.TaskId, AgentID: st.AgentId, LaunchedMs: t.timeMs}
-	if t.set >= commandset.AdoptedIdentitySince {
-		a.FrameworkID = t.scalars.framework.ID + "-" + st.TaskId // unless it was launched after another restore
-		a.LaunchedClockMs, a.Restored = t.clockMs, true
-		next.Run.Held = false // its turn has come since
-	}
-	// Afterwards, move also clears Held, and recordStatus also clears Uncertain.
-	next.Run.Uncertain = false
-	next.begin(a)
-	return t.move(d, &next, EventAdopt, st.TaskId) == nil
 }
 
 func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {

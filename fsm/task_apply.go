@@ -168,7 +168,7 @@ func applyEndAgentExecutor(t *txn, c *fsmpb.EndAgentExecutor) *fsmpb.Result {
 		}
 		after := *e
 		after.Reason = cmp.Or(e.Reason, why)
-		t.moveExecutor(e, &after, EventLost)
+		t.fireExecutor(e, &after, executorEvent{name: EventLost})
 	}
 	// If the executor fails to start, don't restart it in a tight loop. The back-off ends when a task runs on
 	// its successor.

@@ -16,7 +16,11 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: gendocs FILE")
 		os.Exit(2)
 	}
-	if err := os.WriteFile(os.Args[1], []byte(document()), 0o644); err != nil {
+	text, err := document()
+	if err == nil {
+		err = os.WriteFile(os.Args[1], []byte(text), 0o644)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "gendocs:", err)
 		os.Exit(1)
 	}
@@ -30,6 +34,11 @@ For developers who need to know exactly which state can follow which. Each table
 shows the state that an event leads to. An empty cell means that the event is not
 allowed in that state: on every node, the command returns the code ` + "`illegal`" + `
 and changes nothing.
+
+In the diagrams, an arrow reads "event [guard] / action". An event runs its guard, the
+old state's exit, its action, and the new state's entry, in this order. If the state
+stays the same, only the guard and the action run. All of these are functions that
+run in Apply, on every node. None of them calls Mesos: the leader does that afterward.
 `
 
 var about = map[string]string{
@@ -38,7 +47,8 @@ A driver represents one submission. It stays QUEUED until an offer fits. The lea
 commits its intent to launch the driver (LAUNCHING) before it calls Mesos. A
 supervised driver that fails backs off in RETRYING, and is then launched again as a
 new attempt. A kill is also committed first (KILLING), and a killed driver is never
-retried. Terminal states are final.
+retried. It ends as KILLED once Mesos reports the end of its task, or as FINISHED if
+it succeeded first. A driver that is waiting is KILLED at once. Terminal states are final.
 `,
 	"framework": `
 The framework is the cluster's registration with Mesos. Its ID is committed before
@@ -55,15 +65,57 @@ of its requested total, an executor with the next number replaces it.
 `,
 }
 
-func document() string {
+// kinds has the document's words for the fields of lifecycle.Hooks.
+var kinds = map[string]string{"Guards": "guard", "Leave": "exit", "Actions": "action", "Enter": "entry"}
+
+func document() (string, error) {
+	src, err := readSource("../..")
+	if err != nil {
+		return "", err
+	}
 	var b strings.Builder
 	b.WriteString(opening)
 	for _, l := range fsm.Lifecycles() {
+		file := l.Name() + "_lifecycle.go"
+		hooks := src.hooksIn(file)
 		fmt.Fprintf(&b, "\n## %s%s\n%s\n", strings.ToUpper(l.Name()[:1]), l.Name()[1:], about[l.Name()])
-		fmt.Fprintf(&b, "```mermaid\n%s\n```\n\n", strings.TrimSpace(l.Mermaid()))
+		fmt.Fprintf(&b, "```mermaid\n%s```\n\n", diagram(l, hooks))
 		table(&b, l)
+		fmt.Fprintf(&b, "\n| function in [%s](../fsm/%[1]s) | kind | what it does |\n|---|---|---|\n", file)
+		listed := map[string]bool{}
+		for _, h := range hooks {
+			if !listed[h.function] {
+				fmt.Fprintf(&b, "| `%s` | %s | It %s |\n", h.function, kinds[h.field], src.comments[h.function])
+			}
+			listed[h.function] = true
+		}
 	}
-	return b.String()
+	return b.String(), nil
+}
+
+// diagram adds the names of the hooks to a table's diagram.
+func diagram(l *fsm.Lifecycle, hooks []hook) string {
+	labels, descriptions := map[string]string{}, map[string]string{}
+	for _, h := range hooks {
+		switch h.field {
+		case "Guards":
+			labels[h.on] += " [" + h.function + "]"
+		case "Actions":
+			labels[h.on] += " / " + h.function
+		default:
+			descriptions[h.on] += fmt.Sprintf("    %s: %s / %s\n", h.on, kinds[h.field], h.function)
+		}
+	}
+	text := l.Mermaid()
+	for _, event := range l.Events() {
+		text = strings.ReplaceAll(text, ": "+event+"\n", ": "+event+labels[event]+"\n")
+	}
+	for _, state := range l.States() {
+		if descriptions[state] != "" {
+			text += fmt.Sprintf("    %s: %[1]s\n%s", state, descriptions[state]) // the first line is the title
+		}
+	}
+	return text
 }
 
 func table(b *strings.Builder, l *fsm.Lifecycle) {

@@ -44,6 +44,14 @@ var impureFunctions = map[string]string{
 // make two nodes diverge although they apply the same log: one line each, with
 // its position.
 func Impurities(ctx context.Context, importPath string) ([]string, error) {
+	return inspect(ctx, importPath, impurities)
+}
+
+// inspection returns what it finds in the files of a package.
+type inspection func(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error)
+
+// inspect parses a package, except its tests, for an inspection that needs its types.
+func inspect(ctx context.Context, importPath string, find inspection) ([]string, error) {
 	packages, err := List(ctx, "-export", "-deps", importPath)
 	if err != nil {
 		return nil, err
@@ -69,7 +77,7 @@ func Impurities(ctx context.Context, importPath string) ([]string, error) {
 		files = append(files, file)
 	}
 	lookup := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
-	return impurities(importPath, fset, files, importer.ForCompiler(fset, "gc", lookup))
+	return find(importPath, fset, files, importer.ForCompiler(fset, "gc", lookup))
 }
 
 func impurities(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error) {
