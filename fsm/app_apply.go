@@ -304,7 +304,7 @@ func (t *txn) stopApp(a *App, reason string) {
 	t.setApp(&next, "stop", next.StopReason)
 	for _, e := range t.liveOf(a.ID) {
 		after := *e
-		after.Reason = cmp.Or(after.Reason, "the application was stopped")
+		after.Reason = cmp.Or(after.Reason, "the application was stopped") // also if it is DRAINING already
 		t.fireExecutor(e, &after, executorEvent{name: EventKill, reason: after.Reason})
 	}
 }

@@ -30,7 +30,7 @@ const (
 // driverLifecycle is the driver's state table. Kills are remembered: however
 // the task of a KILLING driver ends, the driver is never retried (upstream
 // relaunches it if the task ends as TASK_FAILED). It ends as KILLED, or as
-// FINISHED if it finished before the kill arrived.
+// FINISHED if its task succeeds all the same. eventOf chooses the event for a status of Mesos.
 var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverState, string]{
 	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventLaunch, To: DriverLaunching},
 	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventDropped, To: DriverQueued},
@@ -71,7 +71,7 @@ func init() {
 			EventLaunch:  beginAttempt,
 			EventAdopt:   adoptAttempt,
 			EventStarted: resetDrops,
-			EventDropped: delayRelaunch,
+			EventDropped: noteDrop,
 			EventRetry:   backOff,
 			EventKill:    noteReason,
 			EventReject:  noteReason,
@@ -210,8 +210,8 @@ const (
 	dropWaitMaxMs = 10_000
 )
 
-// delayRelaunch marks the attempt as dropped, and delays the next one a little. That does not count as a retry.
-func delayRelaunch(d *Driver, e driverEvent) {
+// noteDrop marks the attempt as dropped, and delays any next one a little. That does not count as a retry.
+func noteDrop(d *Driver, e driverEvent) {
 	e.t.wait(d, min(int64(dropWaitMs)<<min(d.Drops, 10), dropWaitMaxMs))
 	d.Drops++
 	a := *d.Current()
@@ -252,7 +252,7 @@ func noteReason(d *Driver, e driverEvent) {
 // explainEnd takes the reason from Mesos' status, unless the driver has one, as it does after a kill.
 func explainEnd(d *Driver, e driverEvent) {
 	switch {
-	case d.Reason != "":
+	case d.Reason != "": // always, if there is no status
 	case d.Run.Uncertain:
 		d.Reason = scheduleoutcome.UncertainReason
 	case e.t.retryable(e.was, TaskState(e.status.State)) && e.t.exhausted(d, e.was.Current()):

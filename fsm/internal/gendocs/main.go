@@ -32,8 +32,7 @@ const opening = `# Lifecycles
 
 For developers who need to know exactly which state can follow which. Each table
 shows the state that an event leads to. An empty cell means that the event is not
-allowed in that state: on every node, the command returns the code ` + "`illegal`" + `
-and changes nothing.
+allowed in that state: every node refuses it, and the state stays as it is.
 
 In the diagrams, an arrow reads "event [guard] / action". An event runs its guard, the
 old state's exit, its action, and the new state's entry, in this order. If the state
@@ -46,19 +45,32 @@ var about = map[string]string{
 A driver represents one submission. It stays QUEUED until an offer fits. The leader
 commits its intent to launch the driver (LAUNCHING) before it calls Mesos. A
 supervised driver that fails backs off in RETRYING, and is then launched again as a
-new attempt. A kill is also committed first (KILLING), and a killed driver is never
-retried. It ends as KILLED once Mesos reports the end of its task, or as FINISHED if
-it succeeded first. A driver that is waiting is KILLED at once. Terminal states are final.
+new attempt. Terminal states are final.
+
+Most events come from a status of Mesos: "finished" from TASK_FINISHED, "ended" from
+TASK_KILLED, and "dropped" if the task never started. Any end without success becomes
+"retry" if the driver is supervised and the policy allows another attempt.
+
+When you kill a driver:
+
+1. If it is QUEUED or RETRYING, it is KILLED at once.
+2. Otherwise, it becomes KILLING, and the leader sends KILL until Mesos reports the end
+   of its task. If the policy waits for unreachable agents, so does the kill.
+3. It then becomes KILLED, even if it is supervised. Only a task that succeeds all the
+   same makes it FINISHED.
+4. If the nodes launch its executors, the leader then stops its applications, whose
+   executors go through DRAINING. Executors that Spark launches itself end with the
+   driver's own framework.
 `,
 	"framework": `
 The framework is the cluster's registration with Mesos. Its ID is committed before
 the first SUBSCRIBE, so repeating that call is harmless. Only an operator can reset
 a TORN_DOWN or REMOVED framework, because a new ID would orphan any drivers still
-running under the old one. Each client-mode application has its own framework,
+running under the old one. Each application has its own framework,
 with the same lifecycle.
 `,
 	"executor": `
-An executor is one Mesos task of a client-mode application. Both its launch
+An executor is one Mesos task of an application. Both its launch
 (LAUNCHING) and its kill (DRAINING) are committed before the leader calls Mesos. An
 executor that has terminated is never restarted. If the application is then short
 of its requested total, an executor with the next number replaces it.
