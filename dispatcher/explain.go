@@ -23,6 +23,8 @@ import (
 const (
 	// askLimit is the timeout for a question to the leader.
 	askLimit = time.Second
+	// offeredWithin is how long Mesos usually takes to offer free room.
+	offeredWithin = 2 * time.Second
 )
 
 // explainRequest is what a node asks the leader: why a driver or an application waits, or what would
@@ -186,6 +188,8 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 	switch st := l.engine.Status(); {
 	case !st.Subscribed:
 		p.Reason = wording.NotSubscribed(st.Err)
+	case d.Seq <= l.unreconciled.Load() && !unchangedSinceRestore(d):
+		p.Reason = "the new leader is waiting for Mesos to report which tasks are running"
 	case d.Seq <= l.unreconciled.Load():
 		p.Reason = "after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet"
 	case overQuota != "" && p.Never:
@@ -193,7 +197,7 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 	case overQuota != "":
 		p = api.Placement{Reason: overQuota}
 	case p.Fits > 0:
-		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), p.Reason)
+		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), notOffered(d, p, sharing.now), p.Reason)
 	case p.Reason == "":
 		p.Reason = wording.NoOffer(l.svc.cfg.Role)
 	}
@@ -201,6 +205,15 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 		p.Reason = "not due before " + time.UnixMilli(d.NotBeforeMs).UTC().Format("15:04:05 UTC") + "; " + p.Reason
 	}
 	return p, nil
+}
+
+// notOffered explains why a driver still waits although agents seem to have room for it, or returns "" if it has hardly waited.
+func notOffered(d *fsm.Driver, p api.Placement, now time.Time) string {
+	if d.ID == "" || now.Sub(time.UnixMilli(max(d.WaitingSince(), d.Due()))) < offeredWithin {
+		return ""
+	}
+	return fmt.Sprintf("waiting for Mesos to offer the room that was last seen on %d of %d agents; another framework may have taken it",
+		p.Fits, p.Agents)
 }
 
 // Waiting explains what a driver waits for, or returns nil if it is not waiting. A running driver may

@@ -231,3 +231,18 @@ func TestADryRunAsksForNewOffers(t *testing.T) {
 		}
 	})
 }
+
+func TestAFailoverIsNotExplainedAsARestore(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
+		s = s.restored(nil)
+		reportAll(s.subscribed())
+		id := s.submit(nil)
+		s.depose()
+		s = newStageWith(t, s.state, nil)
+		s.subscribed()
+		const want = "the new leader is waiting for Mesos to report which tasks are running"
+		if p := s.svc.Waiting(t.Context(), s.in(id, fsm.DriverQueued)); p.Reason != want {
+			t.Errorf("the reason is %q, want %q", p.Reason, want)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -37,6 +38,8 @@ type Agent struct {
 	Attributes  map[string]any // numbers and text
 	Resources   []Resource     // only scalars
 	Maintenance Window         // planned, current, or past but still in the schedule; zero if there is none
+	// Refined is the part of Resources that Mesos offers only to frameworks with the capability RESERVATION_REFINEMENT.
+	Refined []Resource
 }
 
 // Window is a maintenance window. A zero End means that the end is unknown.
@@ -102,6 +105,10 @@ type agentJSON struct {
 	Unreserved            []resourceJSON            `json:"unreserved_resources_full"`
 	Reserved              map[string][]resourceJSON `json:"reserved_resources_full"`
 	Used                  []resourceJSON            `json:"used_resources_full"`
+
+	// Unlike the lists, these sums include the roles that the principal may not view.
+	TotalSums map[string]any `json:"resources"`
+	UsedSums  map[string]any `json:"used_resources"`
 }
 
 type resourceJSON struct {
@@ -141,7 +148,34 @@ func (a *agentJSON) agent() Agent {
 	}
 	out.add(a.Used, func(r *Resource) *float64 { return &r.Used })
 	slices.SortFunc(out.Resources, func(a, b Resource) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Role, b.Role)) })
+	a.addHiddenUse(out.Resources)
 	return out
+}
+
+// addHiddenUse adds what the roles use that the principal may not view. It assumes that they fill their own
+// reservations first, which are hidden too.
+func (a *agentJSON) addHiddenUse(visible []Resource) {
+	for name, sum := range a.UsedSums {
+		used, _ := sum.(float64)
+		total, known := a.TotalSums[name].(float64)
+		if !known {
+			continue
+		}
+		excess := used - total // how much more seems to be free than is
+		for _, r := range visible {
+			if r.Name == name {
+				excess += r.Total - r.Used
+			}
+		}
+		for i := range visible {
+			r := &visible[i]
+			hidden := math.Round(1000*min(excess, r.Total-r.Used)) / 1000
+			if r.Name == name && hidden > 0 {
+				r.Used += hidden
+				excess -= hidden
+			}
+		}
+	}
 }
 
 // add sums scalar resources by name and role. It skips revocable resources, which are only
@@ -155,13 +189,21 @@ func (a *Agent) add(all []resourceJSON, to func(*Resource) *float64) {
 		if n := len(r.Reservations); n > 0 {
 			role = r.Reservations[n-1].Role
 		}
-		i := slices.IndexFunc(a.Resources, func(known Resource) bool { return known.Name == r.Name && known.Role == role })
-		if i < 0 {
-			i = len(a.Resources)
-			a.Resources = append(a.Resources, Resource{Name: r.Name, Role: role})
+		*to(entry(&a.Resources, r.Name, role)) += r.Scalar.Value
+		if len(r.Reservations) > 1 {
+			*to(entry(&a.Refined, r.Name, role)) += r.Scalar.Value
 		}
-		*to(&a.Resources[i]) += r.Scalar.Value
 	}
+}
+
+// entry returns the resource with this name and role, which it adds to the list if necessary.
+func entry(list *[]Resource, name, role string) *Resource {
+	i := slices.IndexFunc(*list, func(r Resource) bool { return r.Name == name && r.Role == role })
+	if i < 0 {
+		i = len(*list)
+		*list = append(*list, Resource{Name: name, Role: role})
+	}
+	return &(*list)[i]
 }
 
 // registryJSON is what a master's registry says about agents that are not in /slaves, and about

@@ -42,6 +42,7 @@ type Agent struct {
 	reserved []share   // what the roles with reservations can have, including the open room
 	ours     room.Size // what our work holds, until the agent is heard of
 	until    time.Time // its free room counts
+	offerDue time.Time // by when Mesos should make its first offer; zero if there is no reason to expect one
 
 	// Offers race with the log; see splitFor.
 	splitUntil, gainedUntil time.Time
@@ -84,6 +85,11 @@ func (a *Agent) Free(to Audience) room.Size { return a.shareOf(to).free }
 
 // Size returns what it would offer if the agent were idle.
 func (a *Agent) Size(to Audience) room.Size { return a.shareOf(to).size }
+
+// reservedFor returns what a role can have of the agent beyond the open room.
+func (a *Agent) reservedFor(role string) room.Size {
+	return a.Size(Audience{role, true}).Beyond(a.open.size)
+}
 
 // most returns the most that any audience can have.
 func (a *Agent) most() share {

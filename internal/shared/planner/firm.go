@@ -32,7 +32,7 @@ func (p *planning) readFirmRoom() {
 	}
 	p.firm = &limit{quota: onlyOf(all.Minus(firm), firm).Quota(), used: used.Usage()}
 	p.first = make(map[string]room.Size)
-	p.out.WantsAgents = p.out.WantsAgents || p.View.Counts().Waiting > 0
+	p.out.WantsAgents = true // no offer says that an agent has been drained, and a first executor cannot be taken back
 }
 
 // fixedByQueue returns how much of the drivers' room each queue holds with work that is never preempted.
@@ -40,7 +40,7 @@ func (p *planning) fixedByQueue() map[string]room.Size {
 	fixed, served := make(map[string]room.Size), make(map[string]bool)
 	apart := make(map[[2]string]room.Size) // by agent and role
 	for _, h := range p.holdings {
-		if !h.fixed {
+		if !h.fixed && (!h.onReservation || h.role == "") { // see mayTake
 			continue
 		}
 		size := h.Size

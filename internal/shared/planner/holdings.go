@@ -41,6 +41,8 @@ type holding struct {
 	borrower *borrower // nil unless it is an executor that could be preempted
 	fixed    bool      // it is never preempted
 	taken    bool      // a claim counts on its end
+
+	onReservation bool // it is taken to hold room that is reserved for its role
 }
 
 // SizeOfDriver returns what the state knows of the size of a driver, which excludes GPUs.
@@ -163,6 +165,11 @@ func (p *planning) readHoldings() {
 		for _, b := range p.borrowers {
 			slices.MinFunc(b.executors, func(x, y *holding) int { return x.Compare(y.Size) }).fixed = true
 		}
+		for _, in := range p.agents {
+			if in != nil && len(in.agent.reserved) > 0 {
+				in.assignReservations()
+			}
+		}
 	}
 	for _, j := range p.unlisted {
 		for i := range j.spots {
@@ -172,10 +179,29 @@ func (p *planning) readHoldings() {
 				h.kind = aDriver
 			}
 			h.sinceMs = j.SinceMs
+			h.onReservation = s.agent != nil && s.agent.agent.reservedFor(h.role) != room.Size{}
 			p.list(h)
 		}
 	}
 	p.unlisted = nil
+}
+
+// assignReservations decides which work on an agent holds its reservations. The state does not say, but launches use
+// reserved resources first, so it is the oldest work of each role.
+func (in *pool) assignReservations() {
+	launchedMs := func(h *holding) int64 {
+		if h.executor == nil {
+			return 0
+		}
+		return h.executor.LaunchedMs
+	}
+	byAge := func(a, b *holding) int { return cmp.Compare(launchedMs(a), launchedMs(b)) }
+	older := make(map[string]room.Size) // by role
+	for _, h := range slices.SortedStableFunc(slices.Values(in.holdings), byAge) {
+		left := in.agent.reservedFor(h.role).Beyond(older[h.role])
+		h.onReservation = h.Min(left) != room.Size{}
+		older[h.role] = older[h.role].Plus(h.Size)
+	}
 }
 
 func (p *planning) hold(h *holding) {

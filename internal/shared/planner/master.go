@@ -21,6 +21,7 @@ type Master struct {
 	quotas    []quota
 	exclusive []string // roles with reservations or a guarantee
 	agents    []*Agent // nil if they were not listed
+	partial   bool     // see Answer
 }
 
 // quota is room that Mesos limits across all agents.
@@ -28,14 +29,20 @@ type quota struct {
 	role          string
 	limit, others room.Size // others is what other frameworks hold of it
 	// leftover means that the limit is what Mesos does not keep for the guarantees of other roles. It counts the work of
-	// all roles. The one without a role applies to those that have none of their own.
+	// all roles. The one without a role applies to those that have none of their own, and that of "eng/" to those in "eng".
 	leftover bool
+}
+
+func (q *quota) isLeftTo(role string) bool {
+	return q.role == role || (strings.HasSuffix(q.role, "/") && strings.HasPrefix(role, q.role))
 }
 
 // Answer is what a master has answered, and what was ours in the meantime.
 type Answer struct {
 	Roles  []operator.Role
 	Agents []operator.Agent // optional
+	// Partial means that the agents lack their maintenance windows, which only the master's registry has.
+	Partial bool
 
 	Before, After *Snapshot    // from when it was asked, and from when it had answered
 	Between       []fsm.Change // optional
@@ -57,7 +64,7 @@ func (a *Answer) ours(key func(*holding) string) map[string]room.Size {
 
 // NewMaster tells our work from that of other frameworks in an answer. own is the role of the drivers.
 func NewMaster(own string, a Answer) *Master {
-	m := &Master{own: own}
+	m := &Master{own: own, partial: a.Partial}
 	var byRole map[string]room.Size
 	for _, r := range a.Roles {
 		if r.Exclusive {
@@ -75,6 +82,7 @@ func NewMaster(own string, a Answer) *Master {
 				others = others.Beyond(size)
 			}
 		}
+		others = others.Plus(a.stranded(r.Name))
 		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.Sum(r.Limit, room.Unlimited), others: others})
 	}
 	if len(a.Agents) > 0 {
@@ -90,12 +98,32 @@ func NewMaster(own string, a Answer) *Master {
 	return m
 }
 
+// stranded returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
+func (a *Answer) stranded(role string) (sum room.Size) {
+	for i := range a.Agents {
+		for _, r := range a.Agents[i].Resources {
+			offered := r.Role == role && a.Agents[i].State == operator.Active
+			if r.Role != "*" && covers(role, r.Role) && !offered {
+				sum = sum.Plus(unusedOf(r))
+			}
+		}
+	}
+	return sum
+}
+
+func unusedOf(r operator.Resource) room.Size { return room.Named(r.Name, max(r.Total-r.Used, 0)) }
+
 // freeOn returns what is free on an agent for a role, what is there in all, and what anybody uses of the agent.
 func freeOn(a *operator.Agent, role string) (free, total, used room.Size) {
 	for _, r := range a.Resources {
 		used = used.Plus(room.Named(r.Name, r.Used))
 		if r.OpenTo(role) {
-			free, total = free.Plus(room.Named(r.Name, max(r.Total-r.Used, 0))), total.Plus(room.Named(r.Name, r.Total))
+			free, total = free.Plus(unusedOf(r)), total.Plus(room.Named(r.Name, r.Total))
+		}
+	}
+	for _, r := range a.Refined { // our frameworks lack the capability
+		if r.OpenTo(role) {
+			free, total = free.Beyond(unusedOf(r)), total.Beyond(room.Named(r.Name, r.Total))
 		}
 	}
 	return free, total, used
@@ -133,16 +161,20 @@ func (m *Master) agent(listed *operator.Agent, ours room.Size, clock time.Time) 
 }
 
 // addLeftovers follows Mesos' allocator, which holds back as much unreserved room as the top-level roles still lack of
-// their guarantees. That room may be on any agent.
+// their guarantees. That room may be on any agent, and is held back even from the roles that are nested in them.
 func (m *Master) addLeftovers(a *Answer, ours map[string]room.Size) {
-	for _, role := range append([]string{""}, m.exclusive...) {
+	roles := []string{""}
+	for _, role := range m.exclusive {
+		roles = append(roles, role, role+"/")
+	}
+	for _, role := range roles {
 		var kept, own, open, reserved, held room.Size
 		for _, r := range a.Roles {
 			switch unmet := room.Sum(r.Guarantee, 0).Beyond(room.Sum(r.Consumed, 0)); {
 			case strings.Contains(r.Name, "/"):
 			case r.Name == role:
 				own = unmet
-			case !covers(r.Name, role):
+			default:
 				kept = kept.Plus(unmet)
 			}
 		}
@@ -184,6 +216,11 @@ func (m *Master) isExclusive(role string) bool {
 	return slices.ContainsFunc(m.exclusive, func(r string) bool { return covers(r, role) && !covers(r, m.own) })
 }
 
+// isOpenToAll reports whether the agent has free room, and nothing that only some frameworks are offered.
+func (a *Agent) isOpenToAll() bool {
+	return !a.inactive && !a.hasGPUs && a.most() == a.open && a.open.free.MilliCores > 0
+}
+
 // Listed replaces the free room by what the master has listed, less what our work holds in the snapshot. Offers don't
 // change it until the given time, because a quota cuts them down and they race with the log. It reports whether
 // there is a list.
@@ -201,6 +238,8 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 			m.put(&gone)
 		}
 	}
+	// Without quotas, Mesos offers all open room to whoever asks.
+	offersAll := !master.HasQuotas() && slices.ContainsFunc(m.agents, func(a *Agent) bool { return a.Resources != nil })
 	for _, listed := range master.agents {
 		a, old := *listed, m.edit(listed.ID)
 		a.reserved = slices.Clone(a.reserved)
@@ -211,6 +250,13 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 			a.Resources, a.Attributes = old.Resources, old.Attributes
 		}
 		a.offeredToAll = old.offeredToAll
+		if master.partial {
+			a.Window = old.Window
+		}
+		if offersAll && a.Resources == nil && ours[a.ID] == (room.Size{}) && a.isOpenToAll() {
+			a.offerDue = cmp.Or(old.offerDue, s.Now.Add(OffersCountFor))
+			a.inactive = !s.Now.Before(a.offerDue) // until its first offer; it may be off the whitelist, or in another region
+		}
 		m.put(&a)
 	}
 	m.listedUntil, m.known = until, nil

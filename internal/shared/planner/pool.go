@@ -94,7 +94,7 @@ func (p *planning) quotasOf(role string) (all []*pool) {
 			all = append(all, in)
 		case !q.leftover:
 		case q.role == "" && !slices.ContainsFunc(p.Master.exclusive, func(r string) bool { return covers(r, role) }),
-			q.role != "" && covers(q.role, role) && (leftover == nil || len(q.role) > len(leftover.quota.role)):
+			q.isLeftTo(role) && (leftover == nil || len(q.role) > len(leftover.quota.role)):
 			leftover = in
 		}
 	}

@@ -15,8 +15,8 @@ func (s *search) mayTake(h *holding, to Audience) bool {
 		return false
 	}
 	sameRole := h.role == to.Role
-	if !sameRole && slices.ContainsFunc(h.pools, func(in *pool) bool { return in.agent != nil && len(in.agent.reserved) > 0 }) {
-		return false // it may hold the reservation of another role
+	if !sameRole && h.onReservation {
+		return false // Mesos would not offer its room to this role
 	}
 	if s.reach == everything || s.reach == mayEnd && s.waitsFor(h) {
 		return true

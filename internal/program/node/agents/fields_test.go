@@ -35,13 +35,26 @@ func (r *reported) agent() operator.Agent {
 }
 
 func TestEveryFieldOfAnAgentIsShown(t *testing.T) {
-	fill.Written(t, new(fill.New[reported]().agent()), "") // reported has every field
+	fill.Written(t, new(fill.New[reported]().agent()), "Refined") // reported has every other field
 	l := listOf(t, &master{})
 	l.cfg.Clock = func() time.Time { return time.Unix(0, 0) } // before the maintenance window is over
 	show := func(r *reported) api.Agent { return l.read([]operator.Agent{r.agent()})[0].Agent }
 	fill.Reads(t, fill.New[reported], show, "")
 	// These come from the state, and only an active agent has free resources.
 	fill.Written(t, new(show(fill.New[reported]())), "Exclusions Drivers Executors Resources.Ours Resources.Free")
+}
+
+func TestARefinedReservationIsNotFree(t *testing.T) {
+	l := listOf(t, &master{})
+	l.cfg.Role = "eng/a"
+	shown := l.read([]operator.Agent{{
+		State:     operator.Active,
+		Resources: []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 5, Used: 1}},
+		Refined:   []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 3, Used: 1}},
+	}})
+	if r := shown[0].Resources[0]; r.Free != 2 || r.Total != 5 {
+		t.Errorf("%g of %g cores are free, want 2 of 5", r.Free, r.Total)
+	}
 }
 
 func TestEveryFieldOfAResourceIsSummed(t *testing.T) {

@@ -81,7 +81,7 @@ func (l *List) read(said []operator.Agent) []agent {
 			}
 			a.Attributes[name] = fmt.Sprint(value)
 		}
-		l.count(&a, s.Resources, run[s.ID])
+		l.count(&a, s.Resources, s.Refined, run[s.ID])
 		out = append(out, newAgent(a))
 	}
 	slices.SortFunc(out, func(a, b agent) int { return cmp.Compare(a.key, b.key) })

@@ -9,7 +9,7 @@ import (
 )
 
 // count fills in the resources of an agent.
-func (l *List) count(a *api.Agent, all []operator.Resource, run *usage) {
+func (l *List) count(a *api.Agent, all, refined []operator.Resource, run *usage) {
 	for i := range all {
 		r := &all[i]
 		if len(a.Resources) == 0 || a.Resources[len(a.Resources)-1].Name != r.Name { // they are sorted
@@ -23,6 +23,11 @@ func (l *List) count(a *api.Agent, all []operator.Resource, run *usage) {
 			a.Reserved = append(a.Reserved, api.Reservation{Role: r.Role, Name: r.Name, Total: r.Total})
 		case a.State == api.AgentActive:
 			sum.Free += max(0, r.Total-r.Used)
+			for _, part := range refined { // Mesos does not offer it to the nodes
+				if part.Name == r.Name && part.Role == r.Role {
+					sum.Free = max(0, sum.Free-(part.Total-part.Used))
+				}
+			}
 		}
 	}
 	for i := range a.Resources {

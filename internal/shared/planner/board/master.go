@@ -104,6 +104,7 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	cutsOffers := func(r operator.Role) bool { return r.Name == b.Role && len(r.Limit) > 0 || len(r.Guarantee) > 0 }
 	if withAgents || slices.ContainsFunc(a.Roles, cutsOffers) {
 		a.Agents, unlisted = client.Agents(ctx) // a list without the lost agents is enough
+		a.Partial = unlisted != nil
 	}
 	after := *before
 	after.View = b.State.View()

@@ -40,7 +40,9 @@ type agent struct {
 	id, rack      string
 	reservedFor   string // all of it; empty for nobody
 	total, others room.Size
-	unkillable    bool // its tasks
+	unkillable    bool   // its tasks
+	withheld      bool   // it is listed, but never offered
+	listedToo     object // further reserved_resources_full, which are never offered
 }
 
 type framework struct {
@@ -204,6 +206,9 @@ func (m *master) offerable(a *agent, role string, gpus, offered bool) room.Size 
 	if a.total.GPUs > 0 && !gpus || a.reservedFor != "" && a.reservedFor != role {
 		return room.Size{}
 	}
+	if a.withheld {
+		return room.Size{}
+	}
 	byAgent, byRole := m.allocated(offered)
 	free := a.total.Minus(byAgent[a])
 	if a.reservedFor != "" {
@@ -318,7 +323,7 @@ func (m *master) listAgents() (all []object) {
 		}
 		all = append(all, object{
 			"id": a.id, "hostname": a.id, "active": true, "attributes": object{"rack": a.rack},
-			"unreserved_resources_full": full(a.total), "used_resources_full": full(used[a]),
+			"unreserved_resources_full": full(a.total), "used_resources_full": full(used[a]), "reserved_resources_full": a.listedToo,
 		})
 	}
 	return all
