@@ -92,7 +92,7 @@ func (c *application) failureText(e *fsm.Executor) string {
 
 func latestFailure(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		if e.State == fsm.ExecutorFailed && !refused(e) {
+		if (e.State == fsm.ExecutorFailed && !refused(e)) || taskfault.AgentBroken(e.Last) {
 			latest = e
 		}
 		return true
@@ -129,7 +129,7 @@ func failedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) 
 // endedWithExecutor reports whether Mesos blames a task's end on its executor.
 func endedWithExecutor(e *fsm.Executor) bool {
 	cause := causeOf(e)
-	return cause.ExecutorEnded && cause.Fault == taskfault.Task
+	return cause.ExecutorEnded && (cause.Fault == taskfault.Task || taskfault.AgentBroken(e.Last))
 }
 
 // refused reports whether Mesos has refused to launch an executor or a task.

@@ -127,4 +127,6 @@ const (
 	NamedRunsSince = 10
 	// AnswersSince: the state keeps the time of a request, and what the response to its repetition needs.
 	AnswersSince = 10
+	// BrokenAgentsSince: a task is lost, not failed, if its agent cannot create containers.
+	BrokenAgentsSince = 10
 )

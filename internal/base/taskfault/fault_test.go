@@ -55,3 +55,15 @@ func TestEachEndHasItsFault(t *testing.T) {
 		}
 	}
 }
+
+func TestABrokenAgentIsToBlameFromCommandSet10(t *testing.T) {
+	st := &fsmpb.Status{State: stateFailed, HasReason: true, Reason: reasonLaunchFailed, Message: "Failed to launch container: Failed to fork"}
+	for set, want := range map[uint32]Cause{
+		9:  {Fault: Task, Stated: true, ExecutorEnded: true},
+		10: {Fault: Infrastructure, Stated: true, ExecutorEnded: true, AgentUnfit: true},
+	} {
+		if got := Under(set, st, false); got != want {
+			t.Errorf("command set %d: %+v, want %+v", set, got, want)
+		}
+	}
+}

@@ -5,9 +5,12 @@
 package taskfault
 
 import (
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 // Fault is who is to blame for the end of a task.
@@ -75,7 +78,7 @@ var reasons = map[int32]Cause{
 	18: {},                                                             // RESOURCES_UNKNOWN
 	19: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LIMITATION
 	20: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LIMITATION_DISK
-	21: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LAUNCH_FAILED, as for a missing file or image
+	21: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LAUNCH_FAILED; but see AgentBroken
 	22: {ExecutorEnded: true, AgentUnfit: true},                        // CONTAINER_UPDATE_FAILED
 	23: {Fault: Task, ExecutorEnded: true},                             // EXECUTOR_REGISTRATION_TIMEOUT
 	24: {ExecutorEnded: true},                                          // EXECUTOR_REREGISTRATION_TIMEOUT
@@ -92,7 +95,10 @@ var reasons = map[int32]Cause{
 }
 
 // Of returns the cause of the end that st reports. started reports that the task's process had been started.
-func Of(st *fsmpb.Status, started bool) Cause {
+func Of(st *fsmpb.Status, started bool) Cause { return Under(math.MaxUint32, st, started) }
+
+// Under is like Of, by the rules of a command set. Apply must use it.
+func Under(set uint32, st *fsmpb.Status, started bool) Cause {
 	var c Cause
 	if st.GetHasReason() {
 		c = reasons[st.Reason]
@@ -103,6 +109,8 @@ func Of(st *fsmpb.Status, started bool) Cause {
 	case stateFailed:
 		if Rebooted(st, started) {
 			c.Fault, c.Stated = Infrastructure, true
+		} else if set >= commandset.BrokenAgentsSince && AgentBroken(st) {
+			c.Fault, c.AgentUnfit = Infrastructure, true
 		} else if c.Fault == None {
 			c.Fault = Task
 		}
@@ -126,6 +134,20 @@ func Of(st *fsmpb.Status, started bool) Cause {
 func Rebooted(st *fsmpb.Status, started bool) bool {
 	return started && st.GetState() == stateFailed && st.HasReason && st.Reason == reasonExecutorTerminated &&
 		strings.HasSuffix(st.Message, "Abnormal executor termination: unknown container")
+}
+
+// agentFailures begin the messages for those steps of a launch that don't depend on the task.
+var agentFailures = []string{
+	"Failed to make the containerizer runtime directory", "Failed to checkpoint ", "Could not checkpoint ", "Failed to fork",
+	"Secret generation failed",
+}
+
+// AgentBroken reports whether a task has failed because its agent cannot create containers. Mesos gives the same reason
+// as for a missing file or image, so only the message tells them apart.
+func AgentBroken(st *fsmpb.Status) bool {
+	message := strings.TrimPrefix(st.GetMessage(), "Failed to launch container: ")
+	return st.GetState() == stateFailed && st.HasReason && st.Reason == reasonLaunchFailed &&
+		slices.ContainsFunc(agentFailures, func(start string) bool { return strings.HasPrefix(message, start) })
 }
 
 // LacksUser reports whether an agent has dropped a task because it does not know the task's Unix user, or may not switch
