@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 )
 
 // Some jobs never end, and start before or after a large one begins to wait. Small jobs keep arriving.
@@ -29,7 +29,7 @@ func TestJobsThatNeverEndStopOnlyThoseThatCannotFitBesideThem(t *testing.T) {
 		large := &job{queue: "etl", user: "ann", driver: s.requirements(6), work: 1}
 		s.submitJob(large, 0)
 		beganMs := s.nowMs
-		s.check = func(p placement.Plan) {
+		s.check = func(p *planner.Plan) {
 			// Nothing is expected to end once it has run for holdFor and half of the wait.
 			for _, j := range endless {
 				if d, _ := s.state.Driver(j.id); len(j.parts) > 0 && !slices.Contains(earlier, j) &&
@@ -38,7 +38,7 @@ func TestJobsThatNeverEndStopOnlyThoseThatCannotFitBesideThem(t *testing.T) {
 				}
 			}
 			ofLarge := func(c *planner.Claim) bool { return c.Driver == large.id && !c.Launched }
-			if slices.ContainsFunc(claimsIn(p.Claims), ofLarge) && !s.fitsBeside(large, earlier) {
+			if slices.ContainsFunc(claimsIn(p.Jobs), ofLarge) && !s.fitsBeside(large, earlier) {
 				t.Fatalf("seed %d: room is kept in vain for %s:\n%s", seed, large.id, s)
 			}
 		}
@@ -92,8 +92,9 @@ func TestLaterDriversTakeWhatAClaimLeaves(t *testing.T) {
 	q.nowMs += holdAfter.Milliseconds()
 	p := q.decideAmong(nil, offer("o", "x", scalars(7, 5000)...))
 	wantPlan(t, p, "x: "+noMemory)
-	if len(claimsIn(p.Claims)) != 1 || claimsIn(p.Claims)[0].Driver != large {
-		t.Errorf("claims = %+v, want one of %s", claimsIn(p.Claims), large)
+	claims := claimsIn(claim.In(p.Claims))
+	if len(claims) != 1 || claims[0].Driver != large {
+		t.Errorf("claims = %+v, want one of %s", claims, large)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -187,8 +188,8 @@ func TestAClaimMovesOnFromALaterTaskThatNeverEnds(t *testing.T) {
 		c.wantHold(large, agent)
 		c.pass(holdAfter + time.Second)
 	}
-	if p := c.plan(both...); len(p.Declines) != 2 || len(claimsIn(p.Claims)) > 0 {
-		t.Errorf("declines %v and claims %v, want both offers declined and no claim", p.Declines, claimsIn(p.Claims))
+	if p := c.plan(both...); len(p.Declines) != 2 || len(claimsIn(claim.In(p.Claims))) > 0 {
+		t.Errorf("declines %v and claims %v, want both offers declined and no claim", p.Declines, claimsIn(claim.In(p.Claims)))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -53,7 +54,7 @@ func (s *simulation) cutToQuota(offers []mesos.Offer) []mesos.Offer {
 // freeFor returns what the executors of a job may use of a machine.
 func (s *simulation) freeFor(j *job, m *machine) launch.Amounts {
 	free := m.free
-	for _, c := range claimsIn(s.claims) {
+	for _, c := range claimsIn(s.plan.Jobs) {
 		for _, r := range c.Rooms {
 			if r.Agent == m.id && c.Driver != j.id && len(j.parts) > 1 && (!r.Driver || !c.Launched) {
 				free = minus(free, launch.Amounts{CPUs: r.Cores(), MemMiB: float64(r.MemMiB)})
@@ -68,7 +69,7 @@ func role(name string, limit, allocated float64) operator.Role {
 	return operator.Role{Name: name, Limit: map[string]float64{"cpus": limit}, Allocated: map[string]float64{"cpus": allocated}}
 }
 
-func (s *simulation) mesosRoles() *placement.Roles {
+func (s *simulation) askMaster(at *planner.Snapshot) *planner.Master {
 	var list []operator.Role
 	for _, name := range slices.Sorted(maps.Keys(s.quotas)) {
 		list = append(list, role(cmp.Or(name, ownRole), s.quotas[name], s.allocated(name)))
@@ -80,7 +81,7 @@ func (s *simulation) mesosRoles() *placement.Roles {
 			{Name: "mem", Role: "*", Total: m.total.MemMiB, Used: m.total.MemMiB - m.free.MemMiB},
 		}})
 	}
-	return placement.NewRoles(ownRole, list, agents, s.state.View(), s.need)
+	return planner.NewMaster(ownRole, planner.Answer{Before: at, After: at, Roles: list, Agents: agents})
 }
 
 func TestEveryJobOfABurstFinishesUnderMesosQuotas(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -30,7 +29,8 @@ const (
 	holdFor   = time.Minute
 )
 
-// simulation is a cluster with the real state and placement, and models of Mesos and Spark.
+// simulation is a cluster with the real state, and models of Mesos and Spark. It calls the planner with the rules of a
+// node. Those of Decide differ: it lends the room of first executors to plain drivers.
 type simulation struct {
 	*queue
 	*rand.Rand
@@ -38,14 +38,12 @@ type simulation struct {
 	jobs     []*job // not finished
 	limits   []*fsm.Quota
 	reserve  bool
-	quotas   map[string]float64   // cores, by Mesos role; "" is that of the drivers
-	check    func(placement.Plan) // sees each plan before its launches; optional
+	quotas   map[string]float64  // cores, by Mesos role; "" is that of the drivers
+	check    func(*planner.Plan) // sees each plan before its launches; optional
 
 	// What the leader remembers.
-	agents *placement.Agents
-	hold   placement.Hold
-	claims placement.Claims
-	kept   string // the agent whose offer it has neither used nor declined
+	agents *planner.Agents
+	plan   *planner.Plan
 	seen   uint64 // changes
 }
 
@@ -73,8 +71,8 @@ type part struct {
 }
 
 // claimsIn returns the claims that keep any room.
-func claimsIn(list placement.Claims) (all []*planner.Claim) {
-	for _, c := range claim.In(list) {
+func claimsIn(jobs map[string]*planner.Claim) (all []*planner.Claim) {
+	for _, c := range jobs {
 		if c.Usage != (fsm.Usage{}) {
 			all = append(all, c)
 		}
@@ -221,41 +219,48 @@ func (s *simulation) start(j *job, p part) {
 
 // failOver makes the leader forget everything that is not in the log.
 func (s *simulation) failOver() {
-	s.agents, s.hold, s.kept, s.seen = placement.NewAgents(s.state.View()), placement.Hold{}, "", s.state.Feed().Next()
-	s.claims = placement.Claims{}
+	s.agents = planner.NewAgents(s.state.View(), planner.Audience{})
+	s.plan = new(planner.Plan)
+	s.seen = s.state.Feed().Next()
 	s.place(1)
 }
 
 // place offers each agent to the leader with a probability of one in n.
 func (s *simulation) place(n int) {
+	now := time.UnixMilli(s.nowMs)
 	changes, _, _ := s.state.Feed().Since(s.seen, 0)
 	for i := range changes {
-		s.agents.Changed(&changes[i])
+		s.agents.Changed(&changes[i], now)
 	}
 	s.seen = s.state.Feed().Next()
 	var offers []mesos.Offer
 	for _, m := range s.machines {
-		if m.id == s.kept || (m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0 {
+		if m.id == s.agents.Held || (m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0 {
 			offers = append(offers, m.offer())
 		}
 	}
 	offers = s.cutToQuota(offers)
-	now := time.UnixMilli(s.nowMs)
-	s.agents.OfferedAt(offers, now)
-	p := placement.Decide(placement.Situation{
-		View: s.state.View(), Offers: offers, Now: now, Need: s.need, Agents: s.agents.Known, Hold: s.hold, HoldAfter: holdAfter, HoldFor: holdFor,
-		Clock: now, Claims: s.claims, Roles: s.mesosRoles(),
-	})
-	if s.claims = p.Claims; s.check != nil {
-		s.check(p)
+	s.agents.Offered(planner.Audience{}, offers, now)
+	snapshot := planner.Snapshot{
+		Rules: planner.Rules{Role: ownRole, HoldAfter: holdAfter, HoldFor: holdFor},
+		View:  s.state.View(), Now: now, Clock: now, Settled: true, Driver: placement.PlannerNeeds(s.need),
+		Previous: s.plan.Jobs, Round: &planner.Round{Offers: offers, Hold: s.plan.Hold},
 	}
-	s.agents.Used(p.Accepts)
-	if s.hold, s.kept = p.Hold, ""; p.Hold.Until.After(now) {
-		s.kept = p.Hold.AgentID
+	snapshot.Master = s.askMaster(&snapshot)
+	s.agents.Listed(snapshot.Master, &snapshot, now.Add(planner.OffersCountFor))
+	snapshot.Agents = s.agents.Known()
+	s.plan = planner.Make(snapshot)
+	if s.check != nil {
+		s.check(s.plan)
 	}
-	for _, a := range p.Accepts {
-		for _, l := range a.Launches {
-			j := s.jobs[slices.IndexFunc(s.jobs, func(j *job) bool { return j.id == l.Driver.ID })]
+	s.agents.Held = ""
+	if s.plan.Hold.Until.After(now) {
+		s.agents.Held = s.plan.Hold.AgentID
+	}
+	for _, a := range s.plan.Accepts {
+		s.agents.Used(a.AgentID, a.Used)
+		for _, d := range a.Drivers {
+			j := s.jobs[slices.IndexFunc(s.jobs, func(j *job) bool { return j.id == d.ID })]
 			m := s.machines[slices.IndexFunc(s.machines, func(m *machine) bool { return m.id == a.AgentID })]
 			s.start(j, part{s.launch(j.id, m.id), m, j.driver.Amounts()})
 			s.status(j.id, fsm.TaskRunning)
@@ -280,7 +285,7 @@ func (s *simulation) advance(j *job) bool {
 	}
 	if j.work > 0 {
 		for _, m := range s.machines {
-			if spark && m.id != s.kept && m.suits(j.executor, s.freeFor(j, m)) && (j.greedy || len(j.parts) <= j.instances) {
+			if spark && m.id != s.agents.Held && m.suits(j.executor, s.freeFor(j, m)) && (j.greedy || len(j.parts) <= j.instances) {
 				s.tryExecutor(j, m)
 			}
 		}
@@ -350,7 +355,7 @@ func (s *simulation) finishesBurst() bool {
 
 func (s *simulation) String() string {
 	var b strings.Builder
-	fmt.Fprintln(&b, "limits:", s.limits, "quotas:", s.quotas, "claims:", claimsIn(s.claims))
+	fmt.Fprintln(&b, "limits:", s.limits, "quotas:", s.quotas, "claims:", claimsIn(s.plan.Jobs))
 	for _, m := range s.machines {
 		fmt.Fprintf(&b, "%+v\n", *m)
 	}
