@@ -25,7 +25,7 @@ func full(t *testing.T) *world {
 	return w
 }
 
-func TestBorrowersLoseTheirNewestExecutorsAfterBothDelays(t *testing.T) {
+func TestBothDelaysSurviveASnapshotAndThePlanThenRests(t *testing.T) {
 	w := full(t)
 	w.submit("job", "etl", 1, 2)
 	w.run(delay)
@@ -44,19 +44,6 @@ func TestBorrowersLoseTheirNewestExecutorsAfterBothDelays(t *testing.T) {
 	}
 }
 
-func TestAnAgentsOnlyExecutorMakesRoomForDriverAndExecutor(t *testing.T) {
-	w := newWorld(t, 2, 2)
-	w.guarantee("etl", 2)
-	w.notebook("ann", "", 2, 2)
-	w.submit("job", "etl", 1, 1)
-	w.run(1)
-	if claims := w.state.View().Claims(); len(claims) != 1 || claims[0].Problem != "" {
-		t.Errorf("claims = %v, want one without a problem", claims)
-	}
-	w.run(delay)
-	w.wantPreempted("ann/1")
-}
-
 func TestTheNewestExecutorIsTakenWhereverTheJobClaimedRoomBefore(t *testing.T) {
 	w := newWorld(t, 2, 2)
 	w.guarantee("etl", 2)
@@ -69,32 +56,6 @@ func TestTheNewestExecutorIsTakenWhereverTheJobClaimedRoomBefore(t *testing.T) {
 	}}})
 	w.run(delay + 1)
 	w.wantPreempted("ann/1")
-}
-
-func TestARunningJobGrowsToTheGuaranteeAndNoFurther(t *testing.T) {
-	w := full(t)
-	w.submit("job", "etl", fsm.Unlimited, 2)
-	w.run(10 * delay)
-	w.wantLive("job", 3)
-	w.wantPreempted("bob/3", "ann/3", "bob/2", "ann/2")
-}
-
-func TestOneExecutorIsTakenIfThatIsEnoughForDriverAndExecutor(t *testing.T) {
-	w := newWorld(t, 6, 4)
-	w.guarantee("etl", 3)
-	w.notebook("ann", "", 2, 3)
-	w.notebook("bob", "", 2, 2)
-	w.submit("job", "etl", 1, 2)
-	w.run(3 * delay)
-	w.wantPreempted("ann/1")
-}
-
-func TestMemoryCanBeGuaranteed(t *testing.T) {
-	w := full(t)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "ml", GuaranteedMemMib: 4096}})
-	w.notebook("train", "ml", 5, 2)
-	w.run(5 * delay)
-	w.wantLive("train", 2)
 }
 
 func TestAVictimThatHasBecomeTheLastExecutorStaysUntilThereIsAnother(t *testing.T) {
@@ -120,46 +81,6 @@ func TestAVictimThatHasBecomeTheLastExecutorStaysUntilThereIsAnother(t *testing.
 	w.run(2)
 	if e, _ := w.state.Executor("bob", "1"); e.State != fsm.ExecutorKilled {
 		t.Errorf("the victim is %s beside a new executor, want it to be killed", e.State)
-	}
-}
-
-func TestUnusedGuaranteedMemoryDoesNotProtectBorrowedCores(t *testing.T) {
-	w := newWorld(t, 8)
-	w.guarantee("etl", 6)
-	w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "ml", GuaranteedCores: 4, GuaranteedMemMib: 8192}})
-	w.notebook("train", "ml", 4, 2)
-	w.notebook("job", "etl", 4, 2)
-	w.run(10 * delay)
-	w.wantLive("job", 2)
-	w.wantPreempted("train/3", "train/2")
-}
-
-func TestNothingIsPreemptedUnlessTheJobCanThenStart(t *testing.T) {
-	limit := func(q *fsm.Quota) func(*world) {
-		return func(w *world) { w.do(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q}) }
-	}
-	for name, c := range map[string]struct {
-		size    int64
-		prepare func(*world)
-		problem string
-	}{
-		"no guarantee":             {2, func(w *world) { w.guarantee("etl", 0) }, ""},
-		"paused":                   {2, limit(&fsm.Quota{Queue: "etl", Paused: true}), ""},
-		"over its limit":           {2, limit(&fsm.Quota{Queue: "etl", TotalCores: 2}), ""},
-		"over its guarantee":       {2, func(w *world) { w.guarantee("etl", 2) }, tooLarge},
-		"larger than any agent":    {9, func(w *world) { w.guarantee("etl", 16) }, noAgent},
-		"last executors":           {7, func(*world) {}, blocked},
-		"other role and guarantee": {2, func(w *world) { w.apps["ann"].Role = "web"; w.guarantee("adhoc", 5) }, blocked},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := full(t)
-			c.prepare(w)
-			w.submit("job", "etl", 1, c.size)
-			w.run(3 * delay)
-			if w.wantPreempted(); c.problem != "" {
-				w.wantProblem(c.problem)
-			}
-		})
 	}
 }
 
@@ -190,29 +111,6 @@ func TestRoomThatAJobDoesNotUseGoesBackToBorrowers(t *testing.T) {
 			w.wantLive("bob", 3-int(executors))
 		})
 	}
-}
-
-func TestFineGrainedTasksAreWaitedFor(t *testing.T) {
-	w := newWorld(t, 2)
-	w.guarantee("etl", 2)
-	w.host(&fsmpb.HostApp{FineGrained: true, App: &fsmpb.RegisterApp{AppId: "session", FrameworkId: "session"}}, 0)
-	w.do(fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
-		AppId:     "session",
-		Executors: []*fsm.AgentExecutor{{AgentId: "0"}},
-		Launches:  []*fsmpb.ExecutorLaunch{{AgentId: "0", Cpus: 1, MemMib: 1024}, {Number: 1, AgentId: "0", Cpus: 1, MemMib: 1024}},
-	})
-	w.wantLive("session", 2)
-	w.submit("job", "etl", 1, 1)
-	w.run(3 * delay)
-	w.wantPreempted()
-	w.report("session", 0, fsm.TaskFinished)
-	w.run(1)
-	if agent := w.place("session", 1); agent != "" {
-		t.Errorf("the session may launch a task on agent %s, want that room to be claimed", agent)
-	}
-	w.report("session", 1, fsm.TaskFinished)
-	w.run(3)
-	w.wantLive("job", 1)
 }
 
 func TestAFineGrainedSessionKeepsItsClaimWhileItReconnects(t *testing.T) {

@@ -6,9 +6,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
 // notebook starts an application in client mode, and waits until it has this many of the executors that it wants.
@@ -32,7 +29,7 @@ func allBegun(jobs ...*job) func() bool {
 func inSetups(t *testing.T, cores []int64, test func(*cluster), setups ...setup) {
 	t.Helper()
 	for _, s := range setups {
-		t.Run([]string{"with a master", "offers alone", "separate boards", "host alone"}[s], func(t *testing.T) {
+		t.Run(setupNames[s], func(t *testing.T) {
 			simulate(t, 1, cores, func(c *cluster) {
 				c.setup = s
 				c.lead()
@@ -40,47 +37,6 @@ func inSetups(t *testing.T, cores []int64, test func(*cluster), setups ...setup)
 			})
 		})
 	}
-}
-
-func TestNobodyTakesTheRoomOfAnExecutorWhileItsDriverStarts(t *testing.T) {
-	for name, limit := range map[string]func(*cluster){
-		"on the agents": func(c *cluster) { c.agents[0].others = room.Size{MilliCores: 10_000} },
-		"under a limit": func(c *cluster) { c.limit(api.QuotaChange{Queue: "etl", TotalCores: new(6.0)}) },
-		"under a quota": func(c *cluster) { c.limits["batch"] = 6000 },
-	} {
-		t.Run(name, func(t *testing.T) {
-			inSetups(t, []int64{16}, func(c *cluster) {
-				limit(c)
-				ending := c.notebook(spec{queue: "etl", cores: 4, executors: 1}, 1)
-				notebook := c.notebook(spec{queue: "etl", cores: 1, executors: 2}, 2)
-				urgent := c.start(spec{queue: "etl", driver: 1, cores: 3, executors: 1, startup: 90 * time.Second, work: forEver})
-				c.run(holdAfter)
-				ending.end()
-				c.within(slack, "the driver", func() bool { return !urgent.launched.IsZero() })
-				c.must(c.host.Load().SetTotals(c.t.Context(), notebook.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: 20}}}, api.Request{}))
-				command := c.start(spec{queue: "etl", driver: 1, work: forEver})
-				c.says(notebook, "it is the turn of "+urgent.id+", which has no executor")
-				c.says(command, "executor")
-				c.within(urgent.startup+slack, "the executor", urgent.hasBegun)
-			}, withMaster)
-		})
-	}
-}
-
-func TestANewLeaderKeepsTheRoomOfAFirstExecutor(t *testing.T) {
-	inSetups(t, []int64{8}, func(c *cluster) {
-		c.delay = 600 * time.Millisecond
-		notebook := c.notebook(spec{cores: 1, executors: 2}, 2)
-		starting := c.start(spec{driver: 1, cores: 3, executors: 1, startup: 90 * time.Second, work: forEver})
-		c.within(slack, "the driver", func() bool { return !starting.launched.IsZero() })
-		c.must(c.host.Load().SetTotals(c.t.Context(), notebook.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: 20}}}, api.Request{}))
-		for range 3 {
-			c.lead()
-			c.run(slack)
-		}
-		c.within(starting.startup, "the executor", starting.hasBegun)
-		c.within(slack, "the notebook to get the rest", func() bool { return len(notebook.live()) == 4 })
-	}, withMaster, offersAlone)
 }
 
 func TestALargeApplicationInClientModeGetsItsTurn(t *testing.T) {

@@ -21,8 +21,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
@@ -49,6 +51,8 @@ const (
 	hostAlone
 )
 
+var setupNames = []string{"with a master", "offers alone", "separate boards", "host alone"}
+
 // cluster is a leader with default settings, whose drivers have the role "batch".
 type cluster struct {
 	*rand.Rand
@@ -61,6 +65,9 @@ type cluster struct {
 	count int    // of all jobs
 	each  func() // is called after each tick; optional
 
+	noRoomForExecutors bool // as with reserveForExecutors=false
+
+	claims  func() []*planner.Claim
 	service *dispatcher.Service
 	host    atomic.Pointer[host.Host]
 	stop    func()
@@ -81,7 +88,9 @@ func simulate(t *testing.T, seed uint64, cores []int64, test func(*cluster)) {
 			for _, j := range c.jobs {
 				j.disconnect()
 			}
-			c.stop()
+			if c.stop != nil {
+				c.stop()
+			}
 		}()
 		test(c)
 	})
@@ -123,6 +132,9 @@ func (c *cluster) lead() {
 	cfg.Launch, err = launch.ParseDispatcherConf(conf, "")
 	c.must(err)
 	cfg.Role, cfg.SmallestExecutor = "batch", smallestExecutor
+	if c.noRoomForExecutors {
+		cfg.SmallestExecutor = nil
+	}
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	cfg.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
 		return c.subscribe(scheduler.Framework{ID: id, Name: "dispatcher", Roles: []string{"batch"}}, gate), nil
@@ -135,6 +147,7 @@ func (c *cluster) lead() {
 	c.service = dispatcher.NewService(cfg, c.log, c.state)
 	leader, err := dispatcher.NewLeader(c.service)
 	c.must(err)
+	c.claims = claim.BoardOf(leader.Claims()).Claims
 	c.log.Answer = leader.Answer
 	hosting := host.Config{
 		State: c.state, Log: c.log, User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,

@@ -57,32 +57,6 @@ func TestALargeJobGetsItsTurnOutsideAFirmGuarantee(t *testing.T) {
 	}, withMaster)
 }
 
-func TestAFirmGuaranteeKeepsOnlyRoomThatItsQueueCouldUse(t *testing.T) {
-	inSetups(t, []int64{8}, func(c *cluster) {
-		c.addAgent(16).reservedFor = "web"
-		c.limit(api.QuotaChange{Queue: "etl", GuaranteedCores: new(8.0), TotalCores: new(6.0), Firm: new(true)})
-		reserved := spec{role: "web", cores: 6, executors: 1, work: forEver}
-		notebook := c.start(reserved)
-		c.within(slack, "the notebook", notebook.hasBegun)
-		reserved.driver = 1
-		c.within(slack, "both drivers", allBegun(c.start(reserved), c.start(spec{driver: 1, work: forEver})))
-		c.says(c.start(spec{driver: 1, work: forEver}), "firm guarantees")
-	}, withMaster)
-}
-
-func TestAnExecutorOfAnySizeCannotKeepTheRoomOfAFirmGuarantee(t *testing.T) {
-	inSetups(t, []int64{4, 4}, func(c *cluster) {
-		c.limit(api.QuotaChange{Queue: "etl", GuaranteedCores: new(4.0), Firm: new(true)})
-		c.within(slack, "the command", c.start(spec{driver: 2, work: forEver}).hasBegun)
-		notebook := c.notebook(spec{executors: 2}, 2)
-		for _, e := range notebook.live() {
-			if e.Cores > 2 {
-				t.Errorf("an executor has %d cores, and could become the last one; want at most 2", e.Cores)
-			}
-		}
-	}, withMaster)
-}
-
 func TestDriversWhoseReservationIsFullLeaveRoomForExecutorsOutsideAFirmGuarantee(t *testing.T) {
 	inSetups(t, []int64{12}, func(c *cluster) {
 		c.addAgent(4).reservedFor = "web"

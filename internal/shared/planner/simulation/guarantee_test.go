@@ -8,29 +8,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-func TestRoomThatMesosWouldNotOfferDoesNotCountForAGuarantee(t *testing.T) {
-	for name, add := range map[string]func(*cluster){
-		"a GPU agent":                func(c *cluster) { c.addAgent(4).total.GPUs = 1 },
-		"another role's reservation": func(c *cluster) { c.addAgent(4).reservedFor = "other" },
-		"another role's quota":       func(c *cluster) { c.guarantees["other"] = c.addAgent(4).total.MilliCores },
-		"its own role's quota":       func(c *cluster) { c.limits["batch"] = c.addAgent(4).total.MilliCores },
-	} {
-		t.Run(name, func(t *testing.T) {
-			inSetups(t, []int64{4}, func(c *cluster) {
-				add(c)
-				c.guarantee("etl", 2)
-				notebook := c.notebook(spec{cores: 1, executors: 8}, 4)
-				nightly := c.start(spec{queue: "etl", driver: 1, cores: 1, executors: 1, startup: 10 * time.Second, work: forEver})
-				c.within(preemptAfter+preemptGrace+nightly.startup+slack, "the guaranteed job", nightly.hasBegun)
-				c.run(2 * time.Minute)
-				if c.preempted(notebook) != 2 {
-					t.Errorf("%d executors were preempted, want 2", c.preempted(notebook))
-				}
-			}, withMaster)
-		})
-	}
-}
-
 func TestASlowMasterCostsNoExecutor(t *testing.T) {
 	for phase := range 8 {
 		simulate(t, 1, []int64{16}, func(c *cluster) {
@@ -100,13 +77,6 @@ func TestAGuaranteeDoesNotStarveTheLargeJobsOfItsQueue(t *testing.T) {
 			}, withMaster, offersAlone)
 		})
 	}
-}
-
-func TestOurRoleGetsItsMesosGuaranteeEvenIfTheGuaranteesExceedTheCluster(t *testing.T) {
-	inSetups(t, []int64{4}, func(c *cluster) {
-		c.guarantees["batch"], c.guarantees["other"] = 4000, 4000
-		c.within(slack, "the job", c.start(spec{driver: 1, cores: 2, executors: 1, work: forEver}).hasBegun)
-	}, withMaster)
 }
 
 func TestAVictimThatDoesNotEndIsReplacedByAnother(t *testing.T) {

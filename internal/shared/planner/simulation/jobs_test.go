@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -20,10 +21,13 @@ const forEver = 1000 * time.Hour
 // spec describes a job. It only makes progress while it has an executor or a task, unless it needs none.
 type spec struct {
 	queue, user, role, rack string
+	driverRack              string
+	port                    string // that its executors need; no agent offers any
 
 	driver           int64 // cores; 0 in client mode
 	cores, executors int64 // no executors: its driver does the work; no cores: they take what is offered
 	fine             bool  // it runs tasks of a few seconds
+	longTasks        bool  // or tasks that only the test ends
 	startup, work    time.Duration
 }
 
@@ -35,13 +39,19 @@ type job struct {
 	submitted, launched, asked, began time.Time
 	ended                             bool
 
+	random     *rand.Rand // its own, so that the time of its start changes no other choice
 	tasks      *taskDriver
 	disconnect func()
 }
 
 func (c *cluster) start(s spec) *job {
 	c.count++
-	j := &job{spec: s, c: c, name: fmt.Sprint("job", c.count), submitted: time.Now(), disconnect: func() {}}
+	return c.startAs(fmt.Sprint("job", c.count), s)
+}
+
+func (c *cluster) startAs(name string, s spec) *job {
+	j := &job{spec: s, c: c, name: name, submitted: time.Now(), disconnect: func() {}}
+	j.random = rand.New(rand.NewPCG(uint64(c.count), 3))
 	c.jobs = append(c.jobs, j)
 	if s.driver == 0 {
 		j.register("")
@@ -50,6 +60,9 @@ func (c *cluster) start(s spec) *job {
 	properties := j.properties()
 	properties["spark.driver.cores"] = fmt.Sprint(s.driver)
 	properties["spark.mesos.dispatcher.queue"] = cmp.Or(s.queue, "default")
+	if s.driverRack != "" {
+		properties["spark.mesos.driver.constraints"] = "rack:" + s.driverRack
+	}
 	if s.executors == 0 {
 		properties[launch.KeyDriverMaster] = "mesos://master:5050"
 	}
@@ -64,6 +77,9 @@ func (j *job) properties() map[string]string {
 	p := map[string]string{"spark.app.name": j.name, "spark.mesos.role": cmp.Or(j.role, "batch")}
 	if j.cores > 0 {
 		p["spark.executor.cores"] = fmt.Sprint(j.cores)
+	}
+	if j.port != "" {
+		p["spark.blockManager.port"] = j.port
 	}
 	if j.rack != "" {
 		p["spark.mesos.constraints"] = "rack:" + j.rack
@@ -140,7 +156,7 @@ func (j *job) advance() {
 	}
 	j.began, j.work = cmp.Or(j.began, now), j.work-tick
 	for _, e := range live {
-		if j.fine && c.IntN(4) == 0 {
+		if j.fine && !j.longTasks && j.random.IntN(4) == 0 {
 			c.finish(e.FrameworkID, e.TaskID())
 		}
 	}

@@ -32,6 +32,7 @@ type master struct {
 	guarantees map[string]int64
 	delay      time.Duration // of its HTTP endpoints
 	lazy       bool          // a REVIVE takes effect in the next round
+	starved    []string      // the names of frameworks that get no offers
 	frameworks []*framework
 	offers     int
 }
@@ -245,7 +246,7 @@ func (m *master) makeOffers() {
 		a := m.agents[i]
 		slices.SortStableFunc(m.frameworks, func(x, y *framework) int { return cmp.Or(cmp.Compare(x.share(), y.share()), x.offered-y.offered) })
 		for _, f := range m.frameworks {
-			if f.suppressed {
+			if f.suppressed || slices.Contains(m.starved, f.Name) {
 				continue
 			}
 			size, refused := m.offerable(a, f.role, f.GPUs, true), f.filters[a]
@@ -255,8 +256,10 @@ func (m *master) makeOffers() {
 			made[f] = append(made[f], m.offer(f, a, size))
 		}
 	}
-	for f, offers := range made {
-		f.client.Offer(offers...)
+	for _, f := range m.frameworks {
+		if offers := made[f]; len(offers) > 0 {
+			f.client.Offer(offers...)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strconv"
@@ -216,18 +217,14 @@ func (c *cluster) busyCores() (sum float64) {
 	return sum
 }
 
-// TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish.
+// TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the
+// cluster, the series of jobs and the failovers. It does not fix the order of goroutines, and so which framework gets an offer.
 func TestRandomMixesKeepTheRule(t *testing.T) {
 	slow.Require(t)
 	const leastUtilization = 0.84
 	var busy, there float64
 	var launched, lostRoom int
-	// The order of goroutines changes the utilization by a few points. So a low one is measured again, up to four times.
-	for run := range 5 * *seeds {
-		if run%*seeds == 0 && run > 0 && busy >= leastUtilization*there {
-			break
-		}
-		seed := *firstSeed + run%*seeds
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
 				cores, w := c.randomize(), newWatch(c)
@@ -238,11 +235,12 @@ func TestRandomMixesKeepTheRule(t *testing.T) {
 					c.limit(api.QuotaChange{User: "ann", TotalCores: new(16.0)})
 				}
 				c.each = w.check
+				failovers := rand.New(rand.NewPCG(seed, 4))
 				for second := range 600 {
 					for len(c.jobs) < 18 {
 						c.start(c.randomJob())
 					}
-					if c.IntN(200) == 0 {
+					if failovers.IntN(200) == 0 {
 						c.lead()
 					}
 					c.run(tick)
@@ -258,6 +256,7 @@ func TestRandomMixesKeepTheRule(t *testing.T) {
 		})
 	}
 	// Launches that are decided at the same moment can count on the same room; see "When a claim is wrong" in DESIGN.md.
+	// A new leader may also give one driver the room of another, because the log does not say where each had its own.
 	t.Logf("lost room: %d of %d", lostRoom, launched)
 	if lostRoom > launched/40 {
 		t.Errorf("%d of %d drivers lost the room for their first executor, want at most 1 in 40", lostRoom, launched)
