@@ -235,7 +235,7 @@ func (s *simulation) place(n int) {
 	s.seen = s.state.Feed().Next()
 	var offers []mesos.Offer
 	for _, m := range s.machines {
-		if m.id == s.agents.Held || (m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0 {
+		if m.id == s.agents.Held || ((m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0) {
 			offers = append(offers, m.offer())
 		}
 	}

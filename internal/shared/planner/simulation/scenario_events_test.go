@@ -16,6 +16,8 @@ import (
 // verbs has what can happen in a scenario. testdata/README.md describes each.
 var verbs = map[string]func(*scenario, *event){
 	"agent":    (*scenario).newAgent,
+	"withhold": (*scenario).withhold,
+	"drain":    (*scenario).drain,
 	"role":     (*scenario).setRole,
 	"master":   func(s *scenario, e *event) { s.delay = e.duration("delay") },
 	"nodes":    func(s *scenario, e *event) { s.noRoomForExecutors = !e.flag("reserveForExecutors") },
@@ -43,7 +45,7 @@ func (s *scenario) happen(e *event) {
 	if !found {
 		s.t.Fatalf("%s: unknown event", e.line)
 	}
-	if s.stop == nil && !slices.Contains([]string{"agent", "role", "master", "nodes", "others"}, e.verb) {
+	if s.stop == nil && !slices.Contains([]string{"agent", "withhold", "role", "master", "nodes", "others"}, e.verb) {
 		s.lead()
 		s.run(slack)
 	}
@@ -77,6 +79,19 @@ func (s *scenario) newAgent(e *event) {
 	a.total.MemMiB = cmp.Or(e.number("memory"), a.total.MemMiB)
 	a.total.GPUs = e.number("gpus")
 	a.reservedFor = e.text("reserved")
+}
+
+func (s *scenario) withhold(e *event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.agent(e).withheld = true
+}
+
+func (s *scenario) drain(e *event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.Index(s.agents, s.agent(e))
+	s.agents = slices.Delete(s.agents, i, i+1)
 }
 
 func (s *scenario) setRole(e *event) {
