@@ -235,7 +235,7 @@ func (m *Agents) Offered(to Audience, offers []mesos.Offer, now time.Time) {
 	m.now = now
 	for _, o := range merge(offers) {
 		a := m.edit(o.AgentID)
-		listed := a.Heard && !a.inactive && now.Before(m.listedUntil)
+		listed := a.Heard && !a.inactive && !a.isWithheld(now) && now.Before(m.listedUntil)
 		a.Host, a.Attributes = o.Host, o.attributes
 		a.Resources, a.Window = o.Resources, o.window
 		a.hasGPUs = a.hasGPUs || room.In(o.Resources).GPUs > 0

@@ -82,7 +82,7 @@ func NewMaster(own string, a Answer) *Master {
 				others = others.Beyond(size)
 			}
 		}
-		others = others.Plus(a.stranded(r.Name))
+		others = others.Plus(a.stranded(&r))
 		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.Sum(r.Limit, room.Unlimited), others: others})
 	}
 	if len(a.Agents) > 0 {
@@ -99,16 +99,22 @@ func NewMaster(own string, a Answer) *Master {
 }
 
 // stranded returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
-func (a *Answer) stranded(role string) (sum room.Size) {
+// They only cost it unreserved room, because Mesos offers a role its own reservations even beyond its limit.
+func (a *Answer) stranded(role *operator.Role) room.Size {
+	var sum room.Size
+	unreserved := room.Sum(role.Limit, room.Unlimited).Beyond(room.Sum(role.Allocated, 0))
 	for i := range a.Agents {
 		for _, r := range a.Agents[i].Resources {
-			offered := r.Role == role && a.Agents[i].State == operator.Active
-			if r.Role != "*" && covers(role, r.Role) && !offered {
+			switch {
+			case r.Role == "*" || !covers(role.Name, r.Role):
+			case r.Role == role.Name && a.Agents[i].State == operator.Active:
+				unreserved = unreserved.Beyond(unusedOf(r))
+			default:
 				sum = sum.Plus(unusedOf(r))
 			}
 		}
 	}
-	return sum
+	return sum.Min(unreserved)
 }
 
 func unusedOf(r operator.Resource) room.Size { return room.Named(r.Name, max(r.Total-r.Used, 0)) }
@@ -221,6 +227,12 @@ func (a *Agent) isOpenToAll() bool {
 	return !a.inactive && !a.hasGPUs && a.most() == a.open && a.open.free.MilliCores > 0
 }
 
+// isWithheld reports whether the agent's first offer is overdue. It may be off the whitelist or in another region. But
+// another framework may also be keeping its offers, so it counts as full, not as gone.
+func (a *Agent) isWithheld(now time.Time) bool {
+	return a.Resources == nil && !a.offerDue.IsZero() && !now.Before(a.offerDue)
+}
+
 // Listed replaces the free room by what the master has listed, less what our work holds in the snapshot. Offers don't
 // change it until the given time, because a quota cuts them down and they race with the log. It reports whether
 // there is a list.
@@ -255,7 +267,9 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 		}
 		if offersAll && a.Resources == nil && ours[a.ID] == (room.Size{}) && a.isOpenToAll() {
 			a.offerDue = cmp.Or(old.offerDue, s.Now.Add(OffersCountFor))
-			a.inactive = !s.Now.Before(a.offerDue) // until its first offer; it may be off the whitelist, or in another region
+		}
+		if a.isWithheld(s.Now) {
+			a.free(a.open.free.Times(-1))
 		}
 		m.put(&a)
 	}

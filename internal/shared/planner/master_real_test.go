@@ -144,6 +144,12 @@ func TestRealMesosChargesUnusedReservationsToAQuota(t *testing.T) {
 	}
 }
 
+func TestRealMesosOffersARoleItsReservationWhenOthersUseUpItsQuota(t *testing.T) {
+	c := newComparison(t, "eng", realmesos.Options{Resources: "cpus:8;mem:4096;cpus(eng):3;cpus(eng/a):4"})
+	c.setQuota(`{"role":"eng","limits":{"cpus":{"value":4}}}`)
+	c.wantCores(3)
+}
+
 func TestRealMesosDoesNotOfferUsRefinedReservations(t *testing.T) {
 	c := newComparison(t, "eng/a", realmesos.Options{Resources: "cpus:1;mem:4096;cpus(eng):3"})
 	listed, err := c.client.Agents(t.Context())
