@@ -122,7 +122,7 @@ func (a *airflowInstallation) run(t *testing.T, args ...string) {
 	cmd := fixture.Command(ctx, a.python, args...)
 	cmd.Env = a.env
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
+		t.Fatalf("python %s has failed: %v\n%s", strings.Join(args, " "), err, out)
 	}
 }
 

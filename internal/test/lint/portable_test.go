@@ -18,13 +18,14 @@ var linuxOnly = regexp.MustCompile(`(^|[\s"'<=(])/(proc|sys|dev/shm|dev/full|bin
 
 // needLinux lists the trees and files that may contain such things anyway, with a reason.
 var needLinux = map[string]string{
-	"internal/test/bench":                    "make bench describes a Linux machine",
-	"internal/test/realmesos":                "the real Mesos is only built for Linux",
-	"internal/test/e2e/data_test.go":         "it needs the real Mesos",
-	"internal/test/e2e/install_test.go":      "its callers need Linux or the real Mesos",
-	"internal/test/e2e/journal_test.go":      "it chooses the command by the system",
-	"internal/program/node/mesostls_test.go": "nothing must listen at the address",
-	"internal/test/lint/portable_test.go":    "it names them",
+	"internal/test/bench":                       "make bench describes a Linux machine",
+	"internal/test/realmesos":                   "the real Mesos is only built for Linux",
+	"internal/test/e2e/data_test.go":            "it needs the real Mesos",
+	"internal/test/e2e/install_test.go":         "its callers need Linux or the real Mesos",
+	"internal/test/e2e/journal_test.go":         "it chooses the command by the system",
+	"internal/program/node/mesostls_test.go":    "nothing must listen at the address",
+	"internal/shared/upload/fetch/resources.go": "its script goes on without flock and /dev/shm",
+	"internal/test/lint/portable_test.go":       "it names them",
 }
 
 func TestFilesForMacOSUseNothingThatOnlyLinuxHas(t *testing.T) {
