@@ -42,7 +42,7 @@ type holding struct {
 	fixed    bool      // it is never preempted
 	taken    bool      // a claim counts on its end
 
-	onReservation bool // it is taken to hold room that is reserved for its role
+	onReservation bool // it may hold room that is reserved for its role
 }
 
 // SizeOfDriver returns what the state knows of the size of a driver, which excludes GPUs.
@@ -167,7 +167,7 @@ func (p *planning) readHoldings() {
 		}
 		for _, in := range p.agents {
 			if in != nil && len(in.agent.reserved) > 0 {
-				in.assignReservations()
+				in.markReservations()
 			}
 		}
 	}
@@ -186,21 +186,11 @@ func (p *planning) readHoldings() {
 	p.unlisted = nil
 }
 
-// assignReservations decides which work on an agent holds its reservations. The state does not say, but launches use
-// reserved resources first, so it is the oldest work of each role.
-func (in *pool) assignReservations() {
-	launchedMs := func(h *holding) int64 {
-		if h.executor == nil {
-			return 0
-		}
-		return h.executor.LaunchedMs
-	}
-	byAge := func(a, b *holding) int { return cmp.Compare(launchedMs(a), launchedMs(b)) }
-	older := make(map[string]room.Size) // by role
-	for _, h := range slices.SortedStableFunc(slices.Values(in.holdings), byAge) {
-		left := in.agent.reservedFor(h.role).Beyond(older[h.role])
-		h.onReservation = h.Min(left) != room.Size{}
-		older[h.role] = older[h.role].Plus(h.Size)
+// markReservations marks the work on an agent that may hold a reservation. The state does not say which does. After a wrong guess,
+// a victim's replacement would take the same reservation, and be preempted in turn.
+func (in *pool) markReservations() {
+	for _, h := range in.holdings {
+		h.onReservation = h.Min(in.agent.reservedFor(h.role)) != room.Size{}
 	}
 }
 

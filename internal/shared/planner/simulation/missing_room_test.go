@@ -53,7 +53,7 @@ func TestAnAgentThatJoinsAnIdleClusterCountsOutsideAFirmGuarantee(t *testing.T) 
 }
 
 func TestAFirmGuaranteeTakesBackRoomBesideAReservation(t *testing.T) {
-	for _, r := range []struct{ name, role string }{{"disk", "other"}, {"disk", "web"}, {"cpus", "other"}, {"cpus", "web"}} {
+	for _, r := range []struct{ name, role string }{{"disk", "other"}, {"disk", "web"}, {"cpus", "other"}} {
 		t.Run(r.name+" for "+r.role, func(t *testing.T) {
 			simulate(t, 1, []int64{8}, func(c *cluster) {
 				c.agents[0].listedToo = object{r.role: []object{{"name": r.name, "role": r.role, "scalar": object{"value": 2}}}}

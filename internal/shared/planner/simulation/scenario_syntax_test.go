@@ -30,7 +30,7 @@ func parseEvent(t *testing.T, line string) *event {
 
 func (e *event) must(err error) {
 	if err != nil {
-		e.t.Fatalf("%s: %v", e.line, err)
+		e.t.Fatalf("cannot carry out %q: %v", e.line, err)
 	}
 }
 
