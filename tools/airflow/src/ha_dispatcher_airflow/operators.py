@@ -145,7 +145,7 @@ class HaDispatcherSubmitOperator(BaseOperator):
         if driver_id:
             self._kill(driver_id)
         else:
-            self.log.warning("Stopped during the submission. If this task has a driver, it may keep running. %s", self._submission.messages())
+            self.log.warning("Stopped while submitting. If this task has a driver, it may keep running. %s", self._submission.messages())
 
     @contextmanager
     def _killing_unless_retried(self, context: Context, driver_id: str) -> Iterator[None]:
