@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -28,6 +29,7 @@ type airflowInstallation struct {
 	env               []string
 	http              *http.Client
 	database          airflowDatabase
+	requesting        sync.Mutex // Airflow sets up its models on first use, which fails if two requests do it at once
 }
 
 // airflowWithPostgreSQL returns a Python with Airflow and its drivers for the database.
@@ -165,6 +167,8 @@ func (a *airflowInstallation) request(ctx context.Context, method, path string, 
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
+	a.requesting.Lock()
+	defer a.requesting.Unlock()
 	resp, err := a.http.Do(req)
 	if err != nil {
 		return err
