@@ -58,6 +58,8 @@ type cluster struct {
 	*rand.Rand
 	*master
 	t     *testing.T
+	seed  uint64
+	began time.Time
 	setup setup
 	state *fsm.State
 	log   *fake.Log
@@ -66,6 +68,9 @@ type cluster struct {
 	each  func() // is called after each tick; optional
 
 	noRoomForExecutors bool // as with reserveForExecutors=false
+
+	lastView *fsm.View
+	viewedAt uint64 // the length of the log
 
 	claims  func() []*planner.Claim
 	service *dispatcher.Service
@@ -77,7 +82,7 @@ type cluster struct {
 func simulate(t *testing.T, seed uint64, cores []int64, test func(*cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{Rand: rand.New(rand.NewPCG(seed, 1)), t: t, state: fsm.New()}
+		c := &cluster{Rand: rand.New(rand.NewPCG(seed, 1)), t: t, seed: seed, began: time.Now(), state: fsm.New()}
 		c.master = &master{random: rand.New(rand.NewPCG(seed, 2)), limits: map[string]int64{}, guarantees: map[string]int64{}}
 		c.log = &fake.Log{State: c.state}
 		c.log.Clocked.Store(true)
@@ -108,6 +113,14 @@ func (c *cluster) must(err error) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+}
+
+// view returns the current state. A view is costly, so it makes at most one for each entry of the log.
+func (c *cluster) view() *fsm.View {
+	if n := c.log.Entries(); c.lastView == nil || n != c.viewedAt {
+		c.lastView, c.viewedAt = c.state.View(), n
+	}
+	return c.lastView
 }
 
 // smallestExecutor knows the properties that jobs have here.

@@ -111,7 +111,7 @@ func (j *job) register(frameworkID string) {
 }
 
 func (j *job) live() (all []*fsm.Executor) {
-	j.c.state.View().Live(j.name, func(e *fsm.Executor) bool {
+	j.c.view().Live(j.name, func(e *fsm.Executor) bool {
 		all = append(all, e)
 		return true
 	})

@@ -191,26 +191,27 @@ func (m *master) allocated(offered bool) (byAgent map[*agent]room.Size, byRole m
 		byAgent[a] = a.others
 	}
 	for _, f := range m.frameworks {
-		all := slices.Collect(maps.Values(f.tasks))
-		if offered {
-			all = slices.AppendSeq(all, maps.Values(f.offers))
+		add := func(all map[string]task) {
+			for _, t := range all {
+				byAgent[t.on], byRole[f.role] = byAgent[t.on].Plus(t.Size), byRole[f.role].Plus(t.Size)
+			}
 		}
-		for _, t := range all {
-			byAgent[t.on], byRole[f.role] = byAgent[t.on].Plus(t.Size), byRole[f.role].Plus(t.Size)
+		add(f.tasks)
+		if offered {
+			add(f.offers)
 		}
 	}
 	return byAgent, byRole
 }
 
-// offerable returns what a framework could be offered of an agent.
-func (m *master) offerable(a *agent, role string, gpus, offered bool) room.Size {
+// offerable returns what a framework could be offered of an agent, given what is allocated.
+func (m *master) offerable(a *agent, role string, gpus bool, byAgent map[*agent]room.Size, byRole map[string]room.Size) room.Size {
 	if a.total.GPUs > 0 && !gpus || a.reservedFor != "" && a.reservedFor != role {
 		return room.Size{}
 	}
 	if a.withheld {
 		return room.Size{}
 	}
-	byAgent, byRole := m.allocated(offered)
 	free := a.total.Minus(byAgent[a])
 	if a.reservedFor != "" {
 		return free
@@ -242,18 +243,25 @@ func (m *master) allocate() {
 
 func (m *master) makeOffers() {
 	made := make(map[*framework][]mesos.Offer)
+	byAgent, byRole := m.allocated(true)
+	shares := make(map[*framework]int64, len(m.frameworks))
+	for _, f := range m.frameworks {
+		shares[f] = f.share()
+	}
 	for _, i := range m.random.Perm(len(m.agents)) {
 		a := m.agents[i]
-		slices.SortStableFunc(m.frameworks, func(x, y *framework) int { return cmp.Or(cmp.Compare(x.share(), y.share()), x.offered-y.offered) })
+		slices.SortStableFunc(m.frameworks, func(x, y *framework) int { return cmp.Or(cmp.Compare(shares[x], shares[y]), x.offered-y.offered) })
 		for _, f := range m.frameworks {
 			if f.suppressed || slices.Contains(m.starved, f.Name) {
 				continue
 			}
-			size, refused := m.offerable(a, f.role, f.GPUs, true), f.filters[a]
+			size, refused := m.offerable(a, f.role, f.GPUs, byAgent, byRole), f.filters[a]
 			if size.MilliCores < 10 && size.MemMiB < 32 || time.Now().Before(refused.until) && refused.Holds(size) {
 				continue
 			}
 			made[f] = append(made[f], m.offer(f, a, size))
+			byAgent[a], byRole[f.role] = byAgent[a].Plus(size), byRole[f.role].Plus(size)
+			shares[f] += size.MilliCores
 		}
 	}
 	for _, f := range m.frameworks {

@@ -78,7 +78,7 @@ func (c *cluster) randomJob() spec {
 // watch checks the sentences of the manual's rule, and that every reason is true.
 type watch struct {
 	*cluster
-	wrong     map[string]time.Time // since when a statement has been false; what is known lags a little
+	reasons   map[*job]verdict
 	victims   map[string]bool
 	waited    map[string]time.Time // until when a job of each queue had waited for preemptAfter
 	alone     map[*job]bool        // it was launched as the only job of its user
@@ -88,25 +88,40 @@ type watch struct {
 
 func newWatch(c *cluster) *watch {
 	return &watch{
-		cluster: c, wrong: map[string]time.Time{}, victims: map[string]bool{}, waited: map[string]time.Time{}, alone: map[*job]bool{},
+		cluster: c, reasons: map[*job]verdict{}, victims: map[string]bool{}, waited: map[string]time.Time{}, alone: map[*job]bool{},
 		lostRoom: map[*job]bool{},
 	}
 }
 
 func (w *watch) check() {
-	wrong := make(map[string]time.Time)
 	for _, j := range w.jobs {
 		w.checkVictims(j)
 		w.checkFirstExecutor(j)
-		if fault := w.checkReason(j); fault != "" {
-			key := j.name + ": " + fault
-			wrong[key] = cmp.Or(w.wrong[key], time.Now())
-			if time.Since(wrong[key]) > slack {
-				w.t.Fatalf("the rule is broken for %s:\n%s", key, w.cluster)
-			}
-		}
+		w.followReason(j)
 	}
-	w.wrong = wrong
+}
+
+// verdict is the result of the last check of a job's reason.
+type verdict struct {
+	fault     string
+	at, since time.Time
+}
+
+// followReason fails if a reason stays false; what is known lags a little. Reasons are costly, so a true one is only
+// checked every few ticks, and a fault counts from the first tick at which it could have begun.
+func (w *watch) followReason(j *job) {
+	last, now := w.reasons[j], time.Now()
+	if last.fault == "" && now.Unix()%5 != 0 {
+		return
+	}
+	next := verdict{fault: w.checkReason(j), at: now, since: last.since}
+	if next.fault != last.fault {
+		next.since = cmp.Or(last.at, j.submitted).Add(tick)
+	}
+	w.reasons[j] = next
+	if next.fault != "" && now.Sub(next.since) > slack {
+		w.t.Fatalf("the rule is broken for %s: %s:\n%s", j.name, next.fault, w.cluster)
+	}
 }
 
 // checkFirstExecutor notes a driver that no longer finds the room for its first executor when it asks.
@@ -116,8 +131,13 @@ func (w *watch) checkFirstExecutor(j *job) {
 			return o != j && o.executors > 0 && !o.launched.IsZero() && o.launched.Before(j.launched) && o.user == j.user
 		})
 	}
-	if j.driver > 0 && !j.asked.IsZero() && !j.hasBegun() && !w.overtaken && !w.alone[j] && time.Since(j.asked) > slack {
+	if w.overtaken || w.alone[j] || w.lostRoom[j] {
+		return
+	}
+	if j.driver > 0 && !j.asked.IsZero() && !j.hasBegun() && time.Since(j.asked) > slack {
 		w.lostRoom[j] = true
+		w.t.Logf("seed %d at %v: %s has lost its room; it was launched at %v, and asked at %v:\n%s",
+			w.seed, time.Since(w.began), j.name, j.launched.Sub(w.began), j.asked.Sub(w.began), w.cluster)
 	}
 }
 
@@ -151,7 +171,7 @@ func (w *watch) checkReason(j *job) string {
 	if j.driver > 0 && !j.launched.IsZero() && j.asked.IsZero() {
 		return ""
 	}
-	reason, most := j.reason(), w.mostFreeFor(j)
+	reason := j.reason()
 	if reason == "" && !j.hasBegun() {
 		return "it has no reason to wait"
 	}
@@ -162,11 +182,11 @@ func (w *watch) checkReason(j *job) string {
 		}
 		return ""
 	}
-	if m := noneFree.FindStringSubmatch(reason); m != nil && number(m[1]) <= most.Cores() {
+	if m := noneFree.FindStringSubmatch(reason); m != nil && number(m[1]) <= w.mostFreeFor(j).Cores() {
 		return "it is told that " + m[0]
 	}
 	m := atLimit.FindStringSubmatch(reason)
-	if m != nil && number(m[3]) != w.state.View().Usage(fsm.Account{Queue: m[1], User: m[2]}).TotalCores {
+	if m != nil && number(m[3]) != w.view().Usage(fsm.Account{Queue: m[1], User: m[2]}).TotalCores {
 		return "it is told that " + m[0]
 	}
 	switch {
@@ -175,7 +195,7 @@ func (w *watch) checkReason(j *job) string {
 	case strings.Contains(reason, "quota guarantees") && len(w.guarantees) == 0, strings.Contains(reason, "Mesos role") && len(w.limits) == 0:
 		return "it is told of a quota that does not exist"
 	}
-	for _, c := range w.state.View().Claims() {
+	for _, c := range w.view().Claims() {
 		if strings.Contains(c.Problem, "ports") || strings.Contains(c.Problem, "went to another") {
 			return "a guarantee says that " + c.Problem
 		}
@@ -192,9 +212,10 @@ func number(text string) float64 {
 func (c *cluster) mostFreeFor(j *job) (most room.Size) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	byAgent, byRole := c.allocated(false)
 	for _, a := range c.agents {
 		if j.rack == "" || j.rack == a.rack {
-			most = most.Max(c.offerable(a, cmp.Or(j.role, "batch"), false, false))
+			most = most.Max(c.offerable(a, cmp.Or(j.role, "batch"), false, byAgent, byRole))
 		}
 	}
 	return most
