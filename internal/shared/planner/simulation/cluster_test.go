@@ -67,7 +67,8 @@ type cluster struct {
 	count int    // of all jobs
 	each  func() // is called after each tick; optional
 
-	noRoomForExecutors bool // as with reserveForExecutors=false
+	latency            time.Duration // the most that a message to or from the log, or the answer of a driver, takes
+	noRoomForExecutors bool          // as with reserveForExecutors=false
 
 	lastView *fsm.View
 	viewedAt uint64 // the length of the log
@@ -157,13 +158,14 @@ func (c *cluster) lead() {
 			return &operator.Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: c.master}}
 		}
 	}
-	c.service = dispatcher.NewService(cfg, c.log, c.state)
+	c.service = dispatcher.NewService(cfg, slowLog{c.log, c, "drivers"}, c.state)
 	leader, err := dispatcher.NewLeader(c.service)
 	c.must(err)
 	c.claims = claim.BoardOf(leader.Claims()).Claims
 	c.log.Answer = leader.Answer
 	hosting := host.Config{
-		State: c.state, Log: c.log, User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,
+		State: c.state, Log: slowLog{c.log, c, "applications"},
+		User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,
 		TaskExecutor: []byte("jar"), FailoverTimeout: 24 * time.Hour,
 		NewMesos: func(f scheduler.Framework, _ *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
 			return c.subscribe(f, gate), nil

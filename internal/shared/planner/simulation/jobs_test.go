@@ -197,6 +197,7 @@ func (j *job) connect() {
 			h := j.c.host.Load()
 			connection := api.TaskConnection{Session: j.tasks.session, Running: slices.Clone(j.tasks.running)}
 			_ = h.Tasks(ctx, j.name, &connection, func(batch ...api.TaskMessage) error { // it ends with the leader
+				j.c.lag(ctx, j.name)
 				_, err := h.AnswerTasks(ctx, j.name, j.tasks.answer(batch))
 				return err
 			})

@@ -48,7 +48,9 @@ func (c *cluster) randomize() (cores int64) {
 		c.setup = offersAlone
 	}
 	c.delay = time.Duration(c.IntN(3)) * 300 * time.Millisecond
+	c.latency = []time.Duration{20, 5, 100}[c.seed%3] * time.Millisecond
 	c.lead()
+	c.run(tick) // it refuses submissions until its first commands are committed
 	return cores
 }
 
