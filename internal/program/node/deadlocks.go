@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/deadlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 const (
@@ -22,6 +23,8 @@ const (
 	// deadlockChecks is the number of checks in that time.
 	deadlockAfter  = 30 * time.Second
 	deadlockChecks = 10
+	// deadlockListKeptFor is how long the last list of agents is used while the master gives no other.
+	deadlockListKeptFor = time.Minute
 	// deadlocksQuery asks the leader for a deadlockReport. An earlier release answers with an error, or without any.
 	deadlocksQuery        = `{"deadlocks":true}`
 	deadlocksQueryTimeout = time.Second
@@ -115,8 +118,9 @@ func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 type deadlockSearch struct {
 	subscribed time.Time
 	watch      deadlock.Watch
-	agents     *deadlock.Agents
-	agentsAt   time.Time
+	idle       *planner.Idle
+	askedAt    time.Time
+	listedAt   time.Time
 }
 
 func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) []api.Deadlock {
@@ -125,12 +129,15 @@ func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) 
 	if len(stalled) == 0 {
 		return nil
 	}
-	if s.agents == nil || now.Sub(s.agentsAt) >= after { // the list is expensive for the master, and capacities rarely change
-		s.agents, s.agentsAt = deadlock.NewAgents(n.agents.Capacities(ctx)), now
-		roles, _ := n.master().Roles(ctx) // the leader warns if it cannot read them
-		s.agents.SetRoles(cmp.Or(sparkconf.Role.Raw(n.cfg.Spark), "*"), roles)
+	if s.idle == nil || now.Sub(s.askedAt) >= after { // the list is expensive for the master, and capacities rarely change
+		s.askedAt = now
+		if idle, listed := n.board().Idle(ctx); listed {
+			s.idle, s.listedAt = idle, now
+		} else if now.Sub(s.listedAt) > deadlockListKeptFor {
+			s.idle = idle
+		}
 	}
-	return deadlock.Find(v, stalled, s.agents)
+	return deadlock.Find(v, stalled, s.idle)
 }
 
 // want returns what an application waits for, or false if more room would not help it.
@@ -139,12 +146,14 @@ func (n *Node) want(a *fsm.App) (deadlock.Want, bool) {
 	if s == nil || s.Paused != nil || s.MaxCores || s.MaxGPUs {
 		return deadlock.Want{}, false
 	}
-	w := deadlock.Want{
-		Executor: room.Of(max(s.Needs.Cores, 1), s.Needs.MemMiB, s.Needs.GPUs),
-		Finite:   set.CoresMax > 0 || a.Total(s.Profile) < fsm.Unlimited, Constraints: set.Constraints, Roles: set.Framework.Roles,
-	}
+	w := &planner.Waiter{App: a, Executor: planner.Need{Constraints: set.Constraints}}
+	w.Executor.Size = room.Of(max(s.Needs.Cores, 1), s.Needs.MemMiB, s.Needs.GPUs)
+	w.Executor.Role = cmp.Or(cmp.Or(set.Framework.Roles...), "*")
+	// At a limit, it asks for no offers, which would show whether Mesos keeps the agents with GPUs from it.
+	w.Executor.AcceptsGPUs = set.Framework.GPUs || s.OverLimit != fsm.Usage{} ||
+		slices.ContainsFunc(a.Totals, func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 })
 	if a.FineGrained {
-		w.Executor, w.TaskCPUs = room.Of(set.AgentExecutorCores, s.Needs.MemMiB, s.Needs.GPUs), float64(set.TaskCPUs)
+		w.Executor.Size, w.Task = room.Of(set.AgentExecutorCores, s.Needs.MemMiB, s.Needs.GPUs), room.Of(float64(set.TaskCPUs), 0, 0)
 	}
-	return w, true
+	return deadlock.Want{Waiter: w, Finite: set.CoresMax > 0 || a.Total(s.Profile) < fsm.Unlimited}, true
 }

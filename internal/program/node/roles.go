@@ -39,11 +39,11 @@ func (e *appExplainer) explain(id string) (api.Placement, error) {
 		return p, nil
 	}
 	needs := map[string]float64{
-		"cpus": want.Executor.Cores() + want.TaskCPUs, "mem": float64(want.Executor.MemMiB), "gpus": float64(want.Executor.GPUs),
+		"cpus": want.Executor.Cores() + want.Task.Cores(), "mem": float64(want.Executor.MemMiB), "gpus": float64(want.Executor.GPUs),
 	}
 	for _, r := range e.latestRoles() {
 		for _, name := range slices.Sorted(maps.Keys(r.Limit)) {
-			if slices.Contains(want.Roles, r.Name) && needs[name] > 0 && r.Allocated[name]+needs[name] > r.Limit[name] {
+			if want.Executor.Role == r.Name && needs[name] > 0 && r.Allocated[name]+needs[name] > r.Limit[name] {
 				p.Reason = fmt.Sprintf("Mesos role '%s' uses %g of its quota of %g %s, and an executor needs %g; %s",
 					r.Name, r.Allocated[name], r.Limit[name], name, needs[name], p.Reason)
 				return p, nil

@@ -195,8 +195,5 @@ func TestMaintenanceFollowsTheRuleOfPlacement(t *testing.T) {
 		if (list.Resources[0].Free > 0) != works {
 			t.Errorf("%s: resource = %+v, want some of it free = %t", name, list.Resources[0], works)
 		}
-		if (len(l.Capacities(t.Context())) == 1) != works {
-			t.Errorf("%s: capacities = %+v, want the agent included = %t", name, l.Capacities(t.Context()), works)
-		}
 	}
 }

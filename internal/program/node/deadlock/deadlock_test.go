@@ -9,10 +9,10 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/deadlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -26,7 +26,7 @@ type world struct {
 	t      *testing.T
 	state  *fsm.State
 	index  uint64
-	agents []deadlock.Agent
+	agents []operator.Agent
 	roles  []operator.Role
 	wants  map[string]deadlock.Want
 	names  []string // driver ids and their names, in turns
@@ -38,7 +38,9 @@ type world struct {
 func newWorld(t *testing.T, cores ...float64) *world {
 	w := &world{t: t, state: fsm.New(), wants: make(map[string]deadlock.Want)}
 	for i, n := range cores {
-		w.agents = append(w.agents, deadlock.Agent{ID: string(rune('a' + i)), Total: room.Of(n, 4096, 0)})
+		w.agents = append(w.agents, operator.Agent{ID: string(rune('a' + i)), State: operator.Active, Resources: []operator.Resource{
+			{Name: "cpus", Role: "*", Total: n}, {Name: "mem", Role: "*", Total: 4096},
+		}})
 	}
 	w.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"})
 	return w
@@ -75,11 +77,12 @@ func (w *world) driver(name, agent string) string {
 // app registers an application that wants total executors of this size. With total 0, it is fine-grained.
 func (w *world) app(name, framework string, total int64, cores float64) {
 	c := &fsmpb.HostApp{App: &fsmpb.RegisterApp{AppId: name, FrameworkId: framework}, FailoverTimeoutMs: 60_000, RegisteredBy: "ann", FineGrained: total == 0}
-	want := deadlock.Want{Executor: room.Of(cores, 512, 0), Finite: total < fsm.Unlimited}
+	want := deadlock.Want{Waiter: new(planner.Waiter), Finite: total < fsm.Unlimited}
+	want.Executor.Size, want.Executor.Role = room.Of(cores, 512, 0), "*"
 	if total > 0 {
 		c.App.Totals = []*fsm.ProfileTotal{{Total: total}}
 	} else {
-		want.TaskCPUs = 1
+		want.Task = room.Of(1, 0, 0)
 	}
 	w.apply(fsm.NumberHostApp, c)
 	w.apply(fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: name, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: framework}})
@@ -118,14 +121,16 @@ func (w *world) report(passed time.Duration) string {
 	v := w.state.View()
 	want := func(a *fsm.App) (deadlock.Want, bool) {
 		want, ok := w.wants[a.ID]
+		want.App = a
 		return want, ok
 	}
 	w.watch.Stalled(v, w.now, after, want)
 	w.now = w.now.Add(passed)
-	agents := deadlock.NewAgents(w.agents)
-	agents.SetRoles("batch", w.roles)
+	s := planner.Snapshot{Rules: planner.Rules{Role: "batch"}, View: v, Agents: planner.NewAgents(v, planner.Audience{}).Known()}
+	s.Clock = time.Unix(1000, 0)
+	idle := planner.NewIdle(s, planner.Answer{Agents: w.agents, Roles: w.roles})
 	var lines []string
-	for _, d := range deadlock.Find(v, w.watch.Stalled(v, w.now, after, want), agents) {
+	for _, d := range deadlock.Find(v, w.watch.Stalled(v, w.now, after, want), idle) {
 		lines = append(lines, wording.Deadlock(d))
 	}
 	return strings.NewReplacer(w.names...).Replace(strings.Join(lines, "\n"))
@@ -140,6 +145,13 @@ func TestDeadlocksAreFoundAndExplained(t *testing.T) {
 		w.job("x", "a", 2, 1)
 		w.job("y", "a", fsm.Unlimited, 1)
 	}
+	beside := func(change func(*operator.Agent)) func(*world) {
+		return func(w *world) {
+			full(w)
+			change(&w.agents[1])
+		}
+	}
+	gpu := operator.Resource{Name: "gpus", Role: "*", Total: 1}
 	for name, c := range map[string]struct {
 		cores []float64
 		build func(*world)
@@ -161,21 +173,35 @@ func TestDeadlocksAreFoundAndExplained(t *testing.T) {
 			w.job("x", "a", 1, 2)
 			w.job("y", "a", 1, 1)
 		}, ""},
-		"an executor fits no agent": {[]float64{2}, func(w *world) { w.job("x", "a", 1, 8) }, ""},
-		"the free agent is reserved": {[]float64{2, 1}, func(w *world) {
-			w.agents[1].Reserved = []api.Reservation{{Role: "web", Name: "cpus", Total: 1}}
+		"an executor fits no agent":  {[]float64{2}, func(w *world) { w.job("x", "a", 1, 8) }, ""},
+		"the free agent is reserved": {[]float64{2, 1}, beside(func(b *operator.Agent) { b.Resources[0].Role = "web" }), xAndY},
+		"it is reserved for drivers": {[]float64{2, 1}, beside(func(b *operator.Agent) { b.Resources[0].Role = "batch" }), xAndY},
+		"it is draining":             {[]float64{2, 1}, beside(func(b *operator.Agent) { b.State = operator.Draining }), xAndY},
+		"it is in maintenance":       {[]float64{2, 1}, beside(func(b *operator.Agent) { b.Maintenance.Begin = time.Unix(1, 0) }), xAndY},
+		"a new master awaits it":     {[]float64{2, 1}, beside(func(b *operator.Agent) { b.State = operator.Recovering }), ""},
+		"it is kept for GPUs":        {[]float64{2, 1}, beside(func(b *operator.Agent) { b.Resources = append(b.Resources, gpu) }), xAndY},
+		"another framework fills it, so offers show nothing": {[]float64{2, 1}, beside(func(b *operator.Agent) {
+			b.Resources = append(b.Resources, gpu)
+			b.Resources[0].Used = 1
+		}), ""},
+		"drivers fill only their reservation": {[]float64{1}, func(w *world) {
+			w.agents[0].Resources = append(w.agents[0].Resources, operator.Resource{Name: "cpus", Role: "batch", Total: 2})
 			full(w)
+		}, ""},
+		"drivers fill the reservation of their executors": {[]float64{2}, func(w *world) {
+			w.agents[0].Resources[0].Role = "batch"
+			full(w)
+			w.wants["x"].Executor.Role, w.wants["y"].Executor.Role = "batch", "batch/nested"
 		}, xAndY},
 		"the free agent does not meet the constraints": {[]float64{2, 1}, func(w *world) {
-			w.agents[0].Attributes = []mesos.Attribute{{Name: "ssd", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "yes"}}}
+			w.agents[0].Attributes = map[string]any{"ssd": "yes"}
 			full(w)
-			for name, want := range w.wants {
-				want.Constraints, _ = mesosutil.ParseConstraints("ssd:yes")
-				w.wants[name] = want
+			for _, want := range w.wants {
+				want.Executor.Constraints, _ = mesosutil.ParseConstraints("ssd:yes")
 			}
 		}, xAndY},
 		"drivers fill the memory": {[]float64{8}, func(w *world) {
-			w.agents[0].Total.MemMiB = 2500
+			w.agents[0].Resources[1].Total = 2500
 			full(w)
 		}, xAndY},
 		"an application in client mode waits too": {[]float64{2}, func(w *world) {
@@ -279,10 +305,26 @@ func TestDriversThatFillAMesosQuotaAreDeadlockedUnlessExecutorsHaveAnotherRole(t
 		w.roles = []operator.Role{{Name: "batch", Limit: map[string]float64{"cpus": 2}}}
 		for _, name := range []string{"x", "y"} {
 			w.job(name, "a", 1, 1)
-			w.wants[name] = deadlock.Want{Executor: room.Of(1, 0, 0), Roles: []string{role}}
+			w.wants[name].Executor.Role = role
 		}
 		if got := w.report(after); got != want {
 			t.Errorf("executors in role %s: got %q, want %q", role, got, want)
+		}
+	}
+}
+
+func TestConstraintsMatchListedAttributesByType(t *testing.T) {
+	for text, matches := range map[string]bool{
+		"rack:a": true, "rack:b": false, "level:2": true, "level:4": false, "slots:8": true, "slots:6": false,
+	} {
+		w := newWorld(t, 2)
+		w.agents[0].Attributes = map[string]any{"rack": "a", "level": 3.0, "slots": "[1-4, 8-9]"}
+		for _, name := range []string{"x", "y"} {
+			w.job(name, "a", 1, 1)
+			w.wants[name].Executor.Constraints, _ = mesosutil.ParseConstraints(text)
+		}
+		if got := w.report(after); (got != "") != matches { // an executor that suits no agent is not deadlocked
+			t.Errorf("%s: report = %q, want a deadlock = %t", text, got, matches)
 		}
 	}
 }

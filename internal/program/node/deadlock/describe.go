@@ -30,12 +30,12 @@ func (s *reducedState) describe(group []*party, probable bool) api.Deadlock {
 		}
 	}
 	where, grow := "on the agents", "add agents"
-	if c := group[0].cause; c.role != nil {
-		where = fmt.Sprintf("under the quota of Mesos role '%s'", c.role.Name)
-		grow = "raise the quota to at least " + s.sufficientLimit(group)
+	if c := group[0].cause(); c.role != "" {
+		where = fmt.Sprintf("under the quota of Mesos role '%s'", c.role)
+		grow = "raise the quota to at least " + sufficientLimit(group)
 	} else if c != (cause{}) {
 		where = fmt.Sprintf("under the --%s limit of %s", c.limit, c.account)
-		grow = "raise the limit to at least " + s.sufficientLimit(group)
+		grow = "raise the limit to at least " + sufficientLimit(group)
 	}
 	victim := s.victim(group)
 	switch {
@@ -75,12 +75,12 @@ func end(p *party) string {
 }
 
 // sufficientLimit returns the lowest limit that lets one of the group continue.
-func (s *reducedState) sufficientLimit(group []*party) string {
-	c, least := group[0].cause, group[0].needs
+func sufficientLimit(group []*party) string {
+	c, least := group[0].cause(), group[0].wait.Needs
 	for _, p := range group {
-		least = fsm.UsageOf(min(least.TotalCores, p.needs.TotalCores), min(least.TotalMemMiB, p.needs.TotalMemMiB))
+		least = fsm.UsageOf(min(least.TotalCores, p.wait.Needs.TotalCores), min(least.TotalMemMiB, p.wait.Needs.TotalMemMiB))
 	}
-	sum := s.used[c.scope].Plus(least)
+	sum := group[0].wait.Used.Plus(least)
 	if c.limit == fsm.LimitTotalMemory {
 		return fmt.Sprintf("%d MiB", sum.TotalMemMiB)
 	}
@@ -90,10 +90,7 @@ func (s *reducedState) sufficientLimit(group []*party) string {
 // victim chooses the party to end. It prefers one whose end is enough, then one that could never get an
 // executor anyway, then the newest, which has done the least work.
 func (s *reducedState) victim(group []*party) *party {
-	c := group[0].cause
-	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool {
-		return len(p.holds) == 0 || c != (cause{}) && p.under[c.scope] == (fsm.Usage{})
-	})
+	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool { return !s.Holds(p.Waiter, group[0].wait) })
 	slices.SortFunc(holders, func(a, b *party) int {
 		switch {
 		case a.unschedulable == b.unschedulable:
@@ -104,7 +101,7 @@ func (s *reducedState) victim(group []*party) *party {
 		return 1
 	})
 	for _, gone := range holders[:min(len(holders), victimsTried)] {
-		if slices.ContainsFunc(group, func(p *party) bool { return s.unblocks(gone, p) }) {
+		if s.unblocks(gone, group) {
 			return gone
 		}
 	}

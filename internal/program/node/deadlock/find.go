@@ -5,22 +5,24 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
 // Find returns the deadlocks among stalled applications, the certain ones first. If the agents are unknown, it
 // finds only those under limits.
-func Find(v *fsm.View, stalled []Stalled, agents *Agents) (found []api.Deadlock) {
-	c := &cluster{view: v, Agents: agents}
+func Find(v *fsm.View, stalled []Stalled, idle *planner.Idle) (found []api.Deadlock) {
+	alone := idle.Standstill(v)
 	all := partiesOf(v, stalled)
 	for _, p := range all {
-		c.findScopes(p)
-		p.unschedulable = len(c.agents) > 0 && !c.fitsAlone(p)
+		alone.Stay(p.Waiter)
+		_, fits := alone.Next(p.Waiter)
+		alone.End(p.Waiter)
+		p.unschedulable = !fits
 	}
 	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.unschedulable }) // it works with all that it can get
 
 	reported := make(map[*party]bool)
-	certain := c.reduce(slices.DeleteFunc(slices.Clone(all), isPartial))
+	certain := reduce(idle.Standstill(v), slices.DeleteFunc(slices.Clone(all), isPartial))
 	for _, group := range certain.groups() {
 		found = append(found, certain.describe(group, false))
 		for _, p := range group {
@@ -30,7 +32,7 @@ func Find(v *fsm.View, stalled []Stalled, agents *Agents) (found []api.Deadlock)
 	if !slices.ContainsFunc(all, isPartial) {
 		return found
 	}
-	probable := c.reduce(all)
+	probable := reduce(idle.Standstill(v), all)
 	for _, group := range probable.groups() {
 		group = slices.DeleteFunc(group, func(p *party) bool { return reported[p] })
 		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 { // one alone has nobody's executors to wait for
@@ -43,74 +45,36 @@ func Find(v *fsm.View, stalled []Stalled, agents *Agents) (found []api.Deadlock)
 func isPartial(p *party) bool { return p.Partial }
 func isStarved(p *party) bool { return !p.Partial }
 
-type cluster struct {
-	view *fsm.View
-	*Agents
-}
-
-// fitsAlone reports whether a party could get an executor if it had the agents to itself.
-func (c *cluster) fitsAlone(p *party) bool {
-	for id, own := range p.holds {
-		if p.fitsOn(c.byID[id], own) {
-			return true
-		}
-	}
-	return c.anyHost(p, func(a *Agent) bool { return p.fitsOn(a, p.holds[a.ID]) })
-}
-
 // reducedState is the cluster after all work has ended that can end.
 type reducedState struct {
-	*cluster
+	*planner.Standstill
 	parties []*party
-	taken   map[string]room.Size // by agent
-	used    map[scope]fsm.Usage
 }
 
 // reduce lets each party finish that gets an executor once all other work has ended, until none is left that
 // can.
-func (c *cluster) reduce(parties []*party) *reducedState {
-	s := &reducedState{cluster: c, parties: slices.Clone(parties)}
+func reduce(empty *planner.Standstill, parties []*party) *reducedState {
+	s := &reducedState{empty, slices.Clone(parties)}
+	for _, p := range parties {
+		s.Stay(p.Waiter)
+	}
 	for {
-		s.taken, s.used = make(map[string]room.Size), make(map[scope]fsm.Usage)
-		for _, p := range s.parties {
-			for id, r := range p.holds {
-				s.taken[id] = s.taken[id].Plus(r)
-			}
-			for a, usage := range p.under {
-				s.used[a] = s.used[a].Plus(usage)
-			}
-		}
-		before, fitting := len(s.parties), make(map[string]bool)
-		s.parties = slices.DeleteFunc(s.parties, func(p *party) bool { return !p.unschedulable && !s.blocked(p, fitting) })
+		before := len(s.parties)
+		s.parties = slices.DeleteFunc(s.parties, s.finish)
 		if len(s.parties) == before {
 			return s
 		}
 	}
 }
 
-// blocked reports whether a party gets no executor, and notes the cause. fitting caches whether each shape
-// fits an agent.
-func (s *reducedState) blocked(p *party, fitting map[string]bool) bool {
-	p.cause, p.needs = cause{}, p.needsOn("").Usage()
-	besideOwn := slices.ContainsFunc(p.App.AgentExecutors, func(x *fsm.AgentExecutor) bool {
-		return len(s.agents) == 0 || p.fitsOn(s.byID[x.AgentId], s.taken[x.AgentId])
-	})
-	if besideOwn { // a task needs no new executor
-		p.needs = fsm.UsageOf(p.TaskCPUs, 0)
+// finish ends a party if it gets an executor, and otherwise notes why it waits.
+func (s *reducedState) finish(p *party) bool {
+	p.wait = s.WaitOf(p.Waiter)
+	if p.wait.Cause != planner.NoWait {
+		return false
 	}
-	for _, a := range p.scopes {
-		if limit := s.used[a].Exceeds(s.quotaOf(a), p.needs); limit != "" {
-			p.cause = cause{a, limit}
-			return true
-		}
-	}
-	fits, known := fitting[p.shape]
-	if !known {
-		fresh := p.fresh()
-		fits = len(s.agents) == 0 || s.anyHost(p, func(a *Agent) bool { return fresh.fitsOn(a, s.taken[a.ID]) })
-		fitting[p.shape] = fits
-	}
-	return !fits && !besideOwn
+	s.End(p.Waiter)
+	return true
 }
 
 // groups returns the deadlocked parties by cause. It omits applications in client mode whose executors
@@ -118,29 +82,24 @@ func (s *reducedState) blocked(p *party, fitting map[string]bool) bool {
 func (s *reducedState) groups() (groups [][]*party) {
 	index := make(map[cause]int)
 	for _, p := range s.parties {
-		if p.unschedulable || p.cause != (cause{}) && s.used[p.cause.scope] == (fsm.Usage{}) {
+		c := p.cause()
+		if p.unschedulable || (c != cause{} && p.wait.Used == fsm.Usage{}) {
 			continue
 		}
-		if _, known := index[p.cause]; !known {
-			index[p.cause], groups = len(groups), append(groups, nil)
+		if _, known := index[c]; !known {
+			index[c], groups = len(groups), append(groups, nil)
 		}
-		groups[index[p.cause]] = append(groups[index[p.cause]], p)
+		groups[index[c]] = append(groups[index[c]], p)
 	}
 	return groups
 }
 
-// unblocks reports whether the end of one party makes the room that another one waits for.
-func (s *reducedState) unblocks(gone, p *party) bool {
-	if gone == p {
-		return false
-	}
-	if a := p.cause.scope; p.cause != (cause{}) {
-		return without(s.used[a], gone.under[a]).Exceeds(s.quotaOf(a), p.needs) == ""
-	}
-	for id, freed := range gone.holds {
-		if p.fitsOn(s.byID[id], s.taken[id].Minus(freed)) {
-			return true
-		}
-	}
-	return false
+// unblocks reports whether the end of one party makes the room that another one of a group waits for.
+func (s *reducedState) unblocks(gone *party, group []*party) bool {
+	s.End(gone.Waiter)
+	defer s.Stay(gone.Waiter)
+	return slices.ContainsFunc(group, func(p *party) bool {
+		then := s.WaitOf(p.Waiter)
+		return p != gone && (then.Cause != p.wait.Cause || then.Account != p.wait.Account)
+	})
 }

@@ -1,16 +1,15 @@
 // Package deadlock finds applications that wait for executors, although they themselves hold the room for
 // them. It is pure.
 //
-// A Watch notes which applications have been stalled for a while. Find then assumes that all other work
-// ends, and reports those that still would not get an executor.
+// A Watch notes which applications have been stalled for a while. Find then asks the planner which of them
+// would get no executor even if all other work ended.
 package deadlock
 
 import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
 // probableFactor is how much longer an application must have waited if it has executors.
@@ -18,18 +17,14 @@ const probableFactor = 20
 
 // Want is what an application waits for.
 type Want struct {
-	Executor room.Size // the least that its next executor needs
-	TaskCPUs float64   // in fine-grained mode, what a task needs in addition
+	*planner.Waiter
 	// Finite means that it would not take every executor that it can get.
-	Finite      bool
-	Constraints mesosutil.Constraints
-	Roles       []string
+	Finite bool
 }
 
 // Stalled is an application that has waited for a while, during which none of its executors or tasks was
 // launched or ended.
 type Stalled struct {
-	App *fsm.App
 	Want
 	Partial bool // it has some executors, and so may be working
 }
@@ -68,7 +63,7 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want fu
 		if wanted, ok := want(a); ok && (wanted.Finite || !partial) {
 			waits[a.ID] = current
 			if waited >= after {
-				stalled = append(stalled, Stalled{a, wanted, partial})
+				stalled = append(stalled, Stalled{wanted, partial})
 			}
 		}
 		return true

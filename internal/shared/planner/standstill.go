@@ -1,0 +1,131 @@
+package planner
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+)
+
+// Waiter is an application that waits for room, together with its driver.
+type Waiter struct {
+	App      *fsm.App
+	Executor Need      // the least that its next executor needs; the role is its name in Mesos
+	Task     room.Size // in fine-grained mode, what a task needs in addition
+}
+
+// Standstill tells whether a job could ever have room: it is a cluster in which all work has ended, except that of
+// the waiters that stay. It is not safe for concurrent use.
+type Standstill struct {
+	search  search
+	byJob   map[string][]*holding
+	onAgent map[*pool]map[string]room.Size // by role
+	used    map[fsm.Account]room.Size
+}
+
+// Standstill returns one in which nobody stays yet.
+func (i *Idle) Standstill(v *fsm.View) *Standstill {
+	snapshot := i.snapshot
+	snapshot.View = v
+	p := &planning{Snapshot: &snapshot, agents: make([]*pool, len(snapshot.Agents.All))}
+	for _, q := range p.Master.quotas {
+		p.quotas = append(p.quotas, &pool{quota: &q})
+	}
+	s := &Standstill{
+		search: search{planning: p, job: new(job), lax: true}, // ports are freed too, and exclusions expire
+		byJob:  make(map[string][]*holding), onAgent: make(map[*pool]map[string]room.Size), used: make(map[fsm.Account]room.Size),
+	}
+	for h := range holdingsIn(&snapshot) {
+		if !h.leaving {
+			s.byJob[h.job] = append(s.byJob[h.job], h)
+		}
+	}
+	return s
+}
+
+func (s *Standstill) holdingsOf(w *Waiter) []*holding {
+	return s.byJob[cmp.Or(driverOf(s.search.View, w.App), w.App.ID)]
+}
+
+func (s *Standstill) roleOf(w *Waiter, h *holding) string {
+	if h.kind == aDriver {
+		return s.search.Role
+	}
+	return w.Executor.Role
+}
+
+// Stay assumes that a waiter keeps what it holds.
+func (s *Standstill) Stay(w *Waiter) { s.count(w, 1) }
+
+// End undoes Stay.
+func (s *Standstill) End(w *Waiter) { s.count(w, -1) }
+
+func (s *Standstill) count(w *Waiter, sign int64) {
+	for _, h := range s.holdingsOf(w) {
+		size, role := h.Times(sign), s.roleOf(w, h)
+		for _, a := range w.App.Accounts() {
+			s.used[a] = s.used[a].Plus(size)
+		}
+		for _, in := range s.search.quotas {
+			if covers(in.quota.role, role) {
+				in.ours = in.ours.Plus(size)
+			}
+		}
+		if in := s.search.agentByID(h.agent); in != nil {
+			if s.onAgent[in] == nil {
+				s.onAgent[in] = make(map[string]room.Size)
+			}
+			s.onAgent[in][role] = s.onAgent[in][role].Plus(size)
+			in.agent = in.agent.withOnly(s.onAgent[in])
+			s.search.reindex(in)
+		}
+	}
+}
+
+// Holds reports whether a waiter holds any room in the place of a wait.
+func (s *Standstill) Holds(w *Waiter, place Wait) bool {
+	if place.Cause == AccountLimit && !slices.Contains(w.App.Accounts(), place.Account) {
+		return false
+	}
+	return slices.ContainsFunc(s.holdingsOf(w), func(h *holding) bool {
+		return place.Cause != MesosQuota || covers(place.Role, s.roleOf(w, h))
+	})
+}
+
+// Next returns the least that a waiter needs to go on, and whether an agent has room for that. Unknown agents may.
+func (s *Standstill) Next(w *Waiter) (size room.Size, fits bool) {
+	unknown := s.search.Agents.Inventory().Staying.Len() == 0
+	l := launch{Need: w.Executor}
+	l.Size = w.Task
+	for _, x := range w.App.AgentExecutors { // a task needs no new executor there
+		if in := s.search.agentByID(x.AgentId); unknown || (in != nil && s.search.try(in, &l, true).agent != nil) {
+			return l.Size, true
+		}
+	}
+	l.Size = w.Task.Plus(w.Executor.Size)
+	in, _ := s.search.bestAgent(&l, true)
+	return l.Size, unknown || in != nil
+}
+
+// WaitOf returns where a waiter has no room. The cause is FirstExecutor for the agents, and NoWait if it has room.
+func (s *Standstill) WaitOf(w *Waiter) Wait {
+	var limits []Wait
+	for _, a := range w.App.Accounts() {
+		limits = append(limits, Wait{Cause: AccountLimit, Account: a, Quota: s.search.View.QuotaOf(a), Used: s.used[a].Usage()})
+	}
+	for _, in := range s.search.quotasOf(w.Executor.Role) {
+		limits = append(limits, in.quota.wait(in.ours))
+	}
+	size, fits := s.Next(w)
+	for _, l := range limits {
+		l.Needs = size.Usage()
+		if l.Used.Exceeds(l.Quota, l.Needs) != "" {
+			return l
+		}
+	}
+	if !fits {
+		return Wait{Cause: FirstExecutor}
+	}
+	return Wait{}
+}
