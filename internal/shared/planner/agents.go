@@ -42,7 +42,9 @@ type Agent struct {
 	reserved []share   // what the roles with reservations can have, including the open room
 	ours     room.Size // what our work holds, until the agent is heard of
 	until    time.Time // its free room counts
-	offerDue time.Time // by when Mesos should make its first offer; zero if there is no reason to expect one
+
+	quietSince time.Time // its latest offer, or the latest list in which it had nothing to offer
+	offerDue   time.Time // zero unless Mesos owes an offer of it; see withheld.go
 
 	// Offers race with the log; see splitFor.
 	splitUntil, gainedUntil time.Time
@@ -158,6 +160,7 @@ type Agents struct {
 	now         time.Time
 	listedUntil time.Time // the master's list is better than offers
 	leaving     int       // agents with a window
+	expectations
 
 	// The latest snapshot and its parts; nil if they are out of date.
 	known     *Known
@@ -246,8 +249,13 @@ func (m *Agents) Offered(to Audience, offers []mesos.Offer, now time.Time) {
 		}
 		a.Heard, a.HeardAt = true, now
 		a.inactive, a.until = false, latest(a.until, now.Add(OffersCountFor))
+		a.quietSince, a.offerDue = now, time.Time{}
 		m.put(a)
 	}
+	if len(offers) > 0 {
+		m.expectBeside(&offers[0], to)
+	}
+	m.discountOverdue()
 }
 
 func latest(a, b time.Time) time.Time {
@@ -277,6 +285,8 @@ func (m *Agents) Left(id string, resources []mesos.Resource) {
 // Changed follows the ends of our work, and the launches of applications. now is the log time, or zero if it is unknown.
 func (m *Agents) Changed(c *fsm.Change, now time.Time) {
 	m.now = latest(m.now, now)
+	m.noteRevival(c)
+	m.discountOverdue()
 	switch e, d := c.Executor, c.Driver; {
 	case e != nil && c.Event == fsm.EventLaunch:
 		m.launched(e.AgentID, e.Host, SizeOfExecutor(e))
@@ -293,6 +303,7 @@ func (m *Agents) launched(id, host string, size room.Size) {
 		a.Host = cmp.Or(host, a.Host)
 	}
 	a.free(size.Times(-1))
+	m.held = m.held.Plus(size)
 	m.put(a)
 }
 

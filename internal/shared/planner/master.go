@@ -82,7 +82,7 @@ func NewMaster(own string, a Answer) *Master {
 				others = others.Beyond(size)
 			}
 		}
-		others = others.Plus(a.stranded(&r))
+		others = others.Plus(a.Stranded(&r))
 		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.Sum(r.Limit, room.Unlimited), others: others})
 	}
 	if len(a.Agents) > 0 {
@@ -98,9 +98,9 @@ func NewMaster(own string, a Answer) *Master {
 	return m
 }
 
-// stranded returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
+// Stranded returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
 // They only cost it unreserved room, because Mesos offers a role its own reservations even beyond its limit.
-func (a *Answer) stranded(role *operator.Role) room.Size {
+func (a *Answer) Stranded(role *operator.Role) room.Size {
 	var sum room.Size
 	unreserved := room.Sum(role.Limit, room.Unlimited).Beyond(room.Sum(role.Allocated, 0))
 	for i := range a.Agents {
@@ -222,17 +222,6 @@ func (m *Master) isExclusive(role string) bool {
 	return slices.ContainsFunc(m.exclusive, func(r string) bool { return covers(r, role) && !covers(r, m.own) })
 }
 
-// isOpenToAll reports whether the agent has free room, and nothing that only some frameworks are offered.
-func (a *Agent) isOpenToAll() bool {
-	return !a.inactive && !a.hasGPUs && a.most() == a.open && a.open.free.MilliCores > 0
-}
-
-// isWithheld reports whether the agent's first offer is overdue. It may be off the whitelist or in another region. But
-// another framework may also be keeping its offers, so it counts as full, not as gone.
-func (a *Agent) isWithheld(now time.Time) bool {
-	return a.Resources == nil && !a.offerDue.IsZero() && !now.Before(a.offerDue)
-}
-
 // Listed replaces the free room by what the master has listed, less what our work holds in the snapshot. Offers don't
 // change it until the given time, because a quota cuts them down and they race with the log. It reports whether
 // there is a list.
@@ -250,8 +239,6 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 			m.put(&gone)
 		}
 	}
-	// Without quotas, Mesos offers all open room to whoever asks.
-	offersAll := !master.HasQuotas() && slices.ContainsFunc(m.agents, func(a *Agent) bool { return a.Resources != nil })
 	for _, listed := range master.agents {
 		a, old := *listed, m.edit(listed.ID)
 		a.reserved = slices.Clone(a.reserved)
@@ -265,14 +252,16 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 		if master.partial {
 			a.Window = old.Window
 		}
-		if offersAll && a.Resources == nil && ours[a.ID] == (room.Size{}) && a.isOpenToAll() {
-			a.offerDue = cmp.Or(old.offerDue, s.Now.Add(OffersCountFor))
+		a.quietSince = s.Now
+		if a.most().free.MilliCores > 0 && !a.inactive {
+			a.quietSince, a.offerDue = cmp.Or(old.quietSince, s.Now), old.offerDue
 		}
 		if a.isWithheld(s.Now) {
-			a.free(a.open.free.Times(-1))
+			a.free(a.most().free.Times(-1))
 		}
 		m.put(&a)
 	}
 	m.listedUntil, m.known = until, nil
+	m.beginExpecting(master, s, ours)
 	return true
 }

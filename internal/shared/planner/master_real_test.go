@@ -102,11 +102,11 @@ func (c *comparison) counted() float64 {
 // wantCores checks that Mesos offers this many cores, and that the planner comes to count on as many.
 func (c *comparison) wantCores(want float64) {
 	c.t.Helper()
+	c.counted()
 	var offered room.Size
 	for _, o := range c.firstOffers() {
 		offered = offered.Plus(room.In(o.Resources))
 	}
-	c.counted()
 	c.now = c.now.Add(OffersCountFor)
 	if counted := c.counted(); counted != want || offered.Cores() != want {
 		c.t.Errorf("Mesos offers %g cores and the planner counts on %g, want %g", offered.Cores(), counted, want)
@@ -170,6 +170,21 @@ func TestRealMesosListsAgentsThatItNeverOffers(t *testing.T) {
 	newComparison(t, "batch", realmesos.Options{
 		Separate: true, PerAgent: []realmesos.AgentOptions{{}, {Hostname: "localhost"}}, Env: []string{"MESOS_WHITELIST=" + whitelist},
 	}).wantCores(4)
+}
+
+func TestRealMesosDoesNotOfferUsAgentsInOtherRegions(t *testing.T) {
+	in := func(region string) string {
+		return fmt.Sprintf(`MESOS_DOMAIN={"fault_domain":{"region":{"name":%q},"zone":{"name":"a"}}}`, region)
+	}
+	for region, want := range map[string]float64{"home": 8, "abroad": 4} {
+		t.Run(region, func(t *testing.T) {
+			c := newComparison(t, "batch", realmesos.Options{
+				Separate: true, PerAgent: []realmesos.AgentOptions{{}, {Env: []string{in(region)}}}, Env: []string{in("home")},
+			})
+			c.setQuota(`{"role":"batch","limits":{"cpus":{"value":10}}}`)
+			c.wantCores(want)
+		})
+	}
 }
 
 // withoutRegistry is a proxy that does not pass on requests for the master's registry.

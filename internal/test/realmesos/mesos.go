@@ -55,7 +55,8 @@ type Options struct {
 // AgentOptions override Options for one agent; empty fields have no effect.
 type AgentOptions struct {
 	Resources, Attributes string
-	Hostname              string // default 127.0.0.1
+	Hostname              string   // default 127.0.0.1
+	Env                   []string // is added to Options.Env
 }
 
 // Mesos is a running master with its agents. Its methods are not safe for
@@ -146,9 +147,10 @@ func (m *Mesos) layOut(p *Programs, options Options) (err error) {
 			own.Resources = cmp.Or(options.PerAgent[i].Resources, all.Resources)
 			own.Attributes = cmp.Or(options.PerAgent[i].Attributes, all.Attributes)
 			own.Hostname = options.PerAgent[i].Hostname
+			own.Env = options.PerAgent[i].Env
 		}
 		name := "agent-" + strconv.Itoa(i)
-		agent, err := m.newProcess(p, "agent", name, options.Env, own, m.Addr())
+		agent, err := m.newProcess(p, "agent", name, slices.Concat(options.Env, own.Env), own, m.Addr())
 		if err != nil {
 			return err
 		}
