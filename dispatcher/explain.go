@@ -197,7 +197,7 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 	case overQuota != "":
 		p = api.Placement{Reason: overQuota}
 	case p.Fits > 0:
-		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), notOffered(d, p, sharing.now), p.Reason)
+		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), sharing.notOffered(d, onAgent(need), p), p.Reason)
 	case p.Reason == "":
 		p.Reason = wording.NoOffer(l.svc.cfg.Role)
 	}
@@ -207,9 +207,14 @@ func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, er
 	return p, nil
 }
 
-// notOffered explains why a driver still waits although agents seem to have room for it, or returns "" if it has hardly waited.
-func notOffered(d *fsm.Driver, p api.Placement, now time.Time) string {
-	if d.ID == "" || now.Sub(time.UnixMilli(max(d.WaitingSince(), d.Due()))) < offeredWithin {
+// notOffered says that Mesos does not offer the room that agents seem to have for a driver. It returns "" if the driver
+// has hardly waited, or if a dry run has just seen that room.
+func (e *explainer) notOffered(d *fsm.Driver, n driverplan.Need, p api.Placement) string {
+	lately := e.now.Add(-offeredWithin)
+	if d.ID == "" && e.agents.SawRoomSince(n, e.hold, lately) {
+		return ""
+	}
+	if d.ID != "" && time.UnixMilli(max(d.WaitingSince(), d.Due())).After(lately) {
 		return ""
 	}
 	return fmt.Sprintf("waiting for Mesos to offer the room that was last seen on %d of %d agents; another framework may have taken it",

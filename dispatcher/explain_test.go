@@ -226,10 +226,35 @@ func TestADryRunAsksForNewOffers(t *testing.T) {
 		}
 		s.quiet(m, "REVIVE")
 		time.Sleep(time.Minute)
-		if got := dryRun(); !strings.Contains(got, "1 of 1 agents has room; based on offers up to 1m") {
+		if got := dryRun(); !strings.Contains(got, "the room that was last seen on 1 of 1 agents") {
 			t.Errorf("after the window, without new offers: %s", got)
 		}
 	})
+}
+
+func TestADryRunReportsOnlyRoomThatMesosStillOffers(t *testing.T) {
+	for agent, want := range map[string]string{"agent": "1 of 1 agents has room", "tiny": "the room that was last seen on 1 of 2 agents"} {
+		t.Run(agent, func(t *testing.T) {
+			onStage(t, func(c *dispatcher.Config) { c.SuppressAfter = 5 * time.Millisecond }, func(t *testing.T, s *stage, m *fake.Mesos) {
+				offers(m, "o1")
+				s.want(m, "SUPPRESS")
+				time.Sleep(5 * time.Second)
+				m.React(func(c fake.Call) error {
+					if c.Name == "REVIVE" {
+						cores := map[string]float64{"agent": 4, "tiny": 0.1}[agent]
+						m.Offer(offer("o2", agent, scalars(cores, 8192)...))
+					}
+					return nil
+				})
+				dry, err := s.svc.DryRun(t.Context(), launch.Submission{Properties: map[string]string{
+					"spark.app.name": "d", "spark.mesos.dispatcher.command": "true",
+				}})
+				if err != nil || !strings.Contains(dry.Placement.Reason, want) {
+					t.Errorf("DryRun = %q, %v; want %q", dry.Placement.Reason, err, want)
+				}
+			})
+		})
+	}
 }
 
 func TestAFailoverIsNotExplainedAsARestore(t *testing.T) {

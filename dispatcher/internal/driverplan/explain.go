@@ -107,15 +107,29 @@ type explanation struct {
 // Explain says how many agents could run a driver now, and for each of the others the first requirement that it does
 // not meet. hold is the current hold, if it is for another driver.
 func (k *Agents) Explain(n Need, hold planner.Hold, now time.Time) api.Placement {
-	e := k.current.explained.Get(question{n.Shape, hold.AgentID, hold.DriverID}, len(n.Shape), func() *explanation {
-		return k.explain(n, hold)
-	})
+	e := k.explanationOf(n, hold)
 	out := e.Placement
 	out.HeldBack = slices.Clone(out.HeldBack)
 	if age := now.Sub(k.oldestOffer(e.fitting, now.Add(1-oldOffer))); age >= oldOffer {
 		out.Reason += "; based on offers up to " + age.Round(time.Second).String() + " old"
 	}
 	return out
+}
+
+// SawRoomSince reports whether any agent that could run a driver has been offered or listed since a time.
+func (k *Agents) SawRoomSince(n Need, hold planner.Hold, since time.Time) bool {
+	for i := range k.explanationOf(n, hold).fitting.All() {
+		if !k.All[i].HeardAt.Before(since) {
+			return true
+		}
+	}
+	return false
+}
+
+func (k *Agents) explanationOf(n Need, hold planner.Hold) *explanation {
+	return k.current.explained.Get(question{n.Shape, hold.AgentID, hold.DriverID}, len(n.Shape), func() *explanation {
+		return k.explain(n, hold)
+	})
 }
 
 // oldestOffer returns the time of the oldest offer of these agents, or limit if that is earlier.
