@@ -9,6 +9,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -23,7 +25,7 @@ type appExplainer struct {
 	node *Node
 
 	mu      longlock.Mutex
-	roles   []operator.Role
+	answer  *planner.Answer
 	askedAt time.Time
 }
 
@@ -38,29 +40,67 @@ func (e *appExplainer) explain(id string) (api.Placement, error) {
 	if !ok {
 		return p, nil
 	}
-	needs := map[string]float64{
-		"cpus": want.Executor.Cores() + want.Task.Cores(), "mem": float64(want.Executor.MemMiB), "gpus": float64(want.Executor.GPUs),
-	}
-	for _, r := range e.latestRoles() {
-		for _, name := range slices.Sorted(maps.Keys(r.Limit)) {
-			if want.Executor.Role == r.Name && needs[name] > 0 && r.Allocated[name]+needs[name] > r.Limit[name] {
-				p.Reason = fmt.Sprintf("Mesos role '%s' uses %g of its quota of %g %s, and an executor needs %g; %s",
-					r.Name, r.Allocated[name], r.Limit[name], name, needs[name], p.Reason)
-				return p, nil
-			}
-		}
+	needs := byName(want.Executor.Size)
+	needs["cpus"] += want.Task.Cores()
+	if why := overQuota(e.latest(), want.Executor.Role, needs); why != "" {
+		p.Reason = why + "; " + p.Reason
 	}
 	return p, nil
 }
 
-func (e *appExplainer) latestRoles() []operator.Role {
+// overQuota says that the quota of a role has no room for an executor, or returns "".
+func overQuota(master *planner.Answer, role string, needs map[string]float64) string {
+	for _, r := range master.Roles {
+		if r.Name != role {
+			continue
+		}
+		stranded := byName(master.Stranded(&r))
+		for _, name := range slices.Sorted(maps.Keys(r.Limit)) {
+			used := r.Allocated[name] + stranded[name]
+			if needs[name] == 0 || used+needs[name] <= r.Limit[name] {
+				continue
+			}
+			why := fmt.Sprintf("Mesos role '%s' uses %g of its quota of %g %s", r.Name, used, r.Limit[name], name)
+			if stranded[name] > 0 {
+				why += fmt.Sprintf(", including %g in reservations that it cannot use", stranded[name])
+			}
+			return fmt.Sprintf("%s, and an executor needs %g", why, needs[name])
+		}
+	}
+	return ""
+}
+
+func byName(s room.Size) map[string]float64 {
+	return map[string]float64{"cpus": s.Cores(), "mem": float64(s.MemMiB), "gpus": float64(s.GPUs)}
+}
+
+func (e *appExplainer) latest() *planner.Answer {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if time.Since(e.askedAt) >= rolesKeptFor {
 		ctx, cancel := context.WithTimeout(context.Background(), rolesWait)
 		defer cancel()
-		e.roles, _ = e.node.master().Roles(ctx) // the rest of the explanation is still true
+		e.answer = askAboutQuotas(ctx, e.node.master())
 		e.askedAt = time.Now()
 	}
-	return e.roles
+	return e.answer
+}
+
+// askAboutQuotas ignores errors, because the rest of an explanation is still true.
+func askAboutQuotas(ctx context.Context, master *operator.Client) *planner.Answer {
+	var a planner.Answer
+	a.Roles, _ = master.Roles(ctx)
+	if slices.ContainsFunc(a.Roles, isChargedForUnusedRoom) { // only the agents show whether the role can use it
+		a.Agents, _ = master.Agents(ctx)
+	}
+	return &a
+}
+
+func isChargedForUnusedRoom(r operator.Role) bool {
+	for name := range r.Limit {
+		if r.Consumed[name] > r.Allocated[name] {
+			return true
+		}
+	}
+	return false
 }
