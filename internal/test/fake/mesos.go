@@ -36,6 +36,7 @@ type Call struct {
 	Refuse time.Duration
 	Offers []string // the offers that an ACCEPT uses
 	Tasks  []mesos.TaskInfo
+	UUID   []byte // of the status that is acknowledged
 	At     time.Time
 }
 
@@ -148,8 +149,8 @@ func (m *Mesos) Kill(_ context.Context, task, agent string, _ *time.Duration) er
 	return m.record(Call{Name: "KILL", IDs: []string{task}, Agent: agent})
 }
 
-func (m *Mesos) Acknowledge(_ context.Context, agent, task string, _ []byte) error {
-	return m.record(Call{Name: "ACKNOWLEDGE", IDs: []string{task}, Agent: agent})
+func (m *Mesos) Acknowledge(_ context.Context, agent, task string, uuid []byte) error {
+	return m.record(Call{Name: "ACKNOWLEDGE", IDs: []string{task}, Agent: agent, UUID: uuid})
 }
 
 func (m *Mesos) Reconcile(_ context.Context, tasks []scheduler.Task) error {

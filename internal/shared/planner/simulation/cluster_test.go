@@ -155,16 +155,16 @@ func (c *cluster) lead() {
 	}
 	if c.setup == withMaster {
 		cfg.Master = func() *operator.Client {
-			return &operator.Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: c.master}}
+			return &operator.Client{Master: func() string { return "http://master" }, HTTP: &http.Client{Transport: slowMaster{c}}}
 		}
 	}
-	c.service = dispatcher.NewService(cfg, slowLog{c.log, c, "drivers"}, c.state)
+	c.service = dispatcher.NewService(cfg, slowLog{c.log, c}, c.state)
 	leader, err := dispatcher.NewLeader(c.service)
 	c.must(err)
 	c.claims = claim.BoardOf(leader.Claims()).Claims
 	c.log.Answer = leader.Answer
 	hosting := host.Config{
-		State: c.state, Log: slowLog{c.log, c, "applications"},
+		State: c.state, Log: slowLog{c.log, c},
 		User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,
 		TaskExecutor: []byte("jar"), FailoverTimeout: 24 * time.Hour,
 		NewMesos: func(f scheduler.Framework, _ *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
@@ -183,12 +183,17 @@ func (c *cluster) lead() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	if c.setup != hostAlone {
-		work.Go(func() { _ = leader.Lead(ctx, 1) })
+		work.Go(func() {
+			c.await(ctx, leaderLane, time.Millisecond)
+			_ = leader.Lead(ctx, 1)
+		})
 	}
 	work.Go(func() { _ = running.Run(ctx) })
 	c.stop = func() {
+		c.disconnectAll()
 		cancel()
 		work.Wait()
+		synctest.Wait()
 	}
 	synctest.Wait()
 }

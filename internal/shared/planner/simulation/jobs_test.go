@@ -7,8 +7,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -34,6 +36,7 @@ type spec struct {
 type job struct {
 	spec
 	c        *cluster
+	number   int
 	name, id string // of its application and its driver
 
 	submitted, launched, asked, began time.Time
@@ -50,7 +53,7 @@ func (c *cluster) start(s spec) *job {
 }
 
 func (c *cluster) startAs(name string, s spec) *job {
-	j := &job{spec: s, c: c, name: name, submitted: time.Now(), disconnect: func() {}}
+	j := &job{spec: s, c: c, number: c.count, name: name, submitted: time.Now(), disconnect: func() {}}
 	j.random = rand.New(rand.NewPCG(uint64(c.count), 3))
 	c.jobs = append(c.jobs, j)
 	if s.driver == 0 {
@@ -68,9 +71,18 @@ func (c *cluster) startAs(name string, s spec) *job {
 	}
 	submission := launch.Submission{AppResource: "http://h/job.jar", MainClass: "Job", Properties: properties}
 	receipt, err := c.service.Submit(c.t.Context(), submission, dispatcher.Request{User: s.user})
-	c.must(err)
+	c.settle(err)
 	j.id = receipt.DriverID
 	return j
+}
+
+// settle checks the result of a request. Where there are lanes, the leader hears of it before the next one.
+func (c *cluster) settle(err error) {
+	c.t.Helper()
+	c.must(err)
+	if c.latency > 0 {
+		synctest.Wait()
+	}
 }
 
 func (j *job) properties() map[string]string {
@@ -102,12 +114,12 @@ func (j *job) register(frameworkID string) {
 	}
 	app := api.Application{ID: j.name, Name: j.name, DriverURL: "spark://CoarseGrainedScheduler@h:1", Properties: p}
 	_, _, err := c.host.Load().Register(c.t.Context(), app, api.Request{User: j.user})
-	c.must(err)
+	c.settle(err)
 	if j.asked = time.Now(); j.fine {
 		j.connect()
 		return
 	}
-	c.must(c.host.Load().SetTotals(c.t.Context(), j.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: j.executors}}}, api.Request{}))
+	c.settle(c.host.Load().SetTotals(c.t.Context(), j.name, api.AppTotals{Totals: []api.ProfileTotal{{Total: j.executors}}}, api.Request{}))
 }
 
 func (j *job) live() (all []*fsm.Executor) {
@@ -170,7 +182,7 @@ func (j *job) end() {
 	j.ended = true
 	j.disconnect()
 	if !j.asked.IsZero() {
-		c.must(c.host.Load().Stop(c.t.Context(), j.name, "done", api.Request{}))
+		c.settle(c.host.Load().Stop(c.t.Context(), j.name, "done", api.Request{}))
 	}
 	if d, found := c.state.Driver(j.id); found {
 		c.finish(c.state.Framework().ID, d.Current().TaskID)
@@ -194,15 +206,39 @@ func (j *job) connect() {
 	}
 	work.Go(func() {
 		for again := true; again; again = retry.Sleep(ctx, 100*time.Millisecond) {
-			h := j.c.host.Load()
-			connection := api.TaskConnection{Session: j.tasks.session, Running: slices.Clone(j.tasks.running)}
-			_ = h.Tasks(ctx, j.name, &connection, func(batch ...api.TaskMessage) error { // it ends with the leader
-				j.c.lag(ctx, j.name)
-				_, err := h.AnswerTasks(ctx, j.name, j.tasks.answer(batch))
-				return err
-			})
+			j.c.await(ctx, j.driverLane(), time.Millisecond)
+			if j.c.isReconciled(j.name) { // an earlier connection would race with the leader's first step
+				j.serveTasks(ctx, j.c.host.Load())
+			}
 		}
 	})
+}
+
+// serveTasks answers a leader until it stops. Each answer covers all that has arrived by then, however it was batched.
+func (j *job) serveTasks(ctx context.Context, h *host.Host) {
+	inbox := make(chan []api.TaskMessage, 1024)
+	connection := api.TaskConnection{Session: j.tasks.session, Running: slices.Clone(j.tasks.running)}
+	stream, end := context.WithCancel(ctx)
+	go func() {
+		defer close(inbox)
+		defer end()
+		_ = h.Tasks(stream, j.name, &connection, func(batch ...api.TaskMessage) error {
+			inbox <- batch
+			return nil
+		})
+	}()
+	for batch := range inbox {
+		j.c.await(stream, j.driverLane(), j.c.latency)
+		for range len(inbox) {
+			batch = append(batch, <-inbox...)
+		}
+		if stream.Err() != nil {
+			continue
+		}
+		if _, err := h.AnswerTasks(stream, j.name, j.tasks.answer(batch)); err != nil {
+			end()
+		}
+	}
 }
 
 func (d *taskDriver) answer(batch []api.TaskMessage) *api.TaskAnswer {

@@ -2,36 +2,60 @@ package simulation
 
 import (
 	"context"
-	"hash/fnv"
 	"math/rand/v2"
+	"net/http"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
-// lag waits for up to the cluster's latency. How long depends only on the seed, the time and who waits, and not on
-// the order of the callers.
-func (c *cluster) lag(ctx context.Context, who string) {
+// A lane is the instants at which one goroutine acts: those with this remainder after division by lanes. Virtual time
+// only advances when all goroutines wait, so those in different lanes never run at once, and the seed fixes their order.
+type lane int64
+
+const lanes = 4000 // divides a millisecond, so that timers keep a goroutine in its lane
+
+// Lane 0 is the test's own.
+const (
+	masterLane lane = iota + 1
+	leaderLane
+	firstJobLane
+)
+
+// driverLane returns the lane of a job's fine-grained driver.
+func (j *job) driverLane() lane { return firstJobLane + lane(j.number) }
+
+// await waits for up to about most, until an instant in a lane. That depends only on the seed, the lane and the time.
+// In a cluster without latency, it returns at once.
+func (c *cluster) await(ctx context.Context, l lane, most time.Duration) {
 	if c.latency == 0 {
 		return
 	}
-	name := fnv.New64a()
-	_, _ = name.Write([]byte(who))
-	random := rand.New(rand.NewPCG(c.seed^name.Sum64(), uint64(time.Now().UnixNano())))
-	retry.Sleep(ctx, time.Duration(1+random.Int64N(int64(c.latency))))
+	now := time.Now().UnixNano()
+	random := rand.New(rand.NewPCG(c.seed*lanes+uint64(l), uint64(now)))
+	then := (now+random.Int64N(int64(most)))/lanes*lanes + lanes + int64(l)
+	retry.Sleep(ctx, time.Duration(then-now))
+}
+
+// slowMaster answers in the master's lane.
+type slowMaster struct{ c *cluster }
+
+func (m slowMaster) RoundTrip(r *http.Request) (*http.Response, error) {
+	m.c.await(r.Context(), masterLane, time.Millisecond)
+	return m.c.RoundTrip(r)
 }
 
 // slowLog delays the leader's own commands, so that others decide while a launch is not committed yet, or while its
 // author has not heard that it is. The requests of users take no time, which keeps the ticks regular.
 type slowLog struct {
 	*fake.Log
-	c   *cluster
-	who string
+	c *cluster
 }
 
 func (l slowLog) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
-	l.c.lag(ctx, l.who)
-	defer l.c.lag(ctx, l.who)
+	callers := lane(time.Now().UnixNano() % lanes)
+	l.c.await(ctx, callers, l.c.latency)
+	defer l.c.await(ctx, callers, l.c.latency)
 	return l.Log.ProposeLocal(ctx, data)
 }

@@ -51,7 +51,10 @@ type framework struct {
 	client     *fake.Mesos
 	role       string
 	suppressed bool
-	offered    int // how often
+	abandoned  bool               // its leader is stopping
+	reconciled bool               // since it subscribed
+	ends       []mesos.TaskStatus // not acknowledged yet
+	offered    int                // how often
 	filters    map[*agent]filter
 	offers     map[string]task
 	tasks      map[string]task // also the executors of fine-grained tasks, by agent
@@ -78,15 +81,37 @@ func (m *master) subscribe(info scheduler.Framework, gate func(context.Context) 
 	client := fake.NewMesos(info, gate)
 	f.Framework, f.client = info, client
 	f.suppressed = true
+	f.abandoned, f.reconciled = false, false
 	f.filters, f.offers = make(map[*agent]filter), make(map[string]task)
 	client.React(func(c fake.Call) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.react(f, c)
+		if !f.abandoned || c.Name == "ACCEPT" {
+			m.react(f, c)
+		}
 		return nil
 	})
 	client.Subscribe()
+	for i := range f.ends {
+		client.Stream <- scheduler.EventUpdate{Status: f.ends[i]}
+	}
 	return client
+}
+
+// disconnectAll drops the calls that a stopping leader makes in no fixed order. Its committed launches still arrive.
+func (m *master) disconnectAll() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.frameworks {
+		f.abandoned = true
+	}
+}
+
+// isReconciled reports whether the current leader has taken charge of the framework with this name.
+func (m *master) isReconciled(name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.frameworks, func(f *framework) bool { return f.Name == name && f.reconciled && !f.abandoned })
 }
 
 func (m *master) framework(id string) *framework {
@@ -99,21 +124,7 @@ func (m *master) framework(id string) *framework {
 func (m *master) react(f *framework, c fake.Call) {
 	switch c.Name {
 	case "ACCEPT":
-		left := f.withdraw(c.Offers)
-		for i := range c.Tasks {
-			t := &c.Tasks[i]
-			size := room.In(t.Resources)
-			if _, runs := f.tasks[left.on.id]; t.Executor != nil && !runs {
-				f.tasks[left.on.id] = task{room.In(t.Executor.Resources), left.on}
-				left.Size = left.Minus(room.In(t.Executor.Resources))
-			}
-			f.tasks[t.TaskID.Value], left.Size = task{size, left.on}, left.Minus(size)
-			f.client.Update(t.TaskID.Value, left.on.id, mesos.TASK_RUNNING)
-		}
-		if left.Max(room.Size{}) != left.Size {
-			panic(fmt.Sprintf("%s has launched more than it was offered: %v", f.Name, c))
-		}
-		f.refuse(left, c.Refuse)
+		f.accept(c)
 	case "DECLINE":
 		for _, id := range c.IDs {
 			f.refuse(f.withdraw([]string{id}), c.Refuse)
@@ -132,7 +143,10 @@ func (m *master) react(f *framework, c fake.Call) {
 		f.suppressed = true
 	case "TEARDOWN":
 		m.frameworks = slices.DeleteFunc(m.frameworks, func(other *framework) bool { return other == f })
+	case "ACKNOWLEDGE":
+		f.ends = slices.DeleteFunc(f.ends, func(s mesos.TaskStatus) bool { return bytes.Equal(s.UUID, c.UUID) })
 	case "RECONCILE":
+		f.reconciled = true
 		for _, id := range c.IDs {
 			t, runs := f.tasks[id]
 			if runs {
@@ -140,6 +154,24 @@ func (m *master) react(f *framework, c fake.Call) {
 			}
 		}
 	}
+}
+
+func (f *framework) accept(c fake.Call) {
+	left := f.withdraw(c.Offers)
+	for i := range c.Tasks {
+		t := &c.Tasks[i]
+		size := room.In(t.Resources)
+		if _, runs := f.tasks[left.on.id]; t.Executor != nil && !runs {
+			f.tasks[left.on.id] = task{room.In(t.Executor.Resources), left.on}
+			left.Size = left.Minus(room.In(t.Executor.Resources))
+		}
+		f.tasks[t.TaskID.Value], left.Size = task{size, left.on}, left.Minus(size)
+		f.client.Update(t.TaskID.Value, left.on.id, mesos.TASK_RUNNING)
+	}
+	if left.Max(room.Size{}) != left.Size {
+		panic(fmt.Sprintf("%s has launched more than it was offered: %v", f.Name, c))
+	}
+	f.refuse(left, c.Refuse)
 }
 
 func (f *framework) share() (milliCores int64) {
@@ -171,7 +203,7 @@ func (f *framework) refuse(t task, d time.Duration) {
 func (f *framework) end(id string, state mesos.TaskState) {
 	if t, found := f.tasks[id]; found {
 		delete(f.tasks, id)
-		f.client.Update(id, t.on.id, state)
+		f.ends = append(f.ends, f.client.Update(id, t.on.id, state))
 	}
 }
 

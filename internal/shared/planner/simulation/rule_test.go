@@ -240,6 +240,31 @@ func (c *cluster) busyCores() (sum float64) {
 	return sum
 }
 
+// overload keeps more jobs in a cluster than it can run, and checks the rule from now on. The leader changes about once in
+// failoverEvery seconds. after is called at the end of each second.
+func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) *watch {
+	w := newWatch(c)
+	if w.overtaken = c.seed%2 == 1; w.overtaken {
+		c.guarantee("etl", 12)
+	}
+	if c.IntN(2) == 0 {
+		c.limit(api.QuotaChange{User: "ann", TotalCores: new(16.0)})
+	}
+	c.each = w.check
+	failovers := rand.New(rand.NewPCG(c.seed, 4))
+	for second := range seconds {
+		for len(c.jobs) < 18 {
+			c.start(c.randomJob())
+		}
+		if failovers.IntN(failoverEvery) == 0 {
+			c.lead()
+		}
+		c.run(tick)
+		after(second)
+	}
+	return w
+}
+
 // TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the
 // cluster, the series of jobs and the failovers. It does not fix the order of goroutines, and so which framework gets an offer.
 func TestRandomMixesKeepTheRule(t *testing.T) {
@@ -250,27 +275,12 @@ func TestRandomMixesKeepTheRule(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
-				cores, w := c.randomize(), newWatch(c)
-				if w.overtaken = seed%2 == 1; w.overtaken {
-					c.guarantee("etl", 12)
-				}
-				if c.IntN(2) == 0 {
-					c.limit(api.QuotaChange{User: "ann", TotalCores: new(16.0)})
-				}
-				c.each = w.check
-				failovers := rand.New(rand.NewPCG(seed, 4))
-				for second := range 600 {
-					for len(c.jobs) < 18 {
-						c.start(c.randomJob())
-					}
-					if failovers.IntN(200) == 0 {
-						c.lead()
-					}
-					c.run(tick)
+				cores := c.randomize()
+				w := c.overload(600, 200, func(second int) {
 					if second >= 60 {
 						busy, there = busy+c.busyCores(), there+float64(cores)
 					}
-				}
+				})
 				c.within(30*time.Minute, "all jobs to finish", func() bool { return len(c.jobs) == 0 })
 				if !w.overtaken {
 					launched, lostRoom = launched+len(w.alone), lostRoom+len(w.lostRoom)
