@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -192,11 +193,13 @@ func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
 	p.app.cfg.Logger.Debug(fmt.Sprintf("Received %d resource offers.", len(sit.Offers)))
 	p.measure(sit.Offers)
 	var plan Plan
-	defer p.app.member.Load().Launch(sit.App, func(allowed planner.Allowance) []planner.Room {
+	member := p.app.member.Load()
+	member.Launch(ctx, sit.App, func(allowed planner.Allowance) planner.Grant {
 		sit.allowed = allowed
 		plan = Decide(sit)
-		return plan.rooms()
-	})()
+		return planner.Grant{Launches: plan.intents()}
+	})
+	defer member.Launched(sit.App)
 	p.launching, p.localitySince = plan.Launching, plan.LocalitySince
 	p.app.remember(&plan)
 	p.tally(sit.App, sit.Live, plan)
@@ -307,19 +310,26 @@ func (p *coarsePolicy) tasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, error) 
 	return out, nil
 }
 
-// commit commits the intents of all accepts as one entry. It returns the ids of the
-// tasks that may be launched.
-func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, uploads map[string]bool) (map[string]bool, error) {
-	body := &fsmpb.LaunchExecutors{AppId: a.ID}
-	for _, acc := range plan.Accepts {
+// intents returns the launches of a plan, by number.
+func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
+	for _, acc := range p.Accepts {
 		for _, l := range acc.Launches {
-			body.Launches = append(body.Launches, &fsmpb.ExecutorLaunch{
-				Number: l.Number, Profile: l.Profile, AgentId: acc.AgentID, Host: acc.Host,
-				Cores: l.Cores, MemMib: l.MemMiB, Gpus: l.GPUs, Uploads: uploads[strconv.FormatUint(l.Number, 10)],
+			all = append(all, &fsmpb.ExecutorLaunch{
+				Number: l.Number, Profile: l.Profile, AgentId: acc.AgentID, Host: acc.Host, Cores: l.Cores, MemMib: l.MemMiB, Gpus: l.GPUs,
 			})
 		}
 	}
-	slices.SortFunc(body.Launches, func(a, b *fsmpb.ExecutorLaunch) int { return int(int64(a.Number) - int64(b.Number)) })
+	slices.SortFunc(all, func(a, b *fsmpb.ExecutorLaunch) int { return cmp.Compare(a.Number, b.Number) })
+	return all
+}
+
+// commit commits the intents of all accepts as one entry. It returns the ids of the
+// tasks that may be launched.
+func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, uploads map[string]bool) (map[string]bool, error) {
+	body := &fsmpb.LaunchExecutors{AppId: a.ID, Launches: plan.intents()}
+	for _, l := range body.Launches {
+		l.Uploads = uploads[strconv.FormatUint(l.Number, 10)]
+	}
 	began := time.Now()
 	r, err := p.session.Writer().Write(ctx, fsm.NumberLaunchExecutors, body)
 	if err != nil {

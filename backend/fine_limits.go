@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
@@ -67,6 +68,12 @@ func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
 		if mem := float64(kept.MemMiB); g.most < int(set.TaskCPUs) ||
 			mem > 0 && g.executor == nil && mesosutil.ScalarSum(g.left, "mem")-mem < float64(set.MemoryMiB) {
 			p.decline(g, reasonClaimed, &refuse)
+			return true
+		}
+		lent := r.allowed.Lent(g.agentID, g.left, sum).Beyond(room.OfUsage(set.sizeOf(0, g.executor == nil)))
+		g.most = min(g.most, int(lent.Cores()))
+		if g.most < int(set.TaskCPUs) {
+			p.decline(g, reasonFirm, &refuse)
 			return true
 		}
 		if g.executor == nil {
@@ -141,11 +148,14 @@ func (f *finePolicy) noteChoice(p *finePlan, limited bool) {
 	}
 }
 
-// rooms returns the most that tasks can take of the usable offers.
-func (p *finePlan) rooms(set *Settings) (all []planner.Room) {
+// grant returns the most that tasks can take of the usable offers, as one task on each agent.
+func (p *finePlan) grant(a *fsm.App, set *Settings) (out planner.Grant) {
 	for _, g := range p.usable {
-		size := set.sizeOf(cmp.Or(g.most, int(g.cpus(set))), g.executor == nil)
-		all = append(all, planner.Room{Size: room.OfUsage(size), Agent: g.agentID})
+		cores := cmp.Or(g.most, int(g.cpus(set)))
+		out.Launches = append(out.Launches, &fsmpb.ExecutorLaunch{Number: a.NextNumber, AgentId: g.agentID, Cpus: float64(cores)})
+		if g.executor == nil {
+			out.Executors = append(out.Executors, &fsm.AgentExecutor{AgentId: g.agentID, Cpus: set.AgentExecutorCores, MemMib: set.MemoryMiB})
+		}
 	}
-	return all
+	return out
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -84,11 +85,13 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 	}
 	f.fine.setProblem(problem)
 	var allowed planner.Allowance
-	defer f.fine.member.Load().Launch(a, func(given planner.Allowance) []planner.Room {
+	member := f.fine.member.Load()
+	member.Launch(ctx, a, func(given planner.Allowance) planner.Grant {
 		allowed = given
 		f.applyLimits(a, &p, allowed, now)
-		return p.rooms(f.fine.settings)
-	})()
+		return p.grant(a, f.fine.settings)
+	})
+	defer member.Launched(a)
 	if p.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
 	}
@@ -212,6 +215,7 @@ func (f *finePolicy) commit(ctx context.Context, a *fsm.App, p *finePlan, infos 
 		}
 	}
 	slices.SortFunc(launches, func(a, b *fsmpb.ExecutorLaunch) int { return int(int64(a.Number) - int64(b.Number)) })
+	f.fine.member.Load().Narrow(planner.Grant{Launches: launches, Executors: slices.Collect(maps.Values(executors))})
 	committed := make(map[string]bool)
 	size := func(l *fsmpb.ExecutorLaunch) int { return proto.Size(l) + proto.Size(executors[l.Number]) }
 	for len(launches) > 0 {

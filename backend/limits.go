@@ -109,16 +109,6 @@ func (c *application) yield(allowed planner.Allowance, plan *Plan) {
 	}
 }
 
-// rooms returns what the launches of a plan take.
-func (p *Plan) rooms() (all []planner.Room) {
-	for i := range p.Accepts {
-		for _, l := range p.Accepts[i].Launches {
-			all = append(all, planner.Room{Size: room.Of(float64(l.Cores), float64(l.MemMiB), float64(l.GPUs)), Agent: p.Accepts[i].AgentID})
-		}
-	}
-	return all
-}
-
 // lacksClaimedRoom reports whether an executor would fit what is left of an offer, if nothing of it were claimed.
 func (d *decision) lacksClaimedRoom(m *slot) bool {
 	if m.reason != ReasonCores && m.reason != ReasonMemory && m.reason != ReasonGPUs {

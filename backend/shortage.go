@@ -128,7 +128,7 @@ func (c *Coarse) Shortage() *Shortage {
 		MaxCores: d.cores+max(need.cores, 1) > c.settings.MaxCores,
 		MaxGPUs:  need.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+need.gpus > c.settings.MaxGPUs,
 	}
-	if size := c.settings.least(wanted); !c.member.Load().Allowance(v, a).Allows(size) {
+	if size := c.settings.least(wanted); !c.member.Load().Allowance(a).Allows(size) {
 		out.OverLimit = size
 	}
 	for _, r := range need.custom {
@@ -156,7 +156,7 @@ func (f *Fine) Shortage() *Shortage {
 	if fresh {
 		out.Needs.Cores += f.settings.AgentExecutorCores
 	}
-	allowed := f.member.Load().Allowance(f.cfg.State.View(), a)
+	allowed := f.member.Load().Allowance(a)
 	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
 		out.OverLimit = size
 	} else if size = f.settings.taskSize(true); refused && !allowed.Allows(size) {

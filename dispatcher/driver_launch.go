@@ -47,12 +47,13 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 		filter = 0
 		p.session.Revive()
 	}
+	recordsRoom := len(part) > 0 && p.leader.svc.log.Status().MinVersion >= commandset.ExecutorAgentSince
 	body := &fsmpb.LaunchDrivers{}
 	accepts := make([]framework.Accept, len(part))
 	for i, a := range part {
 		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, Refuse: filter}
 		room := mesossize.Room{Limit: mesossize.Batch}
-		for _, d := range a.Drivers {
+		for k, d := range a.Drivers {
 			task, intent, err := p.task(&a, d, frameworkID, nodes)
 			if errors.Is(err, errNotOffered) { // it stays in the queue
 				continue
@@ -66,6 +67,9 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 			if !room.Take(mesossize.Task(&task)) { // this driver and those behind it stay in the queue
 				accepts[i].More, p.last.stale = true, true
 				break
+			}
+			if recordsRoom {
+				intent.ExecutorAgentId = a.ExecutorAgents[k]
 			}
 			accepts[i].Tasks = append(accepts[i].Tasks, task)
 			body.Launches = append(body.Launches, intent)

@@ -154,6 +154,8 @@ type Attempt struct {
 	FetchHash       []byte   `json:",omitempty"` // of the token for its uploaded files; nil if it has none
 	// Restored means that it was running during a restore, so it may have had applications that the state lacks.
 	Restored bool `json:",omitempty"`
+	// ExecutorAgentID is the agent that had room for its first executor at the launch, if any. A new leader keeps that room.
+	ExecutorAgentID string `json:",omitempty"`
 }
 
 // Current returns the latest attempt, or nil.
@@ -243,6 +245,7 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 			FrameworkId: a.FrameworkID, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
+			ExecutorAgentId: a.ExecutorAgentID,
 		})
 	}
 	return p
@@ -268,6 +271,7 @@ func driverFromPB(p *fsmpb.Driver) *Driver {
 			FrameworkID: a.FrameworkId, LaunchedMs: a.LaunchedMs, StartedMs: a.StartedMs,
 			EndedMs: a.EndedMs, Last: a.Last, Dropped: a.Dropped, StartedClockMs: a.StartedClockMs, Failure: a.Failure,
 			SecretHash: a.SecretHash, FetchHash: a.FetchHash, LaunchedClockMs: a.LaunchedClockMs, Restored: a.Restored,
+			ExecutorAgentID: a.ExecutorAgentId,
 		})
 	}
 	return d

@@ -35,6 +35,7 @@ func (in interner) ofAttempt(d *Driver, a *Attempt) {
 		a.TaskID = d.ID
 	}
 	a.AgentID, a.AgentHost = in.intern(a.AgentID), in.intern(a.AgentHost)
+	a.ExecutorAgentID = in.intern(a.ExecutorAgentID)
 	if a.Last != nil {
 		in.ofStatus(a, a.Last)
 	}

@@ -177,6 +177,9 @@ func beginAttempt(d *Driver, e driverEvent) {
 	if t.set >= commandset.SharingSince {
 		a.LaunchedClockMs = t.clockMs
 	}
+	if t.set >= commandset.ExecutorAgentSince {
+		a.ExecutorAgentID = clip(l.ExecutorAgentId)
+	}
 	t.interner.ofAttempt(d, a)
 	d.begin(a)
 }

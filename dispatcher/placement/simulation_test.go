@@ -258,7 +258,9 @@ func (s *simulation) place(n int) {
 		s.agents.Held = s.plan.Hold.AgentID
 	}
 	for _, a := range s.plan.Accepts {
-		s.agents.Used(a.AgentID, a.Used)
+		for _, d := range a.Drivers {
+			s.agents.Used(a.AgentID, planner.SizeOfDriver(d))
+		}
 		for _, d := range a.Drivers {
 			j := s.jobs[slices.IndexFunc(s.jobs, func(j *job) bool { return j.id == d.ID })]
 			m := s.machines[slices.IndexFunc(s.machines, func(m *machine) bool { return m.id == a.AgentID })]

@@ -1418,17 +1418,18 @@ func (x *LaunchDrivers) GetLaunches() []*Launch {
 }
 
 type Launch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	DriverId      string                 `protobuf:"bytes,1,opt,name=driver_id,json=driverId,proto3" json:"driver_id,omitempty"`
-	Attempt       uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"` // the number this attempt will have; guards against a race
-	TaskId        string                 `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	AgentId       string                 `protobuf:"bytes,4,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"`
-	AgentHost     string                 `protobuf:"bytes,5,opt,name=agent_host,json=agentHost,proto3" json:"agent_host,omitempty"`
-	FrameworkId   string                 `protobuf:"bytes,6,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"` // the driver's own framework id
-	SecretHash    []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`   // of the driver's credential; since command set 4
-	FetchHash     []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`      // of the token for its uploaded files; since command set 8
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	DriverId        string                 `protobuf:"bytes,1,opt,name=driver_id,json=driverId,proto3" json:"driver_id,omitempty"`
+	Attempt         uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"` // the number this attempt will have; guards against a race
+	TaskId          string                 `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	AgentId         string                 `protobuf:"bytes,4,opt,name=agent_id,json=agentId,proto3" json:"agent_id,omitempty"`
+	AgentHost       string                 `protobuf:"bytes,5,opt,name=agent_host,json=agentHost,proto3" json:"agent_host,omitempty"`
+	FrameworkId     string                 `protobuf:"bytes,6,opt,name=framework_id,json=frameworkId,proto3" json:"framework_id,omitempty"`               // the driver's own framework id
+	ExecutorAgentId string                 `protobuf:"bytes,7,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"` // where there is room for its first executor; since command set 10
+	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                 // of the driver's credential; since command set 4
+	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                    // of the token for its uploaded files; since command set 8
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
@@ -1499,6 +1500,13 @@ func (x *Launch) GetAgentHost() string {
 func (x *Launch) GetFrameworkId() string {
 	if x != nil {
 		return x.FrameworkId
+	}
+	return ""
+}
+
+func (x *Launch) GetExecutorAgentId() string {
+	if x != nil {
+		return x.ExecutorAgentId
 	}
 	return ""
 }
@@ -4457,6 +4465,7 @@ type Attempt struct {
 	StartedClockMs  int64                  `protobuf:"varint,11,opt,name=started_clock_ms,json=startedClockMs,proto3" json:"started_clock_ms,omitempty"`    // started_ms in log time
 	LaunchedClockMs int64                  `protobuf:"varint,13,opt,name=launched_clock_ms,json=launchedClockMs,proto3" json:"launched_clock_ms,omitempty"` // launched_ms in log time; since command set 7
 	Restored        bool                   `protobuf:"varint,14,opt,name=restored,proto3" json:"restored,omitempty"`                                        // see fsm.Attempt; since command set 8
+	ExecutorAgentId string                 `protobuf:"bytes,15,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"`  // see fsm.Attempt; since command set 10
 	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // kept only for the latest attempts
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                   // of its credential, with which it registers its application
 	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                      // of the token for its uploaded files; since command set 8
@@ -4583,6 +4592,13 @@ func (x *Attempt) GetRestored() bool {
 		return x.Restored
 	}
 	return false
+}
+
+func (x *Attempt) GetExecutorAgentId() string {
+	if x != nil {
+		return x.ExecutorAgentId
+	}
+	return ""
 }
 
 func (x *Attempt) GetFailure() *Failure {
@@ -9162,7 +9178,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\"H\n" +
 	"\rLaunchDrivers\x127\n" +
-	"\blaunches\x18\x01 \x03(\v2\x1b.hadispatcher.fsm.v1.LaunchR\blaunches\"\xf5\x01\n" +
+	"\blaunches\x18\x01 \x03(\v2\x1b.hadispatcher.fsm.v1.LaunchR\blaunches\"\xa1\x02\n" +
 	"\x06Launch\x12\x1b\n" +
 	"\tdriver_id\x18\x01 \x01(\tR\bdriverId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x17\n" +
@@ -9170,7 +9186,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\bagent_id\x18\x04 \x01(\tR\aagentId\x12\x1d\n" +
 	"\n" +
 	"agent_host\x18\x05 \x01(\tR\tagentHost\x12!\n" +
-	"\fframework_id\x18\x06 \x01(\tR\vframeworkId\x12\x1f\n" +
+	"\fframework_id\x18\x06 \x01(\tR\vframeworkId\x12*\n" +
+	"\x11executor_agent_id\x18\a \x01(\tR\x0fexecutorAgentId\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +
 	"\n" +
@@ -9435,7 +9452,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\amessage\x18\x02 \x01(\tR\amessage\"<\n" +
 	"\fLaunchResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xa7\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xd3\x04\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x19\n" +
@@ -9453,7 +9470,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	" \x01(\bR\adropped\x12(\n" +
 	"\x10started_clock_ms\x18\v \x01(\x03R\x0estartedClockMs\x12*\n" +
 	"\x11launched_clock_ms\x18\r \x01(\x03R\x0flaunchedClockMs\x12\x1a\n" +
-	"\brestored\x18\x0e \x01(\bR\brestored\x126\n" +
+	"\brestored\x18\x0e \x01(\bR\brestored\x12*\n" +
+	"\x11executor_agent_id\x18\x0f \x01(\tR\x0fexecutorAgentId\x126\n" +
 	"\afailure\x18\f \x01(\v2\x1c.hadispatcher.fsm.v1.FailureR\afailure\x12\x1f\n" +
 	"\vsecret_hash\x18( \x01(\fR\n" +
 	"secretHash\x12\x1d\n" +

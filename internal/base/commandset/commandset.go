@@ -129,4 +129,6 @@ const (
 	AnswersSince = 10
 	// BrokenAgentsSince: a task is lost, not failed, if its agent cannot create containers.
 	BrokenAgentsSince = 10
+	// ExecutorAgentSince: the launch of a driver records where there is room for its first executor.
+	ExecutorAgentSince = 10
 )

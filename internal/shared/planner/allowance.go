@@ -24,6 +24,9 @@ type Allowance struct {
 	// EqualSizes means that an executor without a fixed size must not be larger than the application's others. It could
 	// otherwise borrow the room of a firm guarantee, and then become the last one.
 	EqualSizes bool
+
+	// borrowable returns how much unreserved room it may take on an agent, and whether there is such a limit. It may be nil.
+	borrowable func(agent string) (room.Size, bool)
 }
 
 // Lacks returns the first limit that has no room for launches of this size in total, or nil.
@@ -47,6 +50,16 @@ func (a Allowance) Allows(more fsm.Usage) bool { return a.Lacks(more) == nil }
 // AllowsFixed reports whether it may add this much work that is never preempted.
 func (a Allowance) AllowsFixed(agent string, more fsm.Usage) bool {
 	return a.Fixed == nil || a.Fixed(agent).Holds(room.OfUsage(more))
+}
+
+// Lent returns the most that firm guarantees let it take of an agent's offered resources, in addition to planned.
+func (a Allowance) Lent(agent string, offered []mesos.Resource, planned fsm.Usage) room.Size {
+	if a.borrowable != nil {
+		if most, limited := a.borrowable(agent); limited {
+			return most.Beyond(room.OfUsage(planned)).Plus(room.ReservedIn(offered))
+		}
+	}
+	return room.Size{}.AsLimit()
 }
 
 // Cores returns how many whole cores the limits allow in addition to planned.
@@ -89,6 +102,7 @@ type claimed struct {
 	accounts map[fsm.Account][]stake
 	quotas   map[*pool][]stake
 	outside  room.Size // what is left outside the firm guarantees
+	charged  room.Size // see Plan.Charge
 }
 
 // stake is what a job claims in one place.
@@ -160,8 +174,8 @@ func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
 }
 
 // Allowance returns what an application may launch in a state that may be newer than the plan. role is its Audience's,
-// and grown is how much more the executors of all applications hold in that state.
-func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, grown room.Size) (out Allowance) {
+// and open are the grants that are open in that state.
+func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, open Grants) (out Allowance) {
 	all, own := p.claimed(), p.ClaimOf(v, a)
 	used := own != nil && own.launches != a.NextNumber
 	limit := func(w Wait, stakes []stake) {
@@ -173,16 +187,14 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, grown room.Size) 
 	}
 	for _, account := range a.Accounts() {
 		if q := v.QuotaOf(account); q.GetTotalCores() > 0 || q.GetTotalMemMib() > 0 {
-			limit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: v.Usage(account)}, all.accounts[account])
+			limit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: open.usage(v, account)}, all.accounts[account])
 		}
 	}
 	for _, in := range p.planning.quotasOf(role) {
-		held := in.quota.others.Plus(in.ours).Plus(in.started).Plus(grown.Max(room.Size{}))
+		held := in.quota.others.Plus(in.ours).Plus(in.started).Plus(all.charged)
 		limit(in.quota.wait(held), all.quotas[in])
 	}
-	if p.unplaced != nil && own == nil {
-		out.Claimed = func(_ string, offered room.Size) (room.Size, *Claim) { return offered, p.unplaced }
-	} else if len(all.agents) > 0 {
+	if len(all.agents) > 0 {
 		out.Claimed = func(agent string, offered room.Size) (room.Size, *Claim) {
 			return keptFrom(own, used, offered, all.agents[agent])
 		}
@@ -192,7 +204,11 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, grown room.Size) 
 		first = p.planning.first[own.key()]
 	}
 	out.Fixed = p.fixedFor(v, a, role, first)
-	out.EqualSizes = p.planning.firm != nil && !p.planning.guarantees[a.Owner.GetQueue()].firm
+	if p.planning.firm != nil && !p.planning.guarantees[a.Owner.GetQueue()].firm {
+		outside := all.outside.Plus(first)
+		out.EqualSizes = true
+		out.borrowable = func(agent string) (room.Size, bool) { return outside, p.planning.cannotTakeBack(agent, role) }
+	}
 	return out
 }
 

@@ -74,6 +74,7 @@ type launchedDriver struct {
 	holding
 	executor *Need // nil unless it gets its executors from the nodes
 	task     string
+	promised string // see fsm.Attempt.ExecutorAgentID
 	seq      uint64
 	killing  bool
 }
@@ -83,7 +84,7 @@ type launchedDrivers struct{ all, withExecutors []*launchedDriver }
 
 func (s *Snapshot) readDriver(w *fsm.Driver) *launchedDriver {
 	a := w.Current()
-	d := &launchedDriver{task: a.TaskID, seq: w.Seq, killing: w.State == fsm.DriverKilling}
+	d := &launchedDriver{task: a.TaskID, promised: a.ExecutorAgentID, seq: w.Seq, killing: w.State == fsm.DriverKilling}
 	d.holding = holding{Size: SizeOfDriver(w), owner: ownerOf(w), job: w.ID, agent: a.AgentID, host: a.AgentHost}
 	d.sinceMs = s.logTime(a.LaunchedClockMs, a.LaunchedMs)
 	if s.Driver != nil {

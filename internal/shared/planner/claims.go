@@ -19,7 +19,8 @@ const (
 
 // begin starts a job's claim at a stage, and carries over what still applies of its last one, which may be nil.
 func (p *planning) begin(j *job, stage Stage, before *Claim) {
-	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, launches: j.launches, Stage: stage, SinceMs: j.beganMs}
+	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, launches: j.launches, promised: j.promised}
+	j.Stage, j.SinceMs = stage, j.beganMs
 	j.previous, j.due = nil, false
 	if before == nil {
 		return
@@ -133,63 +134,6 @@ func (p *planning) widen(j *job, at *spot) {
 			return
 		}
 		at.Size = wider.Size
-	}
-}
-
-// planRunning lets a running job claim room for its first executor.
-func (p *planning) planRunning(j *job) {
-	p.begin(j, Running, p.before(j))
-	p.out.Jobs[j.key()] = j.Claim
-	lacks := p.lacksUnder(j, usageOf(j.start...))
-	if p.firm != nil && lacks == nil && !j.start[0].apart && (p.isCharged(j) || p.leavesRoomUnused(j)) { // others need a claim first
-		p.first[j.key()] = j.start[0].Size
-	}
-	if lacks != nil && lacks == p.firm {
-		j.problem = outside
-	}
-	switch {
-	case p.leavesRoomUnused(j):
-	case lacks != nil:
-		p.claimLimit(j, lacks)
-		p.lend(j)
-	default:
-		o := (&search{planning: p, job: j}).best(j.start)
-		if o == nil {
-			o = (&search{planning: p, job: j, reach: mayEnd}).best(j.start)
-		}
-		if o == nil {
-			j.freeMs = 0
-			return
-		}
-		p.adopt(j, o)
-		p.unlisted = append(p.unlisted, j)
-		p.lend(j)
-	}
-}
-
-// awaitAgentsFor holds back further executors while a new leader cannot tell where the room is with which a driver was
-// launched. They would otherwise take that room with the first offers.
-func (p *planning) awaitAgentsFor(j *job) {
-	isNewLeader := p.Now.Sub(p.Connected) < OffersCountFor
-	if isNewLeader && j.Driver != "" && j.launches == 0 && (p.AwaitsMaster || !p.Settled && !j.hasClaim) {
-		p.out.unplaced = cmp.Or(p.out.unplaced, j.Claim)
-		p.out.WantsAgents = true
-	}
-}
-
-// lend lets plain drivers take the room for a job's first executor, if the rules say so.
-func (p *planning) lend(j *job) {
-	if !p.LendsToPlainDrivers || j.isPlain() || p.HoldAfter > 0 && p.since(j.SinceMs) >= p.HoldAfter {
-		return
-	}
-	executor := j.start[len(j.start)-1]
-	for _, l := range j.limits {
-		l.lent = l.lent.Plus(executor.Usage())
-	}
-	if len(j.spots) == len(j.start) {
-		for _, in := range j.spots[len(j.spots)-1].pools {
-			in.lent = in.lent.Plus(executor.Size)
-		}
 	}
 }
 

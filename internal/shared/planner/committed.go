@@ -55,7 +55,7 @@ func (e *enforcement) readCommitted(running []*job) {
 		if e.committed[[2]string{c.Driver, c.App}] = c; len(c.Rooms) > 0 {
 			e.rank[c] = i
 		}
-		if a, found := e.View.App(c.App); found && !a.FineGrained && a.NextNumber != c.launches {
+		if a, found := e.View.App(c.App); found && !a.FineGrained && e.withGrant(a).NextNumber != c.launches {
 			c.Rooms = e.unusedRooms(c, a)
 		}
 		if j := waiting[c.key()]; e.stays(c, j) {
@@ -148,7 +148,7 @@ func (e *enforcement) keepAsItIs(c *Claim, j *job) {
 // unusedRooms returns the rooms of a claim, less one for each executor that the application has launched since.
 func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 	rooms, elsewhere := slices.Clone(c.Rooms), 0
-	e.View.Live(a.ID, func(x *fsm.Executor) bool {
+	e.live(a.ID, func(x *fsm.Executor) bool {
 		if x.Number < c.launches {
 			return true
 		}
@@ -166,15 +166,11 @@ func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 func (e *enforcement) keep(j *job, rooms []Room) {
 	o := new(option)
 	for _, r := range rooms {
-		at := spot{launch: launch{Need: Need{Size: r.Size, Audience: Audience{r.Role, true}}, driver: r.Driver}, pools: e.quotasOf(r.Role)}
+		l := &launch{Need: Need{Size: r.Size, Audience: Audience{r.Role, true}}, driver: r.Driver}
 		if r.Driver && j.queued != nil {
-			at.launch = j.start[0]
+			l = &j.start[0]
 		}
-		if at.agent = e.agentByID(r.Agent); at.agent == nil { // it is full of other frameworks' work, or has not been heard of
-			at.agent = &pool{agent: &Agent{ID: r.Agent}, place: -1}
-		}
-		at.addAgent(at.agent)
-		o.spots = append(o.spots, at)
+		o.spots = append(o.spots, e.spotOn(r.Agent, l))
 	}
 	if len(rooms) > 0 {
 		e.adopt(j, o)

@@ -35,6 +35,7 @@ type holding struct {
 	sinceMs           int64 // in log time
 	executor          *fsm.Executor
 	leaving           bool // it has been told to end
+	granted           bool // the state does not show it yet, so it cannot be a victim
 
 	// Set by a plan.
 	pools    []*pool
@@ -51,6 +52,11 @@ func SizeOfDriver(d *fsm.Driver) room.Size { return room.Of(d.Cores, float64(d.M
 // SizeOfExecutor returns the size of an executor or a fine-grained task.
 func SizeOfExecutor(e *fsm.Executor) room.Size {
 	return room.Of(float64(e.Cores)+e.CPUs, float64(e.MemMiB), float64(e.GPUs))
+}
+
+// SizeOfAgentExecutor returns the size of a Mesos executor without its fine-grained tasks. x may be nil.
+func SizeOfAgentExecutor(x *fsm.AgentExecutor) room.Size {
+	return room.Of(x.GetCpus(), float64(x.GetMemMib()), 0)
 }
 
 // logTime returns a time from the state in log time. Older records have only the time of day.
@@ -81,15 +87,16 @@ func holdingsIn(s *Snapshot) iter.Seq[*holding] {
 				continue
 			}
 			base, spared := s.ofApp(a), s.spared(a)
-			for _, x := range a.AgentExecutors {
+			for _, x := range s.withGrant(a).AgentExecutors {
 				h := base
-				h.Size, h.kind = room.Of(x.Cpus, float64(x.MemMib), 0), aTaskExecutor
+				h.Size, h.kind = SizeOfAgentExecutor(x), aTaskExecutor
 				h.agent, h.host = x.AgentId, x.Host
 				h.sinceMs = s.logTime(0, x.SinceMs)
 				more = more && yield(&h)
 			}
-			s.View.Live(a.ID, func(e *fsm.Executor) bool {
+			s.live(a.ID, func(e *fsm.Executor) bool {
 				h := s.ofExecutor(base, e)
+				h.granted = e.Number >= a.NextNumber
 				h.leaving = base.leaving || e.State == fsm.ExecutorDraining && !a.Stopped
 				if e.PreemptedBy != "" {
 					h.leaving = e != spared && !s.isOverdue(e.KillClockMs)
@@ -249,7 +256,7 @@ func (p *planning) tally(h *holding, sign int64) {
 	if len(p.guarantees) > 0 {
 		p.byQueue[h.queue] = p.byQueue[h.queue].Plus(h.Times(sign))
 	}
-	if b := h.borrower; b != nil {
+	if b := h.borrower; b != nil && !h.granted {
 		b.held = b.held.Plus(h.Times(sign))
 		b.running += int(sign)
 		if h.executor.Staying() {

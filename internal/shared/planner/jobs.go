@@ -147,7 +147,7 @@ func (p *planning) runningJobs() (jobs []*job) {
 			continue
 		}
 		task := taskOf(p.View, a)
-		j, served := p.appJob(a)
+		j, served := p.appJob(p.withGrant(a))
 		if j != nil {
 			jobs = append(jobs, j)
 		}
@@ -170,6 +170,7 @@ func (p *planning) runningJobs() (jobs []*job) {
 		}
 		if before := p.before(j); before != nil && before.Stage != Queued {
 			j.beganMs = min(j.beganMs, before.SinceMs)
+			j.promised = before.promised
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int {
@@ -195,12 +196,16 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waits *job) *job {
 	p.countJob(limits)
 	if waits != nil && waits.launches == 0 {
 		waits.beganMs = d.sinceMs
+		if p.since(d.sinceMs) < asksWithin {
+			waits.promised = d.promised
+		}
 	}
 	if !starts {
 		return nil
 	}
 	p.wakeAt(d.sinceMs + asksWithin.Milliseconds())
-	return &job{Claim: &Claim{Driver: d.job, Queue: d.queue}, owner: d.owner, seq: d.seq, beganMs: d.sinceMs, start: []launch{executor}}
+	claim := &Claim{Driver: d.job, Queue: d.queue, promised: d.promised}
+	return &job{Claim: claim, owner: d.owner, seq: d.seq, beganMs: d.sinceMs, start: []launch{executor}}
 }
 
 func (p *planning) countJob(limits []*limit) {
@@ -220,7 +225,7 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	live := make(map[uint32]int64) // by profile
 	var size room.Size
 	var onAgent map[string]int
-	p.View.Live(a.ID, func(e *fsm.Executor) bool {
+	p.live(a.ID, func(e *fsm.Executor) bool {
 		live[e.Profile]++
 		if guaranteed {
 			if onAgent == nil {
@@ -231,6 +236,7 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 		}
 		return guaranteed
 	})
+	served = served || len(live) > 0
 	if len(live) > 0 && !guaranteed {
 		return nil, served
 	}

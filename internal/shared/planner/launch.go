@@ -242,14 +242,16 @@ func (p *planning) launch(j *job, o *option) {
 func (p *planning) accept(j *job) {
 	driver := &j.spots[0]
 	offer := driver.agent.offer
-	offer.Drivers, offer.Used = append(offer.Drivers, j.queued), offer.Used.Plus(driver.Size)
+	offer.Drivers = append(offer.Drivers, j.queued)
 	offer.left, offer.ports = offer.left.Minus(driver.Size), append(offer.ports, driver.Ports...)
 	p.offers.left.Put(offer.place, offer.left)
 	p.reindex(driver.agent)
 	p.launched++
 	if len(j.spots) == 2 {
 		p.countJob(p.limitsOf(j.owner))
+		j.promised = j.spots[1].room().Agent
 	}
+	offer.ExecutorAgents = append(offer.ExecutorAgents, j.promised)
 	p.oversized = p.oversized || len(j.spots) < len(j.start)
 	if j.Stage == Queued {
 		j.Stage, j.SinceMs = Running, p.nowMs

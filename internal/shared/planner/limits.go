@@ -32,7 +32,7 @@ func (p *planning) limitOf(a fsm.Account) *limit {
 	l, found := p.accounts[a]
 	if !found && a != (fsm.Account{}) {
 		if q := p.View.QuotaOf(a); q != nil {
-			l = &limit{account: a, quota: q, used: p.View.Usage(a)}
+			l = &limit{account: a, quota: q, used: p.Grants.usage(p.View, a)}
 		}
 		p.accounts[a] = l
 	}

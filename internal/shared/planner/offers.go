@@ -13,11 +13,11 @@ import (
 
 // Accept is all offers of one agent, which Mesos allows in one ACCEPT, and the drivers to launch on them.
 type Accept struct {
-	AgentID, Host string
-	OfferIDs      []string
-	Resources     []mesos.Resource
-	Drivers       []*fsm.Driver
-	Used          room.Size // by the drivers
+	AgentID, Host  string
+	OfferIDs       []string
+	Resources      []mesos.Resource
+	Drivers        []*fsm.Driver
+	ExecutorAgents []string // for each driver, the agent with room for its first executor, or ""
 }
 
 // offer is an Accept in the making.
@@ -80,29 +80,6 @@ func (p *planning) readOffers() {
 	p.offers.attributes = index.NewAttributes(len(all), func(i int) []mesos.Attribute { return all[i].attributes })
 	p.offers.left = index.NewAmounts(len(all), func(i int) room.Size { return all[i].size })
 	p.offers.usable = p.offers.left.Clone()
-}
-
-// readInFlight keeps the drivers from counting on the room that applications are taking.
-func (p *planning) readInFlight() {
-	for a, rooms := range p.InFlight {
-		for _, r := range rooms {
-			for _, in := range p.quotasOf(r.Role) {
-				in.reserved = in.reserved.Plus(r.Size)
-			}
-			if in := p.agentByID(r.Agent); in != nil {
-				taken := r.Size
-				if in.offer != nil { // the dispatcher's part is safe
-					taken = taken.Min(in.free(p.Agents.Drivers).Minus(in.reserved).Beyond(in.offer.size))
-				}
-				in.reserved = in.reserved.Plus(taken)
-			}
-			for _, account := range a.Accounts() {
-				if l := p.limitOf(account); l != nil {
-					l.used = l.used.Plus(r.Usage())
-				}
-			}
-		}
-	}
 }
 
 // roomy returns the index of the room on all agents. It may overstate that.

@@ -39,6 +39,9 @@ type Claim struct {
 	rank  int  // in Plan.Claims
 	apart bool // its first executor has room outside every guarantee
 
+	// promised is the agent whose room is kept for a launched driver until it has its first executor; see keepPromise.
+	promised string
+
 	SinceMs  int64  // when it began to wait
 	freeMs   int64  // since when it has left free room unused; 0: it has not
 	launches uint64 // how many executors it has launched
@@ -85,9 +88,6 @@ type Plan struct {
 	Pending bool
 	// WantsAgents means that the master's list of agents would make the next plan better.
 	WantsAgents bool
-
-	// unplaced is a launched driver whose executor's room a new leader has not found yet, or nil.
-	unplaced *Claim
 
 	mu       sync.Mutex // guards planning, which WaitOf changes for a moment
 	planning *planning
@@ -159,17 +159,14 @@ type planning struct {
 }
 
 // Make plans for all work. docs/sharing.md states the rule.
+//
+// Invariant: what a job launches or claims is gone for all later jobs. So the order of these calls is the order of precedence.
 func Make(s Snapshot) *Plan {
 	p := newPlanning(&s)
 	running := p.runningJobs()
 	p.planGuarantees(running)
 	p.prospects = prospects{}
-	for _, j := range running {
-		if len(j.start) > 0 && !j.hasClaim {
-			p.planRunning(j)
-			p.awaitAgentsFor(j)
-		}
-	}
+	p.planFirstExecutors(running)
 	p.prospects = prospects{}
 	p.planQueue()
 	p.answerOffers()
@@ -205,6 +202,7 @@ func newPlanning(s *Snapshot) *planning {
 		s.Round = new(Round)
 	}
 	p.readOffers()
+	p.readGrants()
 	if s.Master.HasQuotas() {
 		for i := range s.Master.quotas {
 			p.quotas = append(p.quotas, &pool{quota: &s.Master.quotas[i], fresh: true})
@@ -212,7 +210,6 @@ func newPlanning(s *Snapshot) *planning {
 		p.readHoldings()
 	}
 	p.readFirmRoom()
-	p.readInFlight()
 	return p
 }
 

@@ -8,6 +8,8 @@ import (
 )
 
 // pool is the room on an agent or under a Mesos quota, during one plan.
+//
+// Invariant: the free room and the holdings are as of the same log entry, and both reflect the grants. So nothing is both free and held.
 type pool struct {
 	agent *Agent // nil for a quota
 	place int    // of the agent in Known.All
@@ -15,6 +17,7 @@ type pool struct {
 	offer *offer // nil unless the dispatcher holds one
 	quota *quota
 
+	granted  room.Size // on an agent; see Grant
 	reserved room.Size // by the plan's launches and claims
 	ports    []uint64  // likewise
 	started  room.Size // the part of reserved that drivers take which are launched without a claim
@@ -35,7 +38,7 @@ func (in *pool) known(to Audience) room.Size {
 	if in.agent == nil {
 		return in.quota.limit.Minus(in.quota.others).Minus(in.ours)
 	}
-	free := in.agent.Free(to)
+	free := in.agent.Free(to).Beyond(in.granted)
 	if in.offer != nil && to.Role == "" && (to.AcceptsGPUs || !in.agent.onlyForGPUs()) {
 		free = free.Max(in.offer.size)
 	}
@@ -62,7 +65,7 @@ func (in *pool) others() room.Size {
 	if !in.fresh {
 		most.free = room.Size{}
 	}
-	return most.size.Beyond(most.free.Plus(in.ours))
+	return most.size.Beyond(most.free.Beyond(in.granted).Plus(in.ours))
 }
 
 // agentAt returns the pool of the agent at a position.

@@ -38,6 +38,8 @@ func patience(waited, holdFor time.Duration) time.Duration {
 }
 
 // search looks for room for a job.
+//
+// Invariant: a search undoes whatever it reserves or takes, so one that fails leaves no trace. Only adopt and launch keep an option.
 type search struct {
 	*planning
 	job   *job
@@ -60,6 +62,17 @@ type spot struct {
 	launch
 	agent *pool   // nil if the launch is unseen
 	pools []*pool // its agent, and then its quotas
+}
+
+// spotOn places a launch on an agent without a search.
+func (p *planning) spotOn(agent string, l *launch) spot {
+	in := p.agentByID(agent)
+	if in == nil { // it is full of other frameworks' work, or has not been heard of
+		in = &pool{agent: &Agent{ID: agent}, place: -1}
+	}
+	at := spot{launch: *l, pools: p.quotasOf(l.Role)}
+	at.addAgent(in)
+	return at
 }
 
 // addAgent puts a spot that has only its quotas on an agent.

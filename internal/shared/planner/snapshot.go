@@ -32,12 +32,12 @@ type Snapshot struct {
 
 	// Previous is Jobs of the last plan.
 	Previous map[string]*Claim
-	// Connected is since when the leader has been in touch with Mesos. Until it also knows the agents, and so has
-	// Settled, the committed claims of guarantees stay as they are.
+	// Grants are those that are open in View; see Grants.OpenIn.
+	Grants Grants
+	// Connected is since when the leader has been in touch with Mesos. Until it also knows the agents, and so has Settled, it
+	// moves none of the claims that the log records: those of guarantees, and those for the first executors of launched drivers.
 	Connected time.Time
 	Settled   bool
-	// AwaitsMaster means that the master has yet to give this leader its first answer.
-	AwaitsMaster bool
 
 	// Round is set if the plan is to launch drivers. Otherwise, it only looks at the queued drivers that have a claim or
 	// a guarantee, and at those in Turns.
@@ -71,8 +71,6 @@ type Round struct {
 	Offers      []mesos.Offer // in the order of arrival
 	MaxLaunches int           // 0: no limit
 	Hold        Hold          // of the last round
-	// InFlight has what applications are launching, and the state may not show yet.
-	InFlight map[*fsm.App][]Room
 	// HoldsInTurn is for callers that cannot tell how old their work is. An agent is then also held for a driver
 	// that would fit once all our work there has ended. Such holds rotate among the drivers and agents.
 	HoldsInTurn bool

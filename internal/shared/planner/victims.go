@@ -24,7 +24,7 @@ func (s *search) mayTake(h *holding, to Audience) bool {
 	if s.job.Stage != Guaranteed || !sameRole && !s.job.firm {
 		return false
 	}
-	spare := h.borrower != nil && !h.isLast()
+	spare := h.borrower != nil && !h.granted && !h.isLast()
 	switch s.reach {
 	case tasks:
 		return h.kind == aTask && s.isBorrowed(h)

@@ -61,8 +61,9 @@ type Board struct {
 
 	asking sync.WaitGroup // the master
 
-	launchMu  sync.Mutex // held while a round or a member chooses launches
-	planMu    sync.Mutex // held while a plan is made
+	stepMu           sync.Mutex // held during a step; taken before mu
+	budgetSpentUntil time.Time  // see replanWithinBudget
+
 	explainMu sync.Mutex
 	explained explained
 
@@ -78,20 +79,16 @@ type leadership struct {
 	agents  *planner.Agents
 	next    uint64 // the first change that they don't reflect yet
 	changes []fsm.Change
-	held    room.Size // how much more executors hold than at the start
 	master  master
 
 	cache     *planner.Cache
 	plan      *planner.Plan
-	planHeld  room.Size // held, as of the plan
 	stale     bool      // a new plan is due
 	launching time.Time // until then, the launches of a round may not be in the state yet
 	committed uint64    // the state's index after the latest commit
 	connected time.Time // since when some framework has been subscribed; zero if none is
 
-	inFlight map[*fsm.App][]planner.Room
-	// startsExecutor means that the plan may not know of a fine-grained session's latest Mesos executor.
-	startsExecutor bool
+	grants planner.Grants
 
 	members    map[string]*Member
 	waiting    map[fsm.Account]map[*Member]bool // for room under a limit
@@ -110,8 +107,8 @@ func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
 		writer: w, agents: planner.NewAgents(v, b.drivers()), next: v.NextChange(), cache: new(planner.Cache),
-		inFlight: make(map[*fsm.App][]planner.Room),
-		members:  make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
+		grants:  make(planner.Grants),
+		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
 	}
 }
 
@@ -121,15 +118,15 @@ func (b *Board) drivers() planner.Audience { return planner.Audience{AcceptsGPUs
 func (b *Board) Begin(w *framework.Writer, hosts bool) (end func()) {
 	b.leadMu.Lock()
 	defer b.leadMu.Unlock()
-	b.planMu.Lock()
-	b.mu.Lock()
-	if b.parts == 0 || w.Term > b.writer.Term { // the other part may still be finishing an earlier term
-		b.reset(w)
-	}
-	b.hosts = b.hosts || hosts
-	b.mu.Unlock()
-	b.planMu.Unlock()
-	b.replan(nil)
+	b.step(func() {
+		b.mu.Lock()
+		if b.parts == 0 || w.Term > b.writer.Term { // the other part may still be finishing an earlier term
+			b.reset(w)
+		}
+		b.hosts = b.hosts || hosts
+		b.mu.Unlock()
+		b.replan(nil, true)
+	})
 	b.parts++
 	if b.parts == 1 {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -173,7 +170,7 @@ func (b *Board) follow(limit int) {
 	changes, lost, _ := feed.SinceInto(b.changes, b.next, limit)
 	if lost { // offers and the master will correct the free room
 		b.next = feed.Next()
-		b.wakeWaiting(nil)
+		b.wakeAllWaiting()
 		return
 	}
 	b.changes, b.next = changes, b.next+uint64(len(changes))
@@ -184,27 +181,36 @@ func (b *Board) follow(limit int) {
 		if c.Kind == fsm.ChangeQuota {
 			b.planSoon()
 		}
-		if c.Executor != nil {
-			b.followExecutor(c)
+		if c.Event == fsm.EventLaunch {
+			b.followLaunch(c, now)
 		}
 	}
 	b.wakeFor(changes)
 }
 
-func (b *Board) followExecutor(c *fsm.Change) {
-	switch e := c.Executor; {
-	case c.Event == fsm.EventLaunch:
-		b.held = b.held.Plus(planner.SizeOfExecutor(e))
-	case e.State.Terminal():
-		b.held = b.held.Minus(planner.SizeOfExecutor(e))
-	}
-	if e := c.Executor; c.Event == fsm.EventLaunch && e.CPUs > 0 && e.First == e.Number { // it starts a Mesos executor
-		if a, found := b.State.App(e.AppID); found {
-			size := room.Of(a.OnAgent(e.AgentID).GetCpus(), float64(a.OnAgent(e.AgentID).GetMemMib()), 0)
-			b.agents.Used(e.AgentID, size)
-			b.held = b.held.Plus(size)
+// followLaunch takes the launches that Agents.Changed does not follow off the free room.
+func (b *Board) followLaunch(c *fsm.Change, now time.Time) {
+	if d := c.Driver; d != nil {
+		b.agents.Used(d.Current().AgentID, b.sizeOf(d))
+		if now.Before(b.launching) {
+			b.launching = now.Add(launchesWithin)
 		}
 	}
+	if e := c.Executor; e != nil && e.CPUs > 0 && e.First == e.Number { // it starts a Mesos executor
+		if a, found := b.State.App(e.AppID); found {
+			b.agents.Used(e.AgentID, planner.SizeOfAgentExecutor(a.OnAgent(e.AgentID)))
+		}
+	}
+}
+
+// sizeOf returns the size of a driver. Only its submission has the GPUs.
+func (b *Board) sizeOf(d *fsm.Driver) room.Size {
+	if b.AcceptsGPUs {
+		if n, err := b.Driver(d); err == nil {
+			return n.Driver.Size
+		}
+	}
+	return planner.SizeOfDriver(d)
 }
 
 // view returns the state, and brings the agents up to the same entry.

@@ -88,25 +88,6 @@ func (l leader) offer() []mesos.Offer {
 	return offers
 }
 
-func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
-	withLeader(t, func(t *testing.T, l leader) {
-		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: "ann", TotalCores: 3}})
-		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", User: "ann", Cores: 2})
-		defer l.Begin(l.inTerm(), true)()
-		launches := func() int { return len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
-		done := l.join("app").Launch(&fsm.App{ID: "app", Owner: &fsm.AppOwner{User: "ann"}}, func(planner.Allowance) []planner.Room {
-			return []planner.Room{{Size: room.Of(2, 100, 0)}}
-		})
-		if launches() != 0 {
-			t.Error("the driver and the executor together exceed their user's limit")
-		}
-		done()
-		if launches() != 1 {
-			t.Error("the driver still waits for a launch that was given up")
-		}
-	})
-}
-
 // The drivers' part of the program may begin a term before the applications' part has ended the last one.
 func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {

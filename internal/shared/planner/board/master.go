@@ -21,10 +21,12 @@ const (
 	mostKeptFor  = 30 * time.Second
 )
 
-// How long a round waits for the master if it has not been asked lately, and for its first answer.
+// How long decisions wait for the master if it has not been asked lately, and for its first answer. That is worth a longer wait if
+// the leader has inherited claims, because only the master knows the quotas under which they need room.
 const (
-	masterWait      = 500 * time.Millisecond
-	firstMasterWait = 2 * time.Second
+	masterWait          = 500 * time.Millisecond
+	firstMasterWait     = 2 * time.Second
+	inheritedMasterWait = planner.OffersCountFor
 )
 
 // master is what a leader has asked the Mesos master, for what offers don't show.
@@ -54,6 +56,7 @@ func (b *Board) awaitMaster(ctx context.Context) {
 	if answered != nil && wait > 0 {
 		select {
 		case <-answered:
+		case <-ctx.Done():
 		case <-time.After(wait):
 		}
 	}
@@ -78,9 +81,12 @@ func (b *Board) askMaster(ctx context.Context) {
 	if b.Master == nil || b.connected.IsZero() && !isConnected(b.State.View()) || m.answered != nil || age < max(keptFor, m.pause) {
 		return
 	}
-	if m.latest == nil {
+	switch {
+	case m.latest == nil && b.plan != nil && b.plan.OwesExecutors():
+		m.awaitedUntil = now.Add(inheritedMasterWait)
+	case m.latest == nil:
 		m.awaitedUntil = now.Add(firstMasterWait)
-	} else if age > 2*rolesKeptFor {
+	case age > 2*rolesKeptFor:
 		m.awaitedUntil = now.Add(masterWait)
 	}
 	answered, before := make(chan struct{}), b.holdings(b.State.View())
@@ -112,12 +118,14 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	a.Between, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
 	heard := planner.NewMaster(b.Role, a)
 
-	b.planMu.Lock() // the launches of a round must be counted once
-	defer b.planMu.Unlock()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, now := &b.master, b.LogTime()
 	if m.answered != request { // another term has begun
+		return
+	}
+	if ctx.Err() != nil { // whoever asked has stopped
+		m.answered, m.askedAt = nil, time.Time{}
 		return
 	}
 	m.answered, m.failed = nil, withAgents && len(a.Agents) == 0
@@ -135,7 +143,7 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	} else {
 		err = errors.Join(err, unlisted)
 	}
-	if err != nil && ctx.Err() == nil && !m.warned {
+	if err != nil && !m.warned {
 		m.warned = true
 		b.Logger.Warn("cannot read the roles or the agents from mesos; planning from offers alone, which don't show quotas", "error", err)
 	}

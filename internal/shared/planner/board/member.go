@@ -31,6 +31,8 @@ type Member struct {
 	woken   bool
 	yields  map[string]bool // the agents that it has left to others since it was last woken
 	agents  int             // its part of Board.remembered
+
+	grantedBy *planner.Plan // nil unless it has a grant
 }
 
 // Want is what an application would launch next. The zero value means nothing.
@@ -135,13 +137,13 @@ func (m *Member) Ask(w Want) Answer {
 func (w *Want) lacksFirst() bool { return w.Idle && len(w.Sizes) > 0 }
 
 // Allowance returns what the member may launch.
-func (m *Member) Allowance(v *fsm.View, a *fsm.App) planner.Allowance {
+func (m *Member) Allowance(a *fsm.App) planner.Allowance {
 	if m == nil {
 		return planner.Allowance{}
 	}
 	m.board.mu.Lock()
 	defer m.board.mu.Unlock()
-	return m.allowance(v, a)
+	return m.allowance(m.board.State.View(), a)
 }
 
 func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
@@ -149,50 +151,7 @@ func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
 	if b.plan == nil {
 		return planner.Allowance{}
 	}
-	grown := b.held.Minus(b.planHeld)
-	for other, rooms := range b.inFlight {
-		for i := 0; i < len(rooms) && other.ID != a.ID; i++ {
-			grown = grown.Plus(rooms[i].Size)
-		}
-	}
-	allowed := b.plan.Allowance(v, a, m.app.Role, grown)
-	if allowed.Fixed != nil && b.startsExecutor && len(a.AgentExecutors) > 0 {
-		allowed.Fixed = func(string) room.Size { return room.Size{} }
-	}
-	return allowed
-}
-
-// Launch lets decide choose launches within what the member may launch, and keeps the rounds of drivers from counting
-// on their room. decide must be quick. Call done once the launches are in the state, or never will be.
-func (m *Member) Launch(a *fsm.App, decide func(planner.Allowance) []planner.Room) (done func()) {
-	if m == nil {
-		decide(planner.Allowance{})
-		return func() {}
-	}
-	b := m.board
-	b.launchMu.Lock()
-	defer b.launchMu.Unlock()
-	b.mu.Lock()
-	allowed := m.allowance(b.view(), a)
-	b.mu.Unlock()
-	rooms := decide(allowed)
-	if len(rooms) == 0 {
-		return func() {}
-	}
-	for i := range rooms {
-		rooms[i].Role = m.app.Role
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.inFlight[a] = rooms
-	if a.FineGrained && slices.ContainsFunc(rooms, func(r planner.Room) bool { return a.OnAgent(r.Agent) == nil }) {
-		b.startsExecutor = true
-	}
-	return func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		delete(b.inFlight, a)
-	}
+	return b.plan.Allowance(v, a, m.app.Role, b.grants.OpenIn(v))
 }
 
 // Yield notes that the member has left room on an agent to others. It is woken when it can have that room.

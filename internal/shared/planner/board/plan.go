@@ -2,7 +2,6 @@ package board
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,8 +19,6 @@ const (
 	planFactor = 20
 	// leastPause is the time between two plans that are wanted at once, unless they take longer than that.
 	leastPause = 50 * time.Millisecond
-	// launchesWithin is how long other plans wait for the launches of a round.
-	launchesWithin = 5 * time.Second
 	// explainedFor is how long a plan for explanations is reused while nothing but the time changes.
 	explainedFor = time.Second
 )
@@ -39,7 +36,7 @@ func (b *Board) run(ctx context.Context) {
 		began := time.Now()
 		if b.isDue() {
 			b.askMaster(ctx)
-			b.replan(nil)
+			b.step(func() { b.replan(nil, true) })
 		}
 		took := time.Since(began)
 		b.commit(ctx)
@@ -69,31 +66,13 @@ func (b *Board) signal() {
 	}
 }
 
-// Round plans the launches of drivers. Call Launched once they are in the state, or never will be.
-func (b *Board) Round(ctx context.Context, r planner.Round) *planner.Plan {
-	b.awaitMaster(ctx)
-	b.launchMu.Lock()
-	defer b.launchMu.Unlock()
-	return b.replan(&r)
-}
-
-// Launched ends a round.
-func (b *Board) Launched() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.launching = (time.Time{}); b.stale || b.plan != nil && b.plan.Pending {
-		b.signal()
-	}
-}
-
-// replan makes a plan, and makes it the latest one.
-func (b *Board) replan(r *planner.Round) *planner.Plan {
+// replan makes a plan, and makes it the latest one. It must be called in a step. Members are woken if the claims change, or if
+// remind is set. It must not be set for a member's offers, because each reminder would bring new ones.
+func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 	var turns map[string]fsm.Usage
 	if b.Turns != nil {
 		turns = b.Turns()
 	}
-	b.planMu.Lock()
-	defer b.planMu.Unlock()
 	b.mu.Lock()
 	last := b.plan
 	if r == nil && last != nil && b.LogTime().Before(b.launching) {
@@ -106,26 +85,23 @@ func (b *Board) replan(r *planner.Round) *planner.Plan {
 	}
 	s := b.snapshot()
 	s.Round, s.Turns = r, turns
-	if r != nil {
-		r.InFlight = maps.Clone(b.inFlight)
-	}
-	held, launching := b.held, len(b.inFlight) > 0 || !b.startsExecutor
-	b.stale = false
+	b.stale = b.stale && !remind
 	b.mu.Unlock()
 
 	plan := planner.Make(s)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.plan, b.planHeld = plan, held
-	b.startsExecutor = b.startsExecutor && launching
+	b.plan = plan
 	if r != nil {
 		b.beginLaunches(plan)
 	}
 	changed := last == nil || !plan.HasSameClaims(last)
-	b.wakeMembers(s.View, changed)
-	if changed && r == nil && last != nil && b.Replanned != nil {
-		b.Replanned()
+	if changed || remind {
+		b.wakeMembers(changed)
+	}
+	if changed && r == nil && last != nil {
+		b.replanned()
 	}
 	if r != nil && (plan.Enforce != nil || plan.WantsAgents && !b.isListed()) {
 		b.signal()
@@ -133,10 +109,13 @@ func (b *Board) replan(r *planner.Round) *planner.Plan {
 	return plan
 }
 
-func (b *Board) beginLaunches(plan *planner.Plan) {
-	for i := range plan.Accepts {
-		b.agents.Used(plan.Accepts[i].AgentID, plan.Accepts[i].Used)
+func (b *Board) replanned() {
+	if b.Replanned != nil {
+		b.Replanned()
 	}
+}
+
+func (b *Board) beginLaunches(plan *planner.Plan) {
 	if b.agents.Held = ""; plan.Hold.Until.After(b.LogTime()) {
 		b.agents.Held = plan.Hold.AgentID
 	}
@@ -150,7 +129,7 @@ func (b *Board) snapshot() planner.Snapshot {
 	s := b.holdings(b.view())
 	b.agents.EndMaintenance(s.Clock)
 	s.Agents, s.Master = b.agents.Known(), b.master.latest
-	s.AwaitsMaster = b.Master != nil && b.master.latest == nil
+	s.Grants = b.grants.OpenIn(s.View)
 	s.Cache = b.cache
 	if b.plan != nil {
 		s.Previous = b.plan.Jobs
@@ -223,6 +202,7 @@ func (b *Board) Explaining() (v *fsm.View, agents *planner.Known, plan func() *p
 	defer b.mu.Unlock()
 	s, after := b.snapshot(), b.plan
 	s.ForExplaining, s.Settled = true, false
+	s.Grants = nil // users are shown the state
 	return s.View, s.Agents, func() *planner.Plan {
 		b.explainMu.Lock()
 		defer b.explainMu.Unlock()

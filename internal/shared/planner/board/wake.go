@@ -1,6 +1,10 @@
 package board
 
 import (
+	"maps"
+	"slices"
+	"sync"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
@@ -11,21 +15,19 @@ func (b *Board) wakeFor(changes []fsm.Change) {
 	if len(b.waiting) == 0 {
 		return
 	}
-	freed := make(map[fsm.Account]bool)
+	var freed []fsm.Account
 	for i := range changes {
 		if changes[i].Kind == fsm.ChangeQuota { // they rarely change, and that of fsm.AnyUser concerns many accounts
-			b.wakeWaiting(nil)
+			b.wakeAllWaiting()
 			return
 		}
 		for _, a := range b.mayFree(&changes[i]) {
-			if b.waiting[a] != nil {
-				freed[a] = true
+			if b.waiting[a] != nil && !slices.Contains(freed, a) {
+				freed = append(freed, a)
 			}
 		}
 	}
-	if len(freed) > 0 {
-		b.wakeWaiting(freed)
-	}
+	b.wakeWaiting(freed)
 }
 
 // mayFree returns the accounts whose usage a change may have lowered. Submissions and requests for executors
@@ -44,18 +46,17 @@ func (b *Board) mayFree(c *fsm.Change) []fsm.Account {
 	return nil
 }
 
-// wakeWaiting wakes the members that have more room under the limits of these accounts, or of any if that is nil.
-func (b *Board) wakeWaiting(accounts map[fsm.Account]bool) {
-	v := b.State.View()
-	for a, members := range b.waiting {
-		if accounts != nil && !accounts[a] {
-			continue
-		}
-		for m := range members {
-			m.wakeIfRoom(v)
+// wakeWaiting wakes the members that have more room under the limits of these accounts.
+func (b *Board) wakeWaiting(accounts []fsm.Account) {
+	view := sync.OnceValue(b.State.View)
+	for _, a := range accounts {
+		for m := range b.waiting[a] {
+			m.wakeIfRoom(view())
 		}
 	}
 }
+
+func (b *Board) wakeAllWaiting() { b.wakeWaiting(slices.Collect(maps.Keys(b.waiting))) }
 
 func (m *Member) wakeIfRoom(v *fsm.View) {
 	if m.fitting(m.allowance(v, m.want.App)) > m.fit {
@@ -65,7 +66,8 @@ func (m *Member) wakeIfRoom(v *fsm.View) {
 }
 
 // wakeMembers wakes the members to which a new plan gives room. changed means that its claims differ from the last one's.
-func (b *Board) wakeMembers(v *fsm.View, changed bool) {
+func (b *Board) wakeMembers(changed bool) {
+	v := b.State.View()
 	for _, m := range b.members {
 		if len(m.want.Sizes) == 0 {
 			continue
@@ -86,6 +88,7 @@ func (m *Member) mayUseYielded(v *fsm.View) bool {
 	allowed := m.allowance(v, m.want.App)
 	for agent := range m.yields {
 		_, unclaimed, _ := m.freeOn(agent, allowed)
+		unclaimed = unclaimed.Min(allowed.Lent(agent, nil, fsm.Usage{}))
 		if m.wantsAnyOf(unclaimed) && (allowed.Fixed == nil || m.wantsAnyOf(allowed.Fixed(agent))) {
 			return true
 		}

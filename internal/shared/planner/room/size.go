@@ -47,6 +47,16 @@ func In(resources []mesos.Resource) (sum Size) {
 	return sum
 }
 
+// ReservedIn returns the size of those that are reserved for a role.
+func ReservedIn(resources []mesos.Resource) (sum Size) {
+	for i := range resources {
+		if r := &resources[i]; len(r.Reservations) > 0 || r.GetRole() != "*" {
+			sum = sum.Plus(Named(r.Name, r.Scalar.GetValue()))
+		}
+	}
+	return sum
+}
+
 // OfUsage returns the totals of a usage.
 func OfUsage(u fsm.Usage) Size { return Of(u.TotalCores, float64(u.TotalMemMiB), 0) }
 

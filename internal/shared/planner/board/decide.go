@@ -1,0 +1,117 @@
+package board
+
+import (
+	"context"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+)
+
+// This file has the one step that decides launches, for drivers and applications alike:
+//
+//  1. Make a plan from the state and the open grants.
+//  2. Choose the launches that the plan allows.
+//  3. Record them, before the next step begins.
+//
+// Invariant: each step sees the launches of all earlier ones, committed or not. So no two count on the same room. An application's
+// launches are recorded as its grant. Those of drivers are part of their plan, which stays in force until they are in the state.
+
+const (
+	// launchesWithin is how long a plan stays in force while none of its drivers is launched, as when Mesos is out of reach.
+	launchesWithin = 5 * time.Second
+	// planBudgetOver is the period over which the plans for applications may take one planFactor-th of the time. Beyond that,
+	// several steps share a plan. A job whose claim is new may then be overtaken, but no room is given away twice.
+	planBudgetOver = 2 * time.Second
+)
+
+// step runs decide while no other step is under way. decide must be quick.
+func (b *Board) step(decide func()) {
+	b.stepMu.Lock()
+	defer b.stepMu.Unlock()
+	decide()
+}
+
+// Round decides the launches of drivers. Call Launched once they are in the state, or never will be.
+func (b *Board) Round(ctx context.Context, r planner.Round) (plan *planner.Plan) {
+	b.awaitMaster(ctx)
+	b.step(func() { plan = b.replan(&r, true) })
+	return plan
+}
+
+// Launched ends a round.
+func (b *Board) Launched() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.launching = time.Time{}
+	if b.stale || b.plan != nil && b.plan.Pending {
+		b.signal()
+	}
+}
+
+// Launch decides the launches of an application: choose picks them, within what the plan allows, and must be quick. Call Launched
+// once they are in the state, or never will be.
+func (m *Member) Launch(ctx context.Context, a *fsm.App, choose func(planner.Allowance) planner.Grant) {
+	if m == nil {
+		choose(planner.Allowance{})
+		return
+	}
+	b := m.board
+	if b.isDue() {
+		b.awaitMaster(ctx)
+	}
+	b.step(func() {
+		b.replanWithinBudget()
+		g := choose(m.Allowance(a))
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if len(g.Launches) > 0 && b.plan != nil {
+			b.plan.Charge(m.app.Role, g)
+			b.grants[m.id], m.grantedBy = g, b.plan
+		}
+	})
+}
+
+// replanWithinBudget makes a plan if one is due, unless plans have taken too long lately. It must be called in a step.
+func (b *Board) replanWithinBudget() {
+	began := time.Now()
+	saved := min(began.Sub(b.budgetSpentUntil), planBudgetOver)
+	if saved >= 0 && b.isDue() {
+		b.replan(nil, false)
+		b.budgetSpentUntil = began.Add(planFactor*time.Since(began) - saved)
+	}
+}
+
+// Narrow replaces the member's grant by a part of it. A fine-grained session is granted all that it shows to its driver, which may
+// use less.
+func (m *Member) Narrow(g planner.Grant) {
+	if m == nil {
+		return
+	}
+	b := m.board
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, found := b.grants[m.id]; found {
+		b.grants[m.id] = g
+	}
+}
+
+// Launched ends the member's grant, and wakes whoever it may have held back in vain. a is as for Launch.
+func (m *Member) Launched(a *fsm.App) {
+	if m == nil {
+		return
+	}
+	b := m.board
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, found := b.grants[m.id]; !found {
+		return
+	}
+	delete(b.grants, m.id)
+	b.wakeWaiting(a.Accounts())
+	if now, found := b.State.App(m.id); found && now.NextNumber == a.NextNumber && m.grantedBy != b.plan {
+		b.planSoon()
+		b.replanned()
+	}
+	m.grantedBy = nil
+}
