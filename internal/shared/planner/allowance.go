@@ -159,7 +159,7 @@ func keptFrom(own *Claim, used bool, free room.Size, stakes []stake) (kept room.
 			}
 			mine = mine.Plus(s.size)
 		case s.claim == own:
-		case here, mine != room.Size{} && s.claim.rank > own.rank && s.claim.Stage != Guaranteed && !s.claim.Vacant:
+		case here, mine != room.Size{} && s.claim.rank > own.rank && s.claim.onlyHopes():
 			later, by = later.Plus(s.size), cmp.Or(by, s.claim)
 		default:
 			kept, by = kept.Plus(s.size), cmp.Or(by, s.claim)
@@ -167,6 +167,8 @@ func keptFrom(own *Claim, used bool, free room.Size, stakes []stake) (kept room.
 	}
 	return kept.Plus(later.Min(free.Beyond(kept.Plus(mine)))), by
 }
+
+func (c *Claim) onlyHopes() bool { return c.Stage != Guaranteed && !c.Vacant && c.promise == promise{} }
 
 // ClaimOf returns the claim of an application or of its driver, or nil.
 func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {

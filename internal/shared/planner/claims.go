@@ -19,7 +19,7 @@ const (
 
 // begin starts a job's claim at a stage, and carries over what still applies of its last one, which may be nil.
 func (p *planning) begin(j *job, stage Stage, before *Claim) {
-	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, launches: j.launches, promised: j.promised}
+	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, launches: j.launches, promise: j.promise}
 	j.Stage, j.SinceMs = stage, j.beganMs
 	j.previous, j.due = nil, false
 	if before == nil {

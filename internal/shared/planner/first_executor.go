@@ -1,15 +1,29 @@
 package planner
 
-import "slices"
+import "cmp"
+
+// promise is the room that a launched driver has for its first executor. The zero value is none.
+type promise struct {
+	agent     string
+	missingMs int64 // since when that room has not been seen; 0: it is there
+}
 
 // planFirstExecutors lets the running jobs that have no executor claim room for one.
 //
 // Invariant: a driver keeps the room with which it was launched, unless a guarantee or another framework takes it. So all promises
 // are renewed before any job searches. The driver that was launched last can then always finish, which rules out deadlocks.
 func (p *planning) planFirstExecutors(running []*job) {
+	guaranteed := make(map[*pool]bool)
+	for _, j := range p.claimants {
+		for i := range j.spots {
+			for _, in := range j.spots[i].pools {
+				guaranteed[in] = true
+			}
+		}
+	}
 	for _, j := range running {
-		if len(j.start) > 0 && !j.hasClaim && j.promised != "" && !p.LendsToPlainDrivers {
-			p.keepPromise(j)
+		if len(j.start) > 0 && !j.hasClaim && j.promise.agent != "" && !p.LendsToPlainDrivers {
+			p.keepPromise(j, guaranteed)
 		}
 	}
 	for _, j := range running {
@@ -19,20 +33,30 @@ func (p *planning) planFirstExecutors(running []*job) {
 	}
 }
 
-// keepPromise renews a launched driver's claim on its agent, unless the room is known to be gone.
-func (p *planning) keepPromise(j *job) {
+// keepPromise renews a launched driver's claim on its agent, unless the room is known to be gone. guaranteed has the pools in which
+// guarantees claim room. Elsewhere, the room must be missing for a while, because the offer that showed it may have been ahead of the
+// log and of the master's list.
+func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
 	p.begin(j, Running, p.before(j))
 	if p.leavesRoomUnused(j) || p.lacksUnder(j, usageOf(j.start...)) != nil {
 		return
 	}
-	j.previous = []Room{{Agent: j.promised}}
-	s := search{planning: p, job: j}
-	at := p.spotOn(j.promised, &j.start[0])
-	isFull := func(in *pool) bool { return !s.room(in, at.Audience).Holds(at.Size) }
-	if s.previousAgent(&at.launch).agent == nil || slices.ContainsFunc(at.pools, isFull) {
-		if p.Settled {
-			return
+	s, at := search{planning: p, job: j}, p.spotOn(j.promise.agent, &j.start[0])
+	_, allowed := s.sizeOn(at.agent, &at.launch)
+	gone := !allowed || at.agent.place < 0 || !at.Constraints.Match(at.agent.agent.Attributes)
+	missing := gone || !at.suits(at.agent)
+	for _, in := range at.pools {
+		if !s.room(in, at.Audience).Holds(at.Size) {
+			missing, gone = true, gone || guaranteed[in]
 		}
+	}
+	j.promise.missingMs = cmp.Or(j.promise.missingMs, p.nowMs)
+	switch {
+	case !missing:
+		j.promise.missingMs = 0
+	case p.Settled && (gone || p.since(j.promise.missingMs) >= OffersCountFor):
+		return
+	default:
 		p.out.WantsAgents = true
 	}
 	p.adopt(j, &option{spots: []spot{at}})
@@ -43,7 +67,7 @@ func (p *planning) keepPromise(j *job) {
 func (p *planning) planRunning(j *job) {
 	p.begin(j, Running, p.before(j))
 	p.out.Jobs[j.key()] = j.Claim
-	j.promised = ""
+	j.promise = promise{}
 	lacks := p.lacksUnder(j, usageOf(j.start...))
 	if p.firm != nil && lacks == nil && !j.start[0].apart && (p.isCharged(j) || p.leavesRoomUnused(j)) { // others need a claim first
 		p.first[j.key()] = j.start[0].Size
@@ -68,7 +92,7 @@ func (p *planning) planRunning(j *job) {
 		}
 		p.adopt(j, o)
 		if j.Vacant && j.isOwed() && j.launches == 0 {
-			j.promised = j.Rooms[0].Agent
+			j.promise.agent = j.Rooms[0].Agent
 		}
 		p.unlisted = append(p.unlisted, j)
 		p.lend(j)

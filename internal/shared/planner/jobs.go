@@ -170,7 +170,7 @@ func (p *planning) runningJobs() (jobs []*job) {
 		}
 		if before := p.before(j); before != nil && before.Stage != Queued {
 			j.beganMs = min(j.beganMs, before.SinceMs)
-			j.promised = before.promised
+			j.promise = before.promise
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int {
@@ -197,14 +197,14 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waits *job) *job {
 	if waits != nil && waits.launches == 0 {
 		waits.beganMs = d.sinceMs
 		if p.since(d.sinceMs) < asksWithin {
-			waits.promised = d.promised
+			waits.promise.agent = d.promised
 		}
 	}
 	if !starts {
 		return nil
 	}
 	p.wakeAt(d.sinceMs + asksWithin.Milliseconds())
-	claim := &Claim{Driver: d.job, Queue: d.queue, promised: d.promised}
+	claim := &Claim{Driver: d.job, Queue: d.queue, promise: promise{agent: d.promised}}
 	return &job{Claim: claim, owner: d.owner, seq: d.seq, beganMs: d.sinceMs, start: []launch{executor}}
 }
 

@@ -249,9 +249,9 @@ func (p *planning) accept(j *job) {
 	p.launched++
 	if len(j.spots) == 2 {
 		p.countJob(p.limitsOf(j.owner))
-		j.promised = j.spots[1].room().Agent
+		j.promise.agent = j.spots[1].room().Agent
 	}
-	offer.ExecutorAgents = append(offer.ExecutorAgents, j.promised)
+	offer.ExecutorAgents = append(offer.ExecutorAgents, j.promise.agent)
 	p.oversized = p.oversized || len(j.spots) < len(j.start)
 	if j.Stage == Queued {
 		j.Stage, j.SinceMs = Running, p.nowMs

@@ -39,8 +39,7 @@ type Claim struct {
 	rank  int  // in Plan.Claims
 	apart bool // its first executor has room outside every guarantee
 
-	// promised is the agent whose room is kept for a launched driver until it has its first executor; see keepPromise.
-	promised string
+	promise promise
 
 	SinceMs  int64  // when it began to wait
 	freeMs   int64  // since when it has left free room unused; 0: it has not
