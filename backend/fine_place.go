@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -44,7 +45,7 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		f.session.Revive()
 	}
 	if f.fine.async != nil && !f.fine.async.HasTasks() {
-		f.fine.wantNothing()
+		f.fine.ask(f.session, board.Want{})
 		f.spareSince = time.Time{}
 		f.trimAgents()
 		f.session.Decline(framework.MesosDefault, framework.OfferIDs(f.session.Offers())...)

@@ -59,6 +59,14 @@ type Agent struct {
 type share struct {
 	role       string
 	free, size room.Size // size is the most that is known to be free when the agent is idle
+	// overdrawn is what has been launched beyond the free room. Mesos may offer the room of ended work again before that end is in the log.
+	overdrawn room.Size
+}
+
+// add changes the free room. The result does not depend on the order of launches and ends.
+func (s *share) add(size room.Size) {
+	balance := s.free.Minus(s.overdrawn).Plus(size)
+	s.free, s.overdrawn = balance.Max(room.Size{}), room.Size{}.Beyond(balance)
 }
 
 // covers reports whether a role is the other one, or is nested in it.
@@ -104,11 +112,12 @@ func (a *Agent) most() share {
 
 // free adds to the free room of all roles. The size is negative for a launch.
 func (a *Agent) free(size room.Size) {
-	a.open.free = a.open.free.Plus(size).Max(room.Size{})
+	a.open.add(size)
 	for i := range a.reserved {
-		a.reserved[i].free = a.reserved[i].free.Plus(size).Max(room.Size{})
+		a.reserved[i].add(size)
 	}
 	if !a.Heard {
+		a.open.overdrawn = room.Size{} // its free room was unknown
 		a.ours = a.ours.Beyond(size)
 		a.open.size = a.open.size.Max(a.ours)
 	}
@@ -121,19 +130,15 @@ func (a *Agent) offered(role string, partial bool) {
 			free = free.Max(s.free)
 		}
 		s.free, s.size = free, s.size.Max(free.Plus(a.ours))
+		s.overdrawn = room.Size{}
 	}
-	var open room.Size
-	for i := range a.Resources {
-		if r := &a.Resources[i]; len(r.Reservations) == 0 && (r.Role == nil || *r.Role == "*") {
-			open = open.Plus(room.In(a.Resources[i : i+1]))
-		}
-	}
-	set(&a.open, open)
 	all := room.In(a.Resources)
+	open := all.Minus(room.ReservedIn(a.Resources))
+	set(&a.open, open)
 	if i := slices.IndexFunc(a.reserved, func(s share) bool { return s.role == role }); i >= 0 {
 		set(&a.reserved[i], all)
 	} else if all != open {
-		a.reserved = append(a.reserved, share{role, all, a.open.size.Max(all.Plus(a.ours))})
+		a.reserved = append(a.reserved, share{role: role, free: all, size: a.open.size.Max(all.Plus(a.ours))})
 	}
 	a.ours = room.Size{}
 }

@@ -138,7 +138,7 @@ func freeOn(a *operator.Agent, role string) (free, total, used room.Size) {
 func (m *Master) agent(listed *operator.Agent, ours room.Size, clock time.Time) *Agent {
 	shareOf := func(key, role string) share {
 		free, total, used := freeOn(listed, role)
-		return share{key, free.Plus(ours.Min(used)), total}
+		return share{role: key, free: free.Plus(ours.Min(used)), size: total}
 	}
 	a := &Agent{ID: listed.ID, Host: listed.Host, Heard: true, open: shareOf("", "*"), inactive: listed.State != operator.Active}
 	for name, value := range listed.Attributes {
