@@ -86,6 +86,7 @@ func (s *Session) loop(ctx context.Context) error {
 	events := s.mesos.Events()
 	s.rescan()
 	for {
+		s.pace(ctx)
 		if err := s.takeWaiting(ctx, events); err != nil {
 			return err
 		}
@@ -127,6 +128,21 @@ func (s *Session) loop(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+}
+
+// Pacer is implemented by the Mesos of a simulation, which decides when each step of a session begins.
+type Pacer interface {
+	Pace(ctx context.Context)
+}
+
+func (s *Session) pace(ctx context.Context) {
+	if p, ok := s.mesos.(Pacer); ok {
+		p.Pace(ctx)
+	}
+	select {
+	case <-s.engine.wakeup: // this step covers it, whichever case the loop's select has picked
+	default:
 	}
 }
 

@@ -39,6 +39,9 @@ type Config struct {
 
 	// Turns is for a program whose drivers have another board; see planner.Snapshot. Optional.
 	Turns func() map[string]fsm.Usage
+
+	// Pace lets a simulation decide when "plans", "rounds" or the application with this id goes on. No mutex is held. Optional.
+	Pace func(ctx context.Context, who string)
 }
 
 // DefaultRules returns the rules of a leader without settings.
@@ -100,6 +103,12 @@ func New(cfg Config) *Board {
 	b := &Board{Config: cfg, wake: make(chan struct{}, 1)}
 	b.reset(nil)
 	return b
+}
+
+func (b *Board) pace(ctx context.Context, who string) {
+	if b.Pace != nil {
+		b.Pace(ctx, who)
+	}
 }
 
 // reset must be called with mu held.

@@ -34,7 +34,9 @@ func (b *Board) step(decide func()) {
 
 // Round decides the launches of drivers. Call Launched once they are in the state, or never will be.
 func (b *Board) Round(ctx context.Context, r planner.Round) (plan *planner.Plan) {
+	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
+	b.pace(ctx, "rounds")
 	b.step(func() { plan = b.replan(&r, true) })
 	return plan
 }
@@ -44,7 +46,7 @@ func (b *Board) Launched() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.launching = time.Time{}
-	if b.stale || b.plan != nil && b.plan.Pending {
+	if b.stale || (b.plan != nil && b.plan.Pending) {
 		b.signal()
 	}
 }
@@ -59,6 +61,7 @@ func (m *Member) Launch(ctx context.Context, a *fsm.App, choose func(planner.All
 	b := m.board
 	if b.isDue() {
 		b.awaitMaster(ctx)
+		b.pace(ctx, m.id)
 	}
 	b.step(func() {
 		b.replanWithinBudget()

@@ -33,6 +33,11 @@ func (b *Board) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		b.pace(ctx, "plans")
+		select {
+		case <-b.wake: // this plan covers it
+		default:
+		}
 		began := time.Now()
 		if b.isDue() {
 			b.askMaster(ctx)

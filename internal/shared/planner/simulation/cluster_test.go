@@ -151,7 +151,7 @@ func (c *cluster) lead() {
 	}
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	cfg.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
-		return c.subscribe(scheduler.Framework{ID: id, Name: "dispatcher", Roles: []string{"batch"}}, gate), nil
+		return pacedMesos{c.subscribe(scheduler.Framework{ID: id, Name: "dispatcher", Roles: []string{"batch"}}, gate), c}, nil
 	}
 	if c.setup == withMaster {
 		cfg.Master = func() *operator.Client {
@@ -162,13 +162,14 @@ func (c *cluster) lead() {
 	leader, err := dispatcher.NewLeader(c.service)
 	c.must(err)
 	c.claims = claim.BoardOf(leader.Claims()).Claims
+	claim.BoardOf(leader.Claims()).Pace = c.pace
 	c.log.Answer = leader.Answer
 	hosting := host.Config{
 		State: c.state, Log: slowLog{c.log, c},
 		User: "spark", SparkHome: "/spark", Role: "batch", Queues: cfg.Launch.Queues, Logger: cfg.Logger,
 		TaskExecutor: []byte("jar"), FailoverTimeout: 24 * time.Hour,
 		NewMesos: func(f scheduler.Framework, _ *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
-			return c.subscribe(f, gate), nil
+			return pacedMesos{c.subscribe(f, gate), c}, nil
 		},
 	}
 	if c.setup == separateBoards {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	engine "github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -20,11 +22,34 @@ const lanes = 4000 // divides a millisecond, so that timers keep a goroutine in 
 const (
 	masterLane lane = iota + 1
 	leaderLane
-	firstJobLane
+	planLane
+	roundLane
+	firstJobLane // each job has one for its application, and one for its driver
 )
 
 // driverLane returns the lane of a job's fine-grained driver.
-func (j *job) driverLane() lane { return firstJobLane + lane(j.number) }
+func (j *job) driverLane() lane { return firstJobLane + 2*lane(j.number) + 1 }
+
+var leadersLanes = map[string]lane{"dispatcher": leaderLane, "plans": planLane, "rounds": roundLane}
+
+// pace moves a goroutine of the leader into its lane, once something has woken it.
+func (c *cluster) pace(ctx context.Context, who string) {
+	l, found := leadersLanes[who]
+	if !found {
+		l = firstJobLane + 2*lane(number(strings.TrimPrefix(who, "job")))
+	}
+	c.await(ctx, l, time.Millisecond)
+}
+
+// pacedMesos keeps a framework's session in its lane.
+type pacedMesos struct {
+	*fake.Mesos
+	c *cluster
+}
+
+var _ engine.Pacer = pacedMesos{}
+
+func (m pacedMesos) Pace(ctx context.Context) { m.c.pace(ctx, m.Framework.Name) }
 
 // await waits for up to about most, until an instant in a lane. That depends only on the seed, the lane and the time.
 // In a cluster without latency, it returns at once.

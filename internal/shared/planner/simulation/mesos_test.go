@@ -308,7 +308,8 @@ func (m *master) offer(f *framework, a *agent, size room.Size) mesos.Offer {
 	f.offered++
 	o := mesos.Offer{
 		ID: mesos.OfferID{Value: fmt.Sprint("o", m.offers)}, AgentID: mesos.AgentID{Value: a.id}, Hostname: a.id,
-		Attributes: []mesos.Attribute{{Name: "rack", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: a.rack}}},
+		FrameworkID: mesos.FrameworkID{Value: f.ID},
+		Attributes:  []mesos.Attribute{{Name: "rack", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: a.rack}}},
 	}
 	for name, amount := range amounts(size) {
 		r := mesosutil.NewScalarResource(name, amount, "", nil)

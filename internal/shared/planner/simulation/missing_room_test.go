@@ -69,6 +69,29 @@ func TestAFirmGuaranteeTakesBackRoomBesideAReservation(t *testing.T) {
 	}
 }
 
+func TestAFirmGuaranteeLendsNothingThatItCannotTakeBack(t *testing.T) {
+	for name, borrower := range map[string]spec{
+		"executors":          {cores: 2, executors: 4},
+		"of any size":        {executors: 4},
+		"fine-grained tasks": {fine: true, longTasks: true, executors: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, []int64{8}, func(c *cluster) {
+				c.agents[0].listedToo = object{"web": []object{{"name": "mem", "role": "web", "scalar": object{"value": 64}}}}
+				c.lead()
+				c.limit(api.QuotaChange{Queue: "etl", GuaranteedCores: new(4.0), Firm: new(true)})
+				borrower.role, borrower.work = "web", forEver
+				c.start(borrower)
+				c.run(time.Minute)
+				if got := c.busyCores(); got != 4 {
+					c.t.Errorf("the other role has %v cores, want the 4 outside the guarantee", got)
+				}
+				c.within(slack, "the guarantee", c.start(spec{queue: "etl", driver: 4, work: forEver}).hasBegun)
+			})
+		})
+	}
+}
+
 func TestADriverIsNotToldOfRoomThatAnotherFrameworkHasTaken(t *testing.T) {
 	inSetups(t, []int64{4}, func(c *cluster) {
 		c.within(slack, "the first job", c.start(spec{driver: 1, work: time.Second}).hasBegun)

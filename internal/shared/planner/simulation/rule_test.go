@@ -83,15 +83,13 @@ type watch struct {
 	reasons   map[*job]verdict
 	victims   map[string]bool
 	waited    map[string]time.Time // until when a job of each queue had waited for preemptAfter
-	alone     map[*job]bool        // it was launched as the only job of its user
-	lostRoom  map[*job]bool        // it waited for its first executor, although it was launched with room for one
+	alone     map[*job]bool        // it was launched as the only job of the cluster or under its limit, which needs no room
 	overtaken bool                 // guarantees may take the room of first executors
 }
 
 func newWatch(c *cluster) *watch {
 	return &watch{
 		cluster: c, reasons: map[*job]verdict{}, victims: map[string]bool{}, waited: map[string]time.Time{}, alone: map[*job]bool{},
-		lostRoom: map[*job]bool{},
 	}
 }
 
@@ -126,20 +124,20 @@ func (w *watch) followReason(j *job) {
 	}
 }
 
-// checkFirstExecutor notes a driver that no longer finds the room for its first executor when it asks.
+// checkFirstExecutor checks that Mesos has room for a launched driver's first executor at all times, and that the driver gets it.
 func (w *watch) checkFirstExecutor(j *job) {
-	if _, noted := w.alone[j]; !noted && !j.launched.IsZero() {
-		w.alone[j] = !slices.ContainsFunc(w.jobs, func(o *job) bool {
-			return o != j && o.executors > 0 && !o.launched.IsZero() && o.launched.Before(j.launched) && o.user == j.user
-		})
-	}
-	if w.overtaken || w.alone[j] || w.lostRoom[j] {
+	if j.launched.IsZero() || j.hasBegun() || len(j.live()) > 0 || w.overtaken {
 		return
 	}
-	if j.driver > 0 && !j.asked.IsZero() && !j.hasBegun() && time.Since(j.asked) > slack {
-		w.lostRoom[j] = true
-		w.t.Logf("seed %d at %v: %s has lost its room; it was launched at %v, and asked at %v:\n%s",
-			w.seed, time.Since(w.began), j.name, j.launched.Sub(w.began), j.asked.Sub(w.began), w.cluster)
+	if _, noted := w.alone[j]; !noted {
+		limited := w.state.View().QuotaOf(fsm.Account{User: j.user}) != nil
+		w.alone[j] = !slices.ContainsFunc(w.jobs, func(o *job) bool {
+			return o.executors > 0 && !o.launched.IsZero() && o.launched.Before(j.launched) && (!limited || o.user == j.user)
+		})
+	}
+	overdue := !j.asked.IsZero() && time.Since(j.asked) > slack
+	if !w.alone[j] && (overdue || w.mostFreeFor(j).Cores() < float64(j.cores)) {
+		w.t.Fatalf("at %v, %s (%s) has lost the room with which it was launched:\n%s", time.Since(w.began), j.name, j.id, w.cluster)
 	}
 }
 
@@ -242,7 +240,7 @@ func (c *cluster) busyCores() (sum float64) {
 
 // overload keeps more jobs in a cluster than it can run, and checks the rule from now on. The leader changes about once in
 // failoverEvery seconds. after is called at the end of each second.
-func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) *watch {
+func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) {
 	w := newWatch(c)
 	if w.overtaken = c.seed%2 == 1; w.overtaken {
 		c.guarantee("etl", 12)
@@ -262,37 +260,25 @@ func (c *cluster) overload(seconds, failoverEvery int, after func(second int)) *
 		c.run(tick)
 		after(second)
 	}
-	return w
 }
 
-// TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the
-// cluster, the series of jobs and the failovers. It does not fix the order of goroutines, and so which framework gets an offer.
+// TestRandomMixesKeepTheRule keeps a cluster overloaded for a while, and then lets all jobs finish. A seed fixes the whole run.
 func TestRandomMixesKeepTheRule(t *testing.T) {
 	slow.Require(t)
 	const leastUtilization = 0.84
 	var busy, there float64
-	var launched, lostRoom int
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, seed, nil, func(c *cluster) {
 				cores := c.randomize()
-				w := c.overload(600, 200, func(second int) {
+				c.overload(600, 200, func(second int) {
 					if second >= 60 {
 						busy, there = busy+c.busyCores(), there+float64(cores)
 					}
 				})
 				c.within(30*time.Minute, "all jobs to finish", func() bool { return len(c.jobs) == 0 })
-				if !w.overtaken {
-					launched, lostRoom = launched+len(w.alone), lostRoom+len(w.lostRoom)
-				}
 			})
 		})
-	}
-	// Launches that are decided at the same moment can count on the same room; see "When a claim is wrong" in DESIGN.md.
-	// A new leader may also give one driver the room of another, because the log does not say where each had its own.
-	t.Logf("lost room: %d of %d", lostRoom, launched)
-	if lostRoom > launched/40 {
-		t.Errorf("%d of %d drivers lost the room for their first executor, want at most 1 in 40", lostRoom, launched)
 	}
 	t.Logf("utilization: %.1f %%", 100*busy/there)
 	if busy < leastUtilization*there {
