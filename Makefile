@@ -192,7 +192,7 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 	  done; \
 	done
 
-TABLES := Requests Failover Idle Scale LargeCluster Executors Tasks Upload Shuffle TLSShuffle Framework \
+TABLES := Requests Failover Idle Scale LargeCluster Rounds Executors Tasks Upload Shuffle TLSShuffle Framework \
   Library LibrarySnapshots LibraryCommands LibraryCallers LibraryLatency LibraryOverload
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }

@@ -139,9 +139,7 @@ func Decide(s Situation) Plan {
 		p.Retry = time.UnixMilli(d.retryMs)
 	}
 	for _, m := range matched {
-		if d.lacksClaimedRoom(m) {
-			m.reason = reasonClaimed
-		}
+		m.reason = d.reasonBesideClaims(m)
 		switch {
 		case len(m.launches) > 0:
 			p.Accepts = append(p.Accepts, Accept{m.offer.ID.Value, m.offer.AgentID.Value, m.offer.Hostname, m.offer.URL, m.launches, m.reason, m.left})

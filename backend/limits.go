@@ -3,7 +3,6 @@ package backend
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -109,14 +108,30 @@ func (c *application) yield(allowed planner.Allowance, plan *Plan) {
 	}
 }
 
-// lacksClaimedRoom reports whether an executor would fit what is left of an offer, if nothing of it were claimed.
-func (d *decision) lacksClaimedRoom(m *slot) bool {
-	if m.reason != ReasonCores && m.reason != ReasonMemory && m.reason != ReasonGPUs {
-		return false
+// reasonBesideClaims corrects the reason of an offer that claims have cut down. Either they are to blame, or the offer lacks
+// something even with the claimed room.
+func (d *decision) reasonBesideClaims(m *slot) Reason {
+	why := m.reason
+	if why != ReasonCores && why != ReasonMemory && why != ReasonGPUs {
+		return why
 	}
 	kept, by := d.allowed.Kept(m.offer.AgentID.Value, m.offer.Resources)
-	return by != nil && slices.ContainsFunc(d.totals, func(t *fsm.ProfileTotal) bool {
-		n, _ := d.Settings.smallestExecutor(t)
-		return d.live[t.Profile] < t.Total && room.In(m.left).Plus(kept).Min(room.In(m.offer.Resources)).Holds(n.Size)
-	})
+	if by == nil {
+		return why
+	}
+	free := room.In(m.left).Plus(kept).Min(room.In(m.offer.Resources))
+	for _, t := range d.totals {
+		switch n, _ := d.Settings.smallestExecutor(t); {
+		case d.live[t.Profile] >= t.Total:
+		case free.Holds(n.Size):
+			return reasonClaimed
+		case free.GPUs < n.GPUs:
+			why = ReasonGPUs
+		case free.MilliCores < n.MilliCores:
+			why = ReasonCores
+		default:
+			why = ReasonMemory
+		}
+	}
+	return why
 }

@@ -139,3 +139,14 @@ func TestTasksAreOfferedTheirLimitsAndNoMore(t *testing.T) {
 		}
 	})
 }
+
+func TestClaimedCoresAreNotBlamedForALackOfMemory(t *testing.T) {
+	for mem, want := range map[float64]Reason{execMem: reasonClaimed, execMem - 1: ReasonMemory} {
+		s := Situation{Settings: settingsOf(t, nil), Now: time.UnixMilli(1), Offers: []mesos.Offer{offerOf("a", mem, 4)}}
+		s.App = &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}
+		s.allowed.Claimed = func(string, room.Size) (room.Size, *planner.Claim) { return room.Of(4, 0, 0), new(planner.Claim) }
+		if got := Decide(s).Declines[0].Reason; got != want {
+			t.Errorf("with %v MiB, the reason is %q, want %q", mem, got, want)
+		}
+	}
+}

@@ -135,7 +135,7 @@ func TestAnApplicationRegistersScalesAndStops(t *testing.T) {
 }
 
 func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Role = "spark" })
+	var f *fixture // one for each case, whose application would claim the room of the next
 	for name, c := range map[string]struct {
 		properties []string
 		before     func(id string)
@@ -153,6 +153,7 @@ func TestExplainSaysWhyAnApplicationGetsNoExecutor(t *testing.T) {
 		"enough":      {nil, func(id string) { f.do(f.SetTotals(t.Context(), id, executors(1), api.Request{})) }, 1, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			f = newFixture(t, func(c *Config) { c.Role = "spark" })
 			f.register(app(name, c.properties...))
 			f.do(f.SetTotals(t.Context(), name, executors(2), api.Request{}))
 			if c.before != nil {

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -139,6 +140,7 @@ func TestAnApplicationAtItsLimitIsIdleUntilThereIsRoom(t *testing.T) {
 		s.endless = true
 		s.limit(fsm.AnyUser, 5, 0)
 		s.coarse("coarse", 3, "2")
+		s.run(step)
 		s.fine("fine", 100)
 		s.run(10 * time.Second)
 		s.wantLive("coarse", 2)
@@ -190,8 +192,37 @@ func TestTheEndOfADriverMakesRoomForApplicationsOfItsQueue(t *testing.T) {
 	})
 }
 
+// taskEnds returns how the tasks of all sessions have ended.
+func (s *sharing) taskEnds() (ends []string) {
+	for _, d := range s.drivers {
+		d.sync(func() { ends = slices.AppendSeq(ends, maps.Values(d.ends)) })
+	}
+	return ends
+}
+
 // Spark counts failed tasks, but not lost ones.
-func TestATaskThatLosesTheRaceForALimitIsNoFailure(t *testing.T) {
+func TestATaskThatALowerLimitOvertakesIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSharing(t, 32, 64000)
+		s.limit("ann", 5, 0)
+		s.fine("a", 10)
+		time.Sleep(step)
+		var lowered atomic.Bool
+		s.log.Intercept(func(context.Context) error {
+			if !lowered.Swap(true) {
+				s.limit("ann", 3, 0)
+			}
+			return nil
+		}, nil)
+		s.offerTo("a", fsm.Usage{})
+		synctest.Wait()
+		if ends := s.taskEnds(); !slices.Equal(ends, []string{"LOST", "LOST"}) || s.used().TotalCores != 3 {
+			t.Errorf("tasks ended as %q, and %+v is used", ends, s.used())
+		}
+	})
+}
+
+func TestSessionsThatDecideAtOnceDoNotCountOnTheSameRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSharing(t, 32, 64000)
 		s.limit("ann", 3, 0)
@@ -205,15 +236,7 @@ func TestATaskThatLosesTheRaceForALimitIsNoFailure(t *testing.T) {
 		synctest.Wait()
 		close(decided)
 		synctest.Wait()
-		var ends []string
-		for _, d := range s.drivers {
-			d.sync(func() {
-				for _, end := range d.ends {
-					ends = append(ends, end)
-				}
-			})
-		}
-		if !slices.Equal(ends, []string{"LOST", "LOST"}) || s.used().TotalCores != 3 {
+		if ends := s.taskEnds(); len(ends) > 0 || s.used().TotalCores < 2 {
 			t.Errorf("tasks ended as %q, and %+v is used", ends, s.used())
 		}
 	})

@@ -96,9 +96,11 @@ func (a *Agent) Free(to Audience) room.Size { return a.shareOf(to).free }
 // Size returns what it would offer if the agent were idle.
 func (a *Agent) Size(to Audience) room.Size { return a.shareOf(to).size }
 
-// reservedFor returns what a role can have of the agent beyond the open room.
-func (a *Agent) reservedFor(role string) room.Size {
-	return a.Size(Audience{role, true}).Beyond(a.open.size)
+// reservesFor reports whether a role can have more of the agent than its open room. Any work of that role may then hold the
+// reservation, because the state does not say which does. After a wrong guess, a victim's replacement would take the same
+// reservation, and be preempted in turn.
+func (a *Agent) reservesFor(role string) bool {
+	return len(a.reserved) > 0 && !a.open.size.Holds(a.Size(Audience{role, true}))
 }
 
 // most returns the most that any audience can have.

@@ -65,14 +65,14 @@ func (p *planning) fixedByQueue() map[string]room.Size {
 
 // cannotTakeBack reports whether a role's work on an agent could hold room of a firm guarantee, and yet is never preempted for it.
 //
-// Invariant: room is only lent where it can be taken back. So this is true wherever markReservations protects a holding.
+// Invariant: room is only lent where it can be taken back. So this and search.mayTake both go by Agent.reservesFor.
 func (p *planning) cannotTakeBack(agent, role string) bool {
 	i, found := p.Agents.Position(agent)
 	if !found || role == "" {
 		return false
 	}
 	a := p.Agents.All[i]
-	return a.reservedFor(role) != room.Size{} && a.Size(p.Agents.Drivers) != room.Size{}
+	return a.reservesFor(role) && a.Size(p.Agents.Drivers) != room.Size{}
 }
 
 // apart returns the unclaimed room on an agent that an audience can have, and the drivers cannot: a reservation, or an

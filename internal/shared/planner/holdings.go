@@ -172,11 +172,6 @@ func (p *planning) readHoldings() {
 		for _, b := range p.borrowers {
 			slices.MinFunc(b.executors, func(x, y *holding) int { return x.Compare(y.Size) }).fixed = true
 		}
-		for _, in := range p.agents {
-			if in != nil && len(in.agent.reserved) > 0 {
-				in.markReservations()
-			}
-		}
 	}
 	for _, j := range p.unlisted {
 		for i := range j.spots {
@@ -186,19 +181,11 @@ func (p *planning) readHoldings() {
 				h.kind = aDriver
 			}
 			h.sinceMs = j.SinceMs
-			h.onReservation = s.agent != nil && s.agent.agent.reservedFor(h.role) != room.Size{}
+			h.onReservation = s.agent != nil && s.agent.agent.reservesFor(h.role)
 			p.list(h)
 		}
 	}
 	p.unlisted = nil
-}
-
-// markReservations marks the work on an agent that may hold a reservation. The state does not say which does. After a wrong guess,
-// a victim's replacement would take the same reservation, and be preempted in turn.
-func (in *pool) markReservations() {
-	for _, h := range in.holdings {
-		h.onReservation = h.Min(in.agent.reservedFor(h.role)) != room.Size{}
-	}
 }
 
 func (p *planning) hold(h *holding) {
@@ -208,6 +195,7 @@ func (p *planning) hold(h *holding) {
 		}
 	}
 	if a := p.agentByID(h.agent); a != nil {
+		h.onReservation = a.agent.reservesFor(h.role)
 		if h.pools == nil {
 			h.pools = a.alone[:]
 		} else {

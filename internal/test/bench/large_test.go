@@ -55,8 +55,8 @@ func TestRealLargeCluster(t *testing.T) {
 	}
 	for _, n := range []int{*agents / 10, *agents} {
 		t.Run(fmt.Sprint(n, " agents"), func(t *testing.T) {
-			size := scale.Drivers{Queued: 10 * n, Shapes: n / 5, Schedules: n, Applications: n / 10, FailoverTimeout: backend.DefaultFailoverTimeout}
-			l := startLarge(t, n, size)
+			size := sizeFor(n)
+			l := startLarge(t, program, n, size)
 			l.measureCosts()
 			l.measureDelays()
 			l.check()
@@ -83,6 +83,11 @@ func TestRealLargeCluster(t *testing.T) {
 	}
 }
 
+// sizeFor returns the work of a cluster with this many agents.
+func sizeFor(n int) scale.Drivers {
+	return scale.Drivers{Queued: 10 * n, Shapes: n / 5, Schedules: n, Applications: n / 10, FailoverTimeout: backend.DefaultFailoverTimeout}
+}
+
 // large is a large cluster.
 type large struct {
 	cluster
@@ -97,10 +102,10 @@ type large struct {
 }
 
 // startLarge returns a cluster in which everything that fits has been launched.
-func startLarge(t *testing.T, agents int, size scale.Drivers) *large {
+func startLarge(t *testing.T, binary string, agents int, size scale.Drivers) *large {
 	l := &large{size: size, mesos: simulate(t, agents), figures: map[string][]float64{}}
 	nodes, err := devcluster.Start(t.Context(), devcluster.Options{
-		Binary: program, DataDir: t.TempDir(), MesosURL: l.mesos.URL(), NodeArgs: strings.Fields(*nodeFlags),
+		Binary: binary, DataDir: t.TempDir(), MesosURL: l.mesos.URL(), NodeArgs: strings.Fields(*nodeFlags),
 		Conf: []string{"spark.mesos.maxDrivers=10000000"},
 	})
 	ok(t, err)
