@@ -165,3 +165,29 @@ func BenchmarkMemoryOfADriver(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkLife applies the four entries of a driver that succeeds.
+func BenchmarkLife(b *testing.B) {
+	n := populated(b, 1000)
+	apply := func(number Number, body proto.Message) {
+		entry, err := Encode(number, n.stamp(), body)
+		if err != nil {
+			b.Fatal(err)
+		}
+		n.index++
+		n.s.Apply(n.index, entry)
+	}
+	submission := spec()
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		id := fmt.Sprint("life-", i)
+		apply(NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: id, Cores: 1, MemMib: 1024, Spec: submission})
+		apply(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a"}}})
+		for _, state := range []TaskState{TaskRunning, TaskFinished} {
+			apply(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: id, State: int32(state), AgentId: "a"}}})
+		}
+		if d, _ := n.s.Driver(id); d.State != DriverFinished {
+			b.Fatalf("%s is %s, want it finished", id, d.State)
+		}
+	}
+}
