@@ -163,7 +163,8 @@ type Agents struct {
 	Held string
 
 	drivers     Audience
-	agents      []*Agent // by id
+	agents      []*Agent       // by id
+	places      map[string]int // where each was last found in agents
 	now         time.Time
 	listedUntil time.Time // the master's list is better than offers
 	leaving     int       // agents with a window
@@ -185,10 +186,25 @@ func NewAgents(v *fsm.View, drivers Audience) *Agents {
 	return m
 }
 
+// position returns where an agent is, or where it belongs. A round of offers looks up every agent, and they rarely move.
+func (m *Agents) position(id string) (int, bool) {
+	if i := m.places[id]; i < len(m.agents) && m.agents[i].ID == id {
+		return i, true
+	}
+	i, found := position(m.agents, id)
+	if found {
+		if m.places == nil {
+			m.places = make(map[string]int)
+		}
+		m.places[m.agents[i].ID] = i
+	}
+	return i, found
+}
+
 // edit returns a copy of an agent's record, or a new one, to be changed and passed to put.
 func (m *Agents) edit(id string) *Agent {
 	a := Agent{ID: id}
-	if i, found := position(m.agents, id); found {
+	if i, found := m.position(id); found {
 		a = *m.agents[i]
 		a.reserved = slices.Clone(a.reserved)
 	}
@@ -197,7 +213,7 @@ func (m *Agents) edit(id string) *Agent {
 
 // put stores a record, unless there are too many, and discards the indexes that it makes untrue.
 func (m *Agents) put(a *Agent) {
-	i, found := position(m.agents, a.ID)
+	i, found := m.position(a.ID)
 	switch {
 	case found:
 		old := m.agents[i]
@@ -274,14 +290,14 @@ func latest(a, b time.Time) time.Time {
 
 // Used records a launch of this size that Changed does not follow.
 func (m *Agents) Used(id string, size room.Size) {
-	if _, found := position(m.agents, id); found {
+	if _, found := m.position(id); found {
 		m.launched(id, "", size)
 	}
 }
 
 // Left records what remains of the drivers' offers of an agent.
 func (m *Agents) Left(id string, resources []mesos.Resource) {
-	if _, found := position(m.agents, id); found {
+	if _, found := m.position(id); found {
 		a := m.edit(id)
 		a.Resources = resources
 		a.offered("", false)
@@ -315,7 +331,7 @@ func (m *Agents) launched(id, host string, size room.Size) {
 }
 
 func (m *Agents) ended(id string, size room.Size, now time.Time) {
-	if _, found := position(m.agents, id); found {
+	if _, found := m.position(id); found {
 		a := m.edit(id)
 		if a.Heard && !now.IsZero() && now.Before(a.gainedUntil) { // an offer may have shown this end already
 			a.withheld = a.withheld.Plus(size.Min(a.gain))
@@ -343,7 +359,7 @@ func (m *Agents) EndMaintenance(now time.Time) {
 
 // Lost forgets an agent, and returns its host if that was known.
 func (m *Agents) Lost(id string) (host string) {
-	i, found := position(m.agents, id)
+	i, found := m.position(id)
 	if !found {
 		return ""
 	}
@@ -352,6 +368,7 @@ func (m *Agents) Lost(id string) (host string) {
 		m.leaving--
 	}
 	m.agents = slices.Delete(m.agents, i, i+1)
+	delete(m.places, id)
 	m.known = nil
 	m.inventory, m.free = nil, nil
 	return a.Host

@@ -44,15 +44,19 @@ func overlap(a, b []uint64) bool {
 // merge combines the offers of each agent, in the order of their first.
 func merge(offers []mesos.Offer) []*offer {
 	all, byID := make([]*offer, 0, len(offers)), make(map[string]*offer, len(offers))
+	storage, ids := make([]offer, len(offers)), make([]string, len(offers)) // saves two allocations for each
 	for i := range offers {
 		o := &offers[i]
 		if m := byID[o.AgentID.Value]; m != nil {
 			m.OfferIDs, m.Resources = append(m.OfferIDs, o.ID.Value), append(m.Resources, o.Resources...)
 			continue
 		}
-		a := Accept{AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: []string{o.ID.Value}, Resources: slices.Clip(o.Resources)}
-		m := &offer{Accept: a, attributes: o.Attributes, window: o.Unavailability, place: len(all)}
-		all, byID[a.AgentID] = append(all, m), m
+		ids[i] = o.ID.Value
+		m := &storage[i]
+		m.Accept = Accept{AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: ids[i : i+1 : i+1], Resources: slices.Clip(o.Resources)}
+		m.attributes, m.window = o.Attributes, o.Unavailability
+		m.place = len(all)
+		all, byID[m.AgentID] = append(all, m), m
 	}
 	return all
 }
