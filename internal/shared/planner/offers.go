@@ -157,6 +157,7 @@ func (p *planning) holdOffers() *offer {
 		p.out.Hold.Until = p.Now.Add(p.HoldFor)
 	}
 	p.wakeAt(p.out.Hold.Until.UnixMilli() + 1)
+	p.out.Held = in.offer.size
 	return in.offer
 }
 

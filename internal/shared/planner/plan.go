@@ -98,7 +98,8 @@ type Launches struct {
 	Accepts  []Accept
 	Declines []string // ids of unused offers
 	Rejects  []Reject
-	Hold     Hold // the offers of its agent are not declined
+	Hold     Hold      // the offers of its agent are not declined
+	Held     room.Size // of those offers
 
 	Wake      time.Time // when to plan again; zero: only after a change
 	More      bool      // the plan ended at MaxLaunches

@@ -82,6 +82,7 @@ type leadership struct {
 	agents  *planner.Agents
 	next    uint64 // the first change that they don't reflect yet
 	changes []fsm.Change
+	held    room.Size // the offers that the dispatcher keeps of agents.Held
 	master  master
 
 	cache     *planner.Cache

@@ -214,11 +214,14 @@ func (m *Member) claimed() map[string]*planner.Claim {
 	return all
 }
 
-// freeOn returns the free room on an agent, and what claims leave of it.
+// freeOn returns what Mesos could offer the member of an agent, and what claims leave of it.
 func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaimed room.Size, by *planner.Claim) {
 	agents := m.board.agents.Known()
 	if i, found := agents.Position(agent); found {
 		free = agents.All[i].Free(planner.Audience{Role: m.app.Role, AcceptsGPUs: true})
+	}
+	if agent == m.board.agents.Held {
+		free = free.Beyond(m.board.held)
 	}
 	var kept room.Size
 	if allowed.Claimed != nil {

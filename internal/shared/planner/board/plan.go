@@ -122,7 +122,7 @@ func (b *Board) replanned() {
 
 func (b *Board) beginLaunches(plan *planner.Plan) {
 	if b.agents.Held = ""; plan.Hold.Until.After(b.LogTime()) {
-		b.agents.Held = plan.Hold.AgentID
+		b.agents.Held, b.held = plan.Hold.AgentID, plan.Held
 	}
 	if b.launching = (time.Time{}); len(plan.Accepts) > 0 {
 		b.launching = b.LogTime().Add(launchesWithin)

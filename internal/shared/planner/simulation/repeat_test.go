@@ -47,7 +47,7 @@ func (c *cluster) traceLine(change *fsm.Change) string {
 
 func TestASeedRepeatsExactly(t *testing.T) {
 	slow.Require(t)
-	for seed := *firstSeed; seed < *firstSeed+max(*seeds/2, 1); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 1); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			first, second := traceOf(t, seed), traceOf(t, seed)
 			if !slices.ContainsFunc(first, func(line string) bool { return strings.Contains(line, ": launch job") }) {

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	seeds     = flag.Uint64("seeds", 6, "how many random clusters to simulate")
+	seeds     = flag.Uint64("seeds", 8, "how many random clusters to simulate")
 	firstSeed = flag.Uint64("seed", 0, "the first of them")
 )
 
