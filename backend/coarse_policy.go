@@ -155,6 +155,9 @@ func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	d := newDecision(sit)
 	answer := p.app.ask(p.session, d.want())
 	if len(sit.Offers) > 0 {
+		if d.wantsAny() && p.app.awaitsMaster(p.session) {
+			return framework.DemandPending, nil
+		}
 		if err := p.use(ctx, sit); err != nil {
 			return framework.DemandNone, err
 		}
@@ -194,12 +197,12 @@ func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
 	p.measure(sit.Offers)
 	var plan Plan
 	member := p.app.member.Load()
-	member.Launch(ctx, sit.App, func(allowed planner.Allowance) planner.Grant {
+	member.Launch(sit.App, func(allowed planner.Allowance) planner.Grant {
 		sit.allowed = allowed
 		plan = Decide(sit)
 		return planner.Grant{Launches: plan.intents()}
 	})
-	defer member.Launched(sit.App)
+	defer member.Launched()
 	p.launching, p.localitySince = plan.Launching, plan.LocalitySince
 	p.app.remember(&plan)
 	p.tally(sit.App, sit.Live, plan)

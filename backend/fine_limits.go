@@ -150,6 +150,7 @@ func (f *finePolicy) noteChoice(p *finePlan, limited bool) {
 
 // grant returns the most that tasks can take of the usable offers, as one task on each agent.
 func (p *finePlan) grant(a *fsm.App, set *Settings) (out planner.Grant) {
+	out.Tentative = true
 	for _, g := range p.usable {
 		cores := cmp.Or(g.most, int(g.cpus(set)))
 		out.Launches = append(out.Launches, &fsmpb.ExecutorLaunch{Number: a.NextNumber, AgentId: g.agentID, Cpus: float64(cores)})

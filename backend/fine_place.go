@@ -53,6 +53,9 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	}
 	answer := f.fine.ask(f.session, f.want())
 	if offers := f.session.Offers(); len(offers) > 0 {
+		if f.fine.awaitsMaster(f.session) {
+			return framework.DemandPending, nil
+		}
 		if err := f.use(ctx, offers, now); err != nil {
 			return framework.DemandNone, err
 		}
@@ -87,12 +90,12 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 	f.fine.setProblem(problem)
 	var allowed planner.Allowance
 	member := f.fine.member.Load()
-	member.Launch(ctx, a, func(given planner.Allowance) planner.Grant {
+	member.Launch(a, func(given planner.Allowance) planner.Grant {
 		allowed = given
 		f.applyLimits(a, &p, allowed, now)
 		return p.grant(a, f.fine.settings)
 	})
-	defer member.Launched(a)
+	defer member.Launched()
 	if p.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
 	}

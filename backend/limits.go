@@ -37,6 +37,15 @@ func (c *application) ask(s *framework.Session, w board.Want) board.Answer {
 	return answer
 }
 
+// awaitsMaster reports whether the application must keep its offers for a moment, until the leader knows what they are needed for.
+func (c *application) awaitsMaster(s *framework.Session) bool {
+	wait := c.member.Load().AwaitsMaster()
+	if wait > 0 {
+		s.WakeIn(wait)
+	}
+	return wait > 0
+}
+
 // wantNothing withdraws what the application has asked for.
 func (c *application) wantNothing() { c.member.Load().Ask(board.Want{}) }
 

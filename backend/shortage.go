@@ -192,7 +192,8 @@ func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 		switch g.reason {
 		case ReasonStopping, ReasonPaused, ReasonLimit, ReasonExcluded, ReasonMaxCores, ReasonMaxGPUs, ReasonBatch, ReasonNoTask,
 			reasonTotals, reasonFirm: // no fault of the agent
-			out.Agents[""]++
+			g = c.sinceOffer(id, g, out.Needs)
+			out.Agents[g.reason]++
 		case reasonClaimed, ReasonCores, ReasonMemory: // a claim may have begun or been met since its last offer
 			if claimed[id] != nil {
 				g.reason, g.free = reasonClaimed, Room{}
@@ -211,6 +212,19 @@ func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 			out.Largest = g.free
 		}
 	}
+}
+
+// sinceOffer returns what has become of an agent that had room when it was offered. Mesos says nothing once it is full.
+func (c *application) sinceOffer(id string, g seen, needs Room) seen {
+	free, full := c.member.Load().IsFull(id)
+	if !full {
+		return seen{host: g.host, free: g.free}
+	}
+	g.reason, g.free = ReasonMemory, Room{free.Cores(), float64(free.MemMiB), float64(free.GPUs)}
+	if g.free.Cores < max(needs.Cores, 1) {
+		g.reason = ReasonCores
+	}
+	return g
 }
 
 func liveOf(v *fsm.View, appID string) (live []*fsm.Executor) {

@@ -99,7 +99,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.hold.Store(nil)
-	end := l.board.Begin(w, false)
+	end := l.board.Begin(ctx, w, false)
 	// This covers the moment between the engine reporting a subscription and driverPolicy.Subscribed doing the same.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)

@@ -41,7 +41,7 @@ func (c *Config) newBoard() *board.Board {
 // lead acts for the applications until ctx ends.
 func (h *Host) lead(ctx context.Context, term uint64) error {
 	l := &leading{host: h, term: term, running: make(map[string]*entry), ofAttempt: make(map[string]int), check: make(chan struct{}, 1)}
-	defer h.board.Begin(&framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
+	defer h.board.Begin(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
 	ctx = board.NewContext(ctx, h.board)
 	h.cfg.Logger.Info("hosting applications", "term", term)
 	l.work.Go(func() { l.follow(ctx) })

@@ -176,8 +176,8 @@ func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
 }
 
 // Allowance returns what an application may launch in a state that may be newer than the plan. role is its Audience's,
-// and open are the grants that are open in that state.
-func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, open Grants) (out Allowance) {
+// and u is as of that state.
+func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (out Allowance) {
 	all, own := p.claimed(), p.ClaimOf(v, a)
 	used := own != nil && own.launches != a.NextNumber
 	limit := func(w Wait, stakes []stake) {
@@ -189,7 +189,7 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, open Grants) (out
 	}
 	for _, account := range a.Accounts() {
 		if q := v.QuotaOf(account); q.GetTotalCores() > 0 || q.GetTotalMemMib() > 0 {
-			limit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: open.usage(v, account)}, all.accounts[account])
+			limit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: v.Usage(account).Plus(u.usage[account])}, all.accounts[account])
 		}
 	}
 	for _, in := range p.planning.quotasOf(role) {
@@ -201,16 +201,19 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, open Grants) (out
 			return keptFrom(own, used, offered, all.agents[agent])
 		}
 	}
+	if p.planning.firm == nil {
+		return out
+	}
 	var first room.Size
 	if own != nil && !used {
 		first = p.planning.first[own.key()]
 	}
-	out.Fixed = p.fixedFor(v, a, role, first)
-	if p.planning.firm != nil && !p.planning.guarantees[a.Owner.GetQueue()].firm {
-		outside := all.outside.Plus(first)
-		out.EqualSizes = true
-		out.borrowable = func(agent string) (room.Size, bool) { return outside, p.planning.cannotTakeBack(agent, role) }
-	}
+	queue := fsm.Account{Queue: a.Owner.GetQueue()}
+	g := p.planning.guarantees[queue.Queue]
+	outside := all.outside.Plus(g.kept.Beyond(room.OfUsage(v.Usage(queue).Plus(u.usage[queue])))) // of the other queues' guarantees
+	out.Fixed, out.EqualSizes = p.fixedFor(v, a, role, first, outside), !g.firm
+	most := outside.Max(all.outside.Plus(first))
+	out.borrowable = func(agent string) (room.Size, bool) { return most, p.planning.cannotTakeBack(agent, role) }
 	return out
 }
 

@@ -20,8 +20,13 @@ func (p *planning) readFirmRoom() {
 	p.readHoldings()
 	var all, used room.Size
 	for i, a := range p.Agents.All {
-		if in := p.agentAt(i); a.Window == nil {
-			all = all.Plus(in.known(p.Agents.Drivers).Plus(in.ours).Min(a.Size(p.Agents.Drivers)))
+		in := p.agentAt(i)
+		free := in.known(p.Agents.Drivers)
+		if a.Resources == nil { // Mesos may never offer it, and what is lent by mistake cannot be taken back
+			free = free.Beyond(a.open.free)
+		}
+		if a.Window == nil {
+			all = all.Plus(free.Plus(in.ours).Min(a.Size(p.Agents.Drivers)))
 		}
 	}
 	for _, in := range p.quotasOf("") {
@@ -60,6 +65,7 @@ func (p *planning) fixedByQueue() map[string]room.Size {
 			fixed[d.queue] = fixed[d.queue].Plus(d.executor.Size)
 		}
 	}
+	p.addTentativeFixed(fixed)
 	return fixed
 }
 
@@ -123,13 +129,11 @@ func (p *planning) outsideGuarantee(j *job, needs fsm.Usage) fsm.Usage {
 }
 
 // fixedFor returns Allowance.Fixed. A first executor must be in the plan, or several applications could take the same room.
-func (p *Plan) fixedFor(v *fsm.View, a *fsm.App, role string, first room.Size) func(agent string) room.Size {
+func (p *Plan) fixedFor(v *fsm.View, a *fsm.App, role string, first, outside room.Size) func(agent string) room.Size {
 	most := first
 	switch {
-	case p.planning.firm == nil, len(a.AgentExecutors) > 0 && p.planning.guarantees[a.Owner.GetQueue()].firm:
-		return nil
 	case len(a.AgentExecutors) > 0:
-		most = p.claimed().outside
+		most = outside
 	case hasExecutor(v, a):
 		return nil
 	}
@@ -150,12 +154,15 @@ func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 	return found
 }
 
-// FirmWait returns the wait of an application that has no executor because of firm guarantees, or else zero.
-func (p *Plan) FirmWait(a *fsm.App) Wait {
-	if c := p.Jobs[a.ID]; c == nil || c.problem != outside {
+// FirmWait returns the wait of an application that firm guarantees hold back, or else zero. notLent means that they keep it from
+// borrowing free room.
+func (p *Plan) FirmWait(a *fsm.App, notLent bool) Wait {
+	c := p.Jobs[a.ID]
+	lacksFirst := c != nil && c.problem == outside
+	if !lacksFirst && !notLent {
 		return Wait{}
 	}
-	return Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues()}
+	return Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues(), notLent: !lacksFirst}
 }
 
 func (p *planning) firmQueues() string {

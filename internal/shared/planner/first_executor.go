@@ -54,6 +54,7 @@ func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
 	switch {
 	case !missing:
 		j.promise.missingMs = 0
+		p.out.WantsAgents = p.out.WantsAgents || p.Now.Sub(at.agent.agent.HeardAt) >= OffersCountFor/3 // no offer says that it has been drained
 	case p.Settled && (gone || p.since(j.promise.missingMs) >= OffersCountFor):
 		return
 	default:

@@ -16,38 +16,57 @@ import (
 type Grant struct {
 	Launches  []*fsmpb.ExecutorLaunch // of executors or fine-grained tasks, by number
 	Executors []*fsm.AgentExecutor    // the Mesos executors that those tasks start
+	// Tentative means that a fine-grained driver has yet to choose its tasks, and may use none of the room; see tentative.go.
+	Tentative bool
 }
 
-// Grants are by application.
-type Grants map[string]Grant
+// Uncommitted is what has been decided, and is not in a state yet. It is immutable. The zero value is nothing.
+type Uncommitted struct {
+	final, tentative map[string]Grant // by application
+	// By account: what the final grants add to it, and what everything does.
+	finalUsage, usage map[fsm.Account]fsm.Usage
+}
 
-// OpenIn returns the grants without the launches that a state shows already.
-func (all Grants) OpenIn(v *fsm.View) Grants {
-	open := make(Grants, len(all))
-	for id, g := range all {
+// UncommittedIn returns what a state does not show yet of the grants, which are by application, and of Launches.Unclaimed.
+func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) Uncommitted {
+	u := Uncommitted{map[string]Grant{}, map[string]Grant{}, map[fsm.Account]fsm.Usage{}, map[fsm.Account]fsm.Usage{}}
+	for id, g := range grants {
 		a, found := v.App(id)
-		if !found {
+		if !found || g.IsIn(a) {
 			continue
 		}
-		first := slices.IndexFunc(g.Launches, func(l *fsmpb.ExecutorLaunch) bool { return l.Number >= a.NextNumber })
-		if first >= 0 {
-			started := func(x *fsm.AgentExecutor) bool { return a.OnAgent(x.AgentId) != nil }
-			open[id] = Grant{g.Launches[first:], slices.DeleteFunc(slices.Clone(g.Executors), started)}
+		g.Launches = slices.DeleteFunc(slices.Clone(g.Launches), func(l *fsmpb.ExecutorLaunch) bool { return l.Number < a.NextNumber })
+		g.Executors = slices.DeleteFunc(slices.Clone(g.Executors), func(x *fsm.AgentExecutor) bool { return a.OnAgent(x.AgentId) != nil })
+		addTo(u.usage, a.Accounts(), g.size().Usage())
+		if g.Tentative {
+			u.tentative[id] = g
+		} else {
+			u.final[id] = g
+			addTo(u.finalUsage, a.Accounts(), g.size().Usage())
 		}
 	}
-	return open
+	for _, d := range drivers {
+		if now, found := v.Driver(d.ID); found && now.NextAttempt == d.NextAttempt {
+			addTo(u.usage, d.Accounts(), d.Usage())
+		}
+	}
+	return u
 }
 
-// usage returns what an account holds in a state, together with the open grants.
-func (all Grants) usage(v *fsm.View, account fsm.Account) fsm.Usage {
-	sum := v.Usage(account)
-	for id, g := range all {
-		if a, _ := v.App(id); !slices.Contains(a.Accounts(), account) {
-			continue
-		}
-		for _, size := range g.rooms {
-			sum = sum.Plus(size.Usage())
-		}
+func addTo(sums map[fsm.Account]fsm.Usage, accounts []fsm.Account, more fsm.Usage) {
+	for _, a := range accounts {
+		sums[a] = sums[a].Plus(more)
+	}
+}
+
+// IsIn reports whether an application's record reflects the whole grant.
+func (g Grant) IsIn(a *fsm.App) bool {
+	return len(g.Launches) == 0 || g.Launches[len(g.Launches)-1].Number < a.NextNumber
+}
+
+func (g Grant) size() (sum room.Size) {
+	for _, size := range g.rooms {
+		sum = sum.Plus(size)
 	}
 	return sum
 }
@@ -76,7 +95,7 @@ func recordOf(l *fsmpb.ExecutorLaunch) *fsm.Executor {
 
 // withGrant returns an application as it will be once its grant is committed.
 func (s *Snapshot) withGrant(a *fsm.App) *fsm.App {
-	g, found := s.Grants[a.ID]
+	g, found := s.Uncommitted.final[a.ID]
 	if !found {
 		return a
 	}
@@ -89,7 +108,7 @@ func (s *Snapshot) withGrant(a *fsm.App) *fsm.App {
 
 // live visits the executors or tasks of an application that have not ended, and then those of its grant.
 func (s *Snapshot) live(app string, visit func(*fsm.Executor) bool) {
-	g, found := s.Grants[app]
+	g, found := s.Uncommitted.final[app]
 	if !found {
 		s.View.Live(app, visit)
 		return
@@ -108,7 +127,7 @@ func (s *Snapshot) live(app string, visit func(*fsm.Executor) bool) {
 
 // readGrants takes the grants off the free room of the agents, which only follows the state.
 func (p *planning) readGrants() {
-	for _, g := range p.Grants {
+	for _, g := range p.Uncommitted.final {
 		for agent, size := range g.rooms {
 			if in := p.agentByID(agent); in != nil {
 				in.granted = in.granted.Plus(size)
@@ -121,13 +140,19 @@ func (p *planning) readGrants() {
 // accounts need no such help, because the state keeps their totals. It must not be called at the same time as Allowance.
 func (p *Plan) Charge(role string, g Grant) {
 	left := p.claimed()
-	for agent, size := range g.rooms {
-		left.charged = left.charged.Plus(size)
-		if p.planning.firm != nil && p.planning.cannotTakeBack(agent, role) {
-			left.outside = left.outside.Beyond(size)
+	left.charged = left.charged.Plus(g.size())
+	left.outside = left.outside.Beyond(p.planning.fixedIn(g, role))
+}
+
+// fixedIn returns how much of a grant no firm guarantee could take back, apart from a first executor.
+func (p *planning) fixedIn(g Grant, role string) (sum room.Size) {
+	for _, l := range g.Launches {
+		if p.cannotTakeBack(l.AgentId, role) {
+			sum = sum.Plus(SizeOfExecutor(recordOf(l)))
 		}
 	}
 	for _, x := range g.Executors {
-		left.outside = left.outside.Beyond(SizeOfAgentExecutor(x))
+		sum = sum.Plus(SizeOfAgentExecutor(x))
 	}
+	return sum
 }

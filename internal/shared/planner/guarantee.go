@@ -223,10 +223,10 @@ func (e *enforcement) mayLaunch(j *job) bool { return e.launches && j.asks && !e
 
 // tryLaunch launches a driver on any offer with unclaimed room.
 func (e *enforcement) tryLaunch(j *job) bool {
-	if !e.mayLaunch(j) || e.lacksUnder(j, usageOf(j.start...)) != nil {
+	if !e.mayLaunch(j) || !e.besideTentative(func() bool { return e.lacksUnder(j, usageOf(j.start...)) == nil }) {
 		return false
 	}
-	o := (&search{planning: e.planning, job: j, launching: true}).best(j.start)
+	o := e.roomOnOffer(j)
 	if o != nil {
 		e.launch(j, o)
 		e.planned[j.Driver] = true
@@ -234,22 +234,30 @@ func (e *enforcement) tryLaunch(j *job) bool {
 	return o != nil
 }
 
+// roomOnOffer returns unclaimed room in which a driver can be launched now, or nil.
+func (e *enforcement) roomOnOffer(j *job) *option {
+	e.chargeTentative(1)
+	defer e.chargeTentative(-1)
+	return (&search{planning: e.planning, job: j, launching: true}).best(j.start)
+}
+
 // launchOnClaim launches a driver in the room that it has claimed, if that is free and on offer.
 func (e *enforcement) launchOnClaim(j *job) {
-	if at := &j.spots[0]; j.Vacant && e.mayLaunch(j) && at.agent.offer.holds(&at.Need) {
+	isFree := func() bool { return j.isWithinLimits() && (&search{planning: e.planning}).fitsAll(j.spots) }
+	if at := &j.spots[0]; j.Vacant && e.mayLaunch(j) && at.agent.offer.holds(&at.Need) && e.besideTentative(isFree) {
 		e.accept(j)
 	}
 }
 
 // launchElsewhere gives up a driver's claim if it can be launched without it.
 func (e *enforcement) launchElsewhere(j *job) {
-	if !e.mayLaunch(j) {
+	if !e.mayLaunch(j) || !e.besideTentative(j.isWithinLimits) {
 		return
 	}
 	old := j.option
 	e.apply(&old, -1)
 	e.reindexAll(&old)
-	o := (&search{planning: e.planning, job: j, launching: true}).best(j.start)
+	o := e.roomOnOffer(j)
 	if o == nil {
 		o = &old
 	}

@@ -153,6 +153,9 @@ func (p *planning) runningJobs() (jobs []*job) {
 		if j != nil {
 			jobs = append(jobs, j)
 		}
+		if p.Uncommitted.tentative[a.ID].Tentative {
+			p.sessions[a.ID] = j
+		}
 		if task != "" && (j != nil || served) {
 			asked[task] = true
 			if j != nil && len(j.start) > 0 {

@@ -219,13 +219,16 @@ func (p *planning) roomToLaunch(j *job, onOffer bool) *option {
 
 // launch adds a driver to the plan. The job goes on to claim the room for its executor.
 func (p *planning) launch(j *job, o *option) {
-	if len(j.start) == 1 && j.Stage == Queued && p.Previous[j.Driver] == nil { // applications need not know of it
+	if len(j.start) == 1 && j.Stage == Queued && p.Previous[j.Driver] == nil { // it needs no claim
 		p.apply(o, 1)
 		for _, in := range o.spots[0].pools {
 			in.started = in.started.Plus(o.spots[0].Size)
 		}
 		for _, l := range slices.Backward(p.limitsOf(j.owner)) {
 			l.used = l.used.Plus(p.under(l, j, usageOf(j.start...)))
+		}
+		if len(p.limitsOf(j.owner)) > 0 {
+			p.out.Unclaimed = append(p.out.Unclaimed, j.queued)
 		}
 		j.option = *o
 		p.changes++

@@ -32,7 +32,7 @@ func (p *planning) limitOf(a fsm.Account) *limit {
 	l, found := p.accounts[a]
 	if !found && a != (fsm.Account{}) {
 		if q := p.View.QuotaOf(a); q != nil {
-			l = &limit{account: a, quota: q, used: p.Grants.usage(p.View, a)}
+			l = &limit{account: a, quota: q, used: p.View.Usage(a).Plus(p.Uncommitted.finalUsage[a])}
 		}
 		p.accounts[a] = l
 	}
@@ -170,4 +170,11 @@ func (p *planning) claimUnder(j *job, needs fsm.Usage, last *limit) {
 	if !j.hasClaim {
 		j.hasClaim, p.claimants = true, append(p.claimants, j)
 	}
+}
+
+// isWithinLimits reports whether the accounts of a job still have the room that it has claimed.
+func (j *job) isWithinLimits() bool {
+	return !slices.ContainsFunc(j.limits, func(l *limit) bool {
+		return l.account != fsm.Account{} && minus(l.used.Plus(l.claimed), j.Usage).Exceeds(l.quota, j.Usage) != ""
+	})
 }

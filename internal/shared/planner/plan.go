@@ -100,6 +100,8 @@ type Launches struct {
 	Rejects  []Reject
 	Hold     Hold      // the offers of its agent are not declined
 	Held     room.Size // of those offers
+	// Unclaimed has the accepted drivers that count toward a limit, and for which no claim stands in until they are in the state.
+	Unclaimed []*fsm.Driver
 
 	Wake      time.Time // when to plan again; zero: only after a change
 	More      bool      // the plan ended at MaxLaunches
@@ -147,6 +149,7 @@ type planning struct {
 	guarantees map[string]guarantee
 	claimants  []*job               // in the order of Plan.Claims
 	lacking    map[string]*job      // running jobs without an executor, by name
+	sessions   map[string]*job      // the jobs that have a tentative grant
 	planned    map[string]bool      // queued drivers that a guarantee has taken care of
 	first      map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
 	onAgents   *job                 // the queued driver whose turn it is there
@@ -168,6 +171,7 @@ func Make(s Snapshot) *Plan {
 	p.prospects = prospects{}
 	p.planFirstExecutors(running)
 	p.prospects = prospects{}
+	p.chargeTentative(1)
 	p.planQueue()
 	p.answerOffers()
 	out := p.out
@@ -193,6 +197,7 @@ func newPlanning(s *Snapshot) *planning {
 		Snapshot: s, nowMs: s.Now.UnixMilli(), agents: make([]*pool, len(s.Agents.All)),
 		accounts: make(map[fsm.Account]*limit), owners: make(map[owner][]*limit), tooSmall: make(map[exhausted]index.Set),
 		guarantees: guaranteesIn(s.View), lacking: make(map[string]*job), planned: make(map[string]bool),
+		sessions: make(map[string]*job),
 	}
 	if p.cached = s.Cache != nil; !p.cached {
 		s.Cache = new(Cache)

@@ -32,8 +32,8 @@ type Snapshot struct {
 
 	// Previous is Jobs of the last plan.
 	Previous map[string]*Claim
-	// Grants are those that are open in View; see Grants.OpenIn.
-	Grants Grants
+	// Uncommitted is as of View.
+	Uncommitted Uncommitted
 	// Connected is since when the leader has been in touch with Mesos. Until it also knows the agents, and so has Settled, it
 	// moves none of the claims that the log records: those of guarantees, and those for the first executors of launched drivers.
 	Connected time.Time

@@ -37,6 +37,7 @@ type Wait struct {
 	Used, Needs fsm.Usage
 
 	firm    string    // the queues with firm guarantees
+	notLent bool      // see Allowance.Lent
 	claimed fsm.Usage // the part of Used that is left to other jobs, in an Allowance
 }
 
@@ -47,6 +48,9 @@ func (w Wait) String() string {
 	switch w.Cause {
 	case FirmGuarantee:
 		why = "too little room is left for drivers and first executors outside the firm guarantees of " + w.firm
+		if w.notLent {
+			why = "the firm guarantees of " + w.firm + " lend nothing on agents with a reservation for its role"
+		}
 	case OtherRoles:
 		why = "Mesos keeps free room for the quota guarantees of other roles"
 	case MesosQuota:

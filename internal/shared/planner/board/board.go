@@ -40,7 +40,7 @@ type Config struct {
 	// Turns is for a program whose drivers have another board; see planner.Snapshot. Optional.
 	Turns func() map[string]fsm.Usage
 
-	// Pace lets a simulation decide when "plans", "rounds" or the application with this id goes on. No mutex is held. Optional.
+	// Pace lets a simulation decide when "plans" or "rounds" go on. No mutex is held. Optional.
 	Pace func(ctx context.Context, who string)
 }
 
@@ -57,10 +57,11 @@ type Board struct {
 	Config
 	wake chan struct{}
 
-	leadMu longlock.Mutex // guards the next three
-	parts  int            // of the program that lead
-	stop   context.CancelFunc
-	work   sync.WaitGroup
+	leadMu  longlock.Mutex  // guards the next four
+	parts   int             // of the program that lead
+	running context.Context // does not change while any part leads
+	stop    context.CancelFunc
+	work    sync.WaitGroup
 
 	asking sync.WaitGroup // the master
 
@@ -76,8 +77,8 @@ type Board struct {
 
 // leadership is what a board knows during one term.
 type leadership struct {
-	writer *framework.Writer
-	hosts  bool // a part of the program hosts applications
+	writer  *framework.Writer
+	hosting context.Context // of the part that hosts applications; nil if there is none
 
 	agents  *planner.Agents
 	next    uint64 // the first change that they don't reflect yet
@@ -92,7 +93,12 @@ type leadership struct {
 	committed uint64    // the state's index after the latest commit
 	connected time.Time // since when some framework has been subscribed; zero if none is
 
-	grants planner.Grants
+	// What has been decided, and may not be in the state yet.
+	grants    map[string]planner.Grant // by application
+	unclaimed []*fsm.Driver            // of the latest round
+	open      *planner.Uncommitted     // those two as of the index openAt; nil after either has changed
+	openAt    uint64
+	rounds    uint64 // how many have begun
 
 	members    map[string]*Member
 	waiting    map[fsm.Account]map[*Member]bool // for room under a limit
@@ -117,15 +123,16 @@ func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
 		writer: w, agents: planner.NewAgents(v, b.drivers()), next: v.NextChange(), cache: new(planner.Cache),
-		grants:  make(planner.Grants),
+		grants:  make(map[string]planner.Grant),
 		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
 	}
 }
 
 func (b *Board) drivers() planner.Audience { return planner.Audience{AcceptsGPUs: b.AcceptsGPUs} }
 
-// Begin tells the board that a part of the program leads, until it calls end. There is a plan when Begin returns.
-func (b *Board) Begin(w *framework.Writer, hosts bool) (end func()) {
+// Begin tells the board that a part of the program leads, until it calls end. It begins to stop when ctx ends.
+// There is a plan when Begin returns.
+func (b *Board) Begin(ctx context.Context, w *framework.Writer, hosts bool) (end func()) {
 	b.leadMu.Lock()
 	defer b.leadMu.Unlock()
 	b.step(func() {
@@ -133,18 +140,22 @@ func (b *Board) Begin(w *framework.Writer, hosts bool) (end func()) {
 		if b.parts == 0 || w.Term > b.writer.Term { // the other part may still be finishing an earlier term
 			b.reset(w)
 		}
-		b.hosts = b.hosts || hosts
+		if hosts {
+			b.hosting = ctx
+		}
 		b.mu.Unlock()
 		b.replan(nil, true)
 	})
 	b.parts++
 	if b.parts == 1 {
-		ctx, cancel := context.WithCancel(context.Background())
-		b.stop = cancel
-		b.work.Go(func() { b.run(ctx) })
+		b.running, b.stop = context.WithCancel(context.Background())
+		b.work.Go(func() { b.run(b.running) })
 	}
 	return b.end
 }
+
+// hosts reports whether the members are all the applications that there are. They leave one by one when their host stops.
+func (b *Board) hosts() bool { return b.hosting != nil && b.hosting.Err() == nil }
 
 func (b *Board) end() {
 	b.leadMu.Lock()

@@ -91,9 +91,9 @@ func (l leader) offer() []mesos.Offer {
 // The drivers' part of the program may begin a term before the applications' part has ended the last one.
 func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		endEarlier := l.Begin(l.inTerm(), true)
+		endEarlier := l.Begin(t.Context(), l.inTerm(), true)
 		l.log.Term.Store(2)
-		defer l.Begin(l.inTerm(), false)()
+		defer l.Begin(t.Context(), l.inTerm(), false)()
 		endEarlier()
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
 		synctest.Wait()

@@ -46,6 +46,7 @@ func (b *Board) Launched() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.launching = time.Time{}
+	b.setUnclaimed(nil)
 	if b.stale || (b.plan != nil && b.plan.Pending) {
 		b.signal()
 	}
@@ -53,16 +54,12 @@ func (b *Board) Launched() {
 
 // Launch decides the launches of an application: choose picks them, within what the plan allows, and must be quick. Call Launched
 // once they are in the state, or never will be.
-func (m *Member) Launch(ctx context.Context, a *fsm.App, choose func(planner.Allowance) planner.Grant) {
+func (m *Member) Launch(a *fsm.App, choose func(planner.Allowance) planner.Grant) {
 	if m == nil {
 		choose(planner.Allowance{})
 		return
 	}
 	b := m.board
-	if b.isDue() {
-		b.awaitMaster(ctx)
-		b.pace(ctx, m.id)
-	}
 	b.step(func() {
 		b.replanWithinBudget()
 		g := choose(m.Allowance(a))
@@ -70,7 +67,8 @@ func (m *Member) Launch(ctx context.Context, a *fsm.App, choose func(planner.All
 		defer b.mu.Unlock()
 		if len(g.Launches) > 0 && b.plan != nil {
 			b.plan.Charge(m.app.Role, g)
-			b.grants[m.id], m.grantedBy = g, b.plan
+			b.grants[m.id], b.open = g, nil
+			m.grantedAt = b.rounds
 		}
 	})
 }
@@ -85,36 +83,61 @@ func (b *Board) replanWithinBudget() {
 	}
 }
 
-// Narrow replaces the member's grant by a part of it. A fine-grained session is granted all that it shows to its driver, which may
-// use less.
+// Narrow replaces the member's tentative grant by the part of it that its driver has chosen.
 func (m *Member) Narrow(g planner.Grant) {
-	if m == nil {
+	if m == nil || len(g.Launches) == 0 {
 		return
 	}
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, found := b.grants[m.id]; found {
-		b.grants[m.id] = g
+		b.grants[m.id], b.open = g, nil
 	}
 }
 
-// Launched ends the member's grant, and wakes whoever it may have held back in vain. a is as for Launch.
-func (m *Member) Launched(a *fsm.App) {
+// Launched ends the member's grant, and wakes whoever it may have held back in vain.
+func (m *Member) Launched() {
 	if m == nil {
 		return
 	}
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, found := b.grants[m.id]; !found {
+	g, granted := b.grants[m.id]
+	if !granted {
 		return
 	}
 	delete(b.grants, m.id)
-	b.wakeWaiting(a.Accounts())
-	if now, found := b.State.App(m.id); found && now.NextNumber == a.NextNumber && m.grantedBy != b.plan {
+	b.open = nil
+	a, found := b.State.App(m.id)
+	if !found {
+		return
+	}
+	if a.FineGrained || !g.IsIn(a) {
+		b.wakeWaiting(a.Accounts())
+	}
+	if !g.IsIn(a) && !g.Tentative {
 		b.planSoon()
+	}
+	if !g.IsIn(a) && m.grantedAt != b.rounds {
 		b.replanned()
 	}
-	m.grantedBy = nil
+}
+
+// setUnclaimed must be called with mu held.
+func (b *Board) setUnclaimed(drivers []*fsm.Driver) {
+	ended := len(b.unclaimed) > 0
+	b.unclaimed, b.open = drivers, nil
+	if ended { // some may not have been launched
+		b.wakeAllWaiting()
+	}
+}
+
+// uncommitted returns what has been decided, and is not in a state. It must be called with mu held.
+func (b *Board) uncommitted(v *fsm.View) planner.Uncommitted {
+	if b.open == nil || b.openAt != v.Index() {
+		b.open, b.openAt = new(planner.UncommittedIn(v, b.grants, b.unclaimed)), v.Index()
+	}
+	return *b.open
 }

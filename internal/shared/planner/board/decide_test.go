@@ -1,6 +1,8 @@
 package board
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,15 +37,15 @@ func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
-		defer l.Begin(l.inTerm(), true)()
+		defer l.Begin(t.Context(), l.inTerm(), true)()
 		launches := func() int { return len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
 		member, app := l.host("app")
-		member.Launch(t.Context(), app, twoCores)
+		member.Launch(app, twoCores)
 		l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{}}}) // so it claims nothing
 		if launches() != 0 {
 			t.Error("the driver and the executor together exceed their queue's limit")
 		}
-		member.Launched(app)
+		member.Launched()
 		if launches() != 1 {
 			t.Error("the driver still waits for a launch that was given up")
 		}
@@ -53,7 +55,7 @@ func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 7}})
-		defer l.Begin(l.inTerm(), true)()
+		defer l.Begin(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
 		check := func(when string) {
@@ -66,11 +68,11 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 			}
 		}
 
-		first.Launch(t.Context(), app, twoCores)
+		first.Launch(app, twoCores)
 		check("before the commit")
 		l.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app.ID, Launches: twoCores(planner.Allowance{}).Launches})
 		check("after the commit")
-		first.Launched(app)
+		first.Launched()
 		check("at the end")
 	})
 }
@@ -78,16 +80,16 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 func TestAGrantThatIsGivenUpWakesThoseThatItHasBlocked(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
-		defer l.Begin(l.inTerm(), true)()
+		defer l.Begin(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
-		first.Launch(t.Context(), app, twoCores)
+		first.Launch(app, twoCores)
 		if !second.Ask(wanting(other)).Blocked {
 			t.Fatal("two applications may take the same room under a limit")
 		}
 
 		synctest.Wait()
-		first.Launched(app)
+		first.Launched()
 		if !second.woken {
 			t.Error("the blocked application was not woken")
 		}
@@ -96,7 +98,7 @@ func TestAGrantThatIsGivenUpWakesThoseThatItHasBlocked(t *testing.T) {
 
 func TestAnApplicationLeavesNewlyOfferedRoomToAnEarlierOne(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		defer l.Begin(l.inTerm(), true)()
+		defer l.Begin(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
 		first.Ask(wanting(app))
@@ -104,11 +106,100 @@ func TestAnApplicationLeavesNewlyOfferedRoomToAnEarlierOne(t *testing.T) {
 		time.Sleep(planEvery / 2)
 
 		offer := l.offer()[0]
-		second.Launch(t.Context(), other, func(allowed planner.Allowance) planner.Grant {
+		second.Launch(other, func(allowed planner.Allowance) planner.Grant {
 			if kept, by := allowed.Kept("a", offer.Resources); kept.Cores() != 2 || by.App != "first" {
 				t.Errorf("%v is kept for %v, want two cores for the first application", kept, by)
 			}
 			return planner.Grant{}
 		})
+	})
+}
+
+func TestAGrantThatIsGivenUpDuringARoundCausesAnother(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		var member *Member
+		var again atomic.Bool
+		l.Replanned = func() { again.Store(true) }
+		needs := l.Driver
+		l.Driver = func(d *fsm.Driver) (planner.Needs, error) {
+			member.Launched()
+			return needs(d)
+		}
+		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
+		defer l.Begin(t.Context(), l.inTerm(), true)()
+		synctest.Wait()
+		member, app := l.host("app")
+		member.Launch(app, twoCores)
+		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+
+		plan := l.Round(t.Context(), planner.Round{Offers: l.offer()})
+		if len(plan.Accepts) > 0 || !again.Load() {
+			t.Errorf("%d accepts, another round: %t; want none, and another round", len(plan.Accepts), again.Load())
+		}
+	})
+}
+
+// withExecutor is like host, for an application that has its first executor.
+func (l leader) withExecutor(id string) (*Member, *fsm.App) {
+	member, _ := l.host(id)
+	l.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: id, Launches: twoCores(planner.Allowance{}).Launches})
+	app, _ := l.State.App(id)
+	return member, app
+}
+
+func TestAnApplicationDoesNotCountOnRoomThatADriverIsTaking(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5}})
+		defer l.Begin(t.Context(), l.inTerm(), true)()
+		member, app := l.withExecutor("app")
+		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+		l.Round(t.Context(), planner.Round{Offers: l.offer()})
+
+		before := member.Allowance(app).Cores(fsm.Usage{})
+		l.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: "d", TaskId: "d", AgentId: "a"}}})
+		if after := member.Allowance(app).Cores(fsm.Usage{}); before != 1 || after != 1 {
+			t.Errorf("it may take %d cores before the commit and %d after it, want 1", before, after)
+		}
+	})
+}
+
+func TestNoDriverCountsOnATentativeGrant(t *testing.T) {
+	for _, guaranteed := range []float64{0, 5} {
+		withLeader(t, func(t *testing.T, l leader) {
+			l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5, GuaranteedCores: guaranteed}})
+			defer l.Begin(t.Context(), l.inTerm(), true)()
+			member, app := l.withExecutor("app")
+			l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{Total: 1}}})
+			time.Sleep(planner.OffersCountFor)
+			member.Launch(app, func(planner.Allowance) planner.Grant {
+				return planner.Grant{Launches: []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a", Cpus: 2}}, Tentative: true}
+			})
+			l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
+
+			during := len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts)
+			member.Launched()
+			if after := len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts); during != 0 || after != 1 {
+				t.Errorf("with a guarantee of %v: %d launches during the grant and %d after it, want 0 and 1", guaranteed, during, after)
+			}
+		})
+	}
+}
+
+func TestAHostThatStopsLeavesTheClaimsToTheNextLeader(t *testing.T) {
+	withLeader(t, func(t *testing.T, l leader) {
+		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 4}})
+		ctx, stop := context.WithCancel(t.Context())
+		defer l.Begin(ctx, l.inTerm(), true)()
+		member, _ := l.host("app")
+		time.Sleep(planner.OffersCountFor)
+		l.offer()
+		time.Sleep(2 * planEvery)
+
+		stop()
+		member.Leave()
+		time.Sleep(2 * planEvery)
+		if claims := l.State.View().Claims(); len(claims) != 1 {
+			t.Errorf("the claims are %v, want that of the application", claims)
+		}
 	})
 }

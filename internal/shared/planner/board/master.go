@@ -49,7 +49,7 @@ func (b *Board) isListed() bool {
 
 // awaitMaster is askMaster, and waits briefly for the answer if the last one is old.
 func (b *Board) awaitMaster(ctx context.Context) {
-	b.askMaster(ctx)
+	b.askMaster()
 	b.mu.Lock()
 	answered, wait := b.master.answered, b.master.awaitedUntil.Sub(b.LogTime())
 	b.mu.Unlock()
@@ -62,8 +62,26 @@ func (b *Board) awaitMaster(ctx context.Context) {
 	}
 }
 
+// AwaitsMaster is awaitMaster for an application, whose session must not block. It returns for how long at most the member should
+// put off its launches. The answer wakes it.
+func (m *Member) AwaitsMaster() time.Duration {
+	if m == nil || !m.board.isDue() {
+		return 0
+	}
+	b := m.board
+	b.askMaster()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	wait := b.master.awaitedUntil.Sub(b.LogTime())
+	m.awaitsMaster = b.master.answered != nil && wait > 0
+	if !m.awaitsMaster {
+		return 0
+	}
+	return wait
+}
+
 // askMaster asks in the background if that is due.
-func (b *Board) askMaster(ctx context.Context) {
+func (b *Board) askMaster() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, withAgents := &b.master, b.plan != nil && b.plan.WantsAgents
@@ -96,7 +114,7 @@ func (b *Board) askMaster(ctx context.Context) {
 	}
 	b.asking.Go(func() {
 		defer close(answered)
-		b.hear(ctx, &before, withAgents, answered)
+		b.hear(b.running, &before, withAgents, answered)
 	})
 }
 
@@ -124,9 +142,11 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	if m.answered != request { // another term has begun
 		return
 	}
-	if ctx.Err() != nil { // whoever asked has stopped
-		m.answered, m.askedAt = nil, time.Time{}
-		return
+	for _, member := range b.members {
+		if member.awaitsMaster {
+			member.awaitsMaster = false
+			member.wake()
+		}
 	}
 	m.answered, m.failed = nil, withAgents && len(a.Agents) == 0
 	m.pause = min(max(keptPerAgent*time.Duration(len(a.Agents)), keptFactor*now.Sub(m.askedAt)), mostKeptFor)
@@ -143,7 +163,7 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	} else {
 		err = errors.Join(err, unlisted)
 	}
-	if err != nil && !m.warned {
+	if err != nil && ctx.Err() == nil && !m.warned {
 		m.warned = true
 		b.Logger.Warn("cannot read the roles or the agents from mesos; planning from offers alone, which don't show quotas", "error", err)
 	}

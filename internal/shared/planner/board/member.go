@@ -32,7 +32,8 @@ type Member struct {
 	yields  map[string]bool // the agents that it has left to others since it was last woken
 	agents  int             // its part of Board.remembered
 
-	grantedBy *planner.Plan // nil unless it has a grant
+	grantedAt    uint64 // Board.rounds at the time of its grant
+	awaitsMaster bool
 }
 
 // Want is what an application would launch next. The zero value means nothing.
@@ -151,7 +152,7 @@ func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
 	if b.plan == nil {
 		return planner.Allowance{}
 	}
-	return b.plan.Allowance(v, a, m.app.Role, b.grants.OpenIn(v))
+	return b.plan.Allowance(v, a, m.app.Role, b.uncommitted(v))
 }
 
 // Yield notes that the member has left room on an agent to others. It is woken when it can have that room.
@@ -230,6 +231,28 @@ func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaime
 	return free, free.Minus(kept), by
 }
 
+// isNotLent reports whether the member has left room that it could use, if firm guarantees lent it.
+func (m *Member) isNotLent(allowed planner.Allowance) bool {
+	for agent := range m.yields {
+		_, unclaimed, _ := m.freeOn(agent, allowed)
+		if m.wantsAnyOf(unclaimed) && !m.wantsAnyOf(allowed.Lent(agent, nil, fsm.Usage{})) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsFull reports whether an agent is known to be too full for all that the member wants, and what is free there.
+func (m *Member) IsFull(agent string) (free room.Size, full bool) {
+	if m == nil {
+		return free, false
+	}
+	m.board.mu.Lock()
+	defer m.board.mu.Unlock()
+	free, _, _ = m.freeOn(agent, planner.Allowance{})
+	return free, len(m.want.Sizes) > 0 && !m.wantsAnyOf(free)
+}
+
 func (m *Member) wantsAnyOf(free room.Size) bool {
 	return slices.ContainsFunc(m.want.Sizes, func(size fsm.Usage) bool { return free.Holds(room.OfUsage(size)) })
 }
@@ -247,7 +270,7 @@ func (b *Board) WaitOf(a *fsm.App, size fsm.Usage) planner.Wait {
 	if lacks := allowed.Lacks(size); lacks != nil {
 		return *lacks
 	}
-	if w := b.plan.FirmWait(a); w.Cause != planner.NoWait {
+	if w := b.plan.FirmWait(a, m.isNotLent(allowed)); w.Cause != planner.NoWait {
 		return w
 	}
 	if claimed := m.claimed(); len(claimed) > 0 {

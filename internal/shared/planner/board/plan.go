@@ -40,7 +40,7 @@ func (b *Board) run(ctx context.Context) {
 		}
 		began := time.Now()
 		if b.isDue() {
-			b.askMaster(ctx)
+			b.askMaster()
 			b.step(func() { b.replan(nil, true) })
 		}
 		took := time.Since(began)
@@ -91,13 +91,20 @@ func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 	s := b.snapshot()
 	s.Round, s.Turns = r, turns
 	b.stale = b.stale && !remind
+	if r != nil {
+		b.rounds++
+	}
 	b.mu.Unlock()
 
 	plan := planner.Make(s)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if s.App != nil && !b.hosts() { // it may lack the claims of the members that have just left
+		plan.Enforce = nil
+	}
 	b.plan = plan
+	b.setUnclaimed(plan.Unclaimed)
 	if r != nil {
 		b.beginLaunches(plan)
 	}
@@ -134,7 +141,7 @@ func (b *Board) snapshot() planner.Snapshot {
 	s := b.holdings(b.view())
 	b.agents.EndMaintenance(s.Clock)
 	s.Agents, s.Master = b.agents.Known(), b.master.latest
-	s.Grants = b.grants.OpenIn(s.View)
+	s.Uncommitted = b.uncommitted(s.View)
 	s.Cache = b.cache
 	if b.plan != nil {
 		s.Previous = b.plan.Jobs
@@ -158,7 +165,7 @@ func (b *Board) snapshot() planner.Snapshot {
 // be used without.
 func (b *Board) holdings(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{Rules: b.Rules, View: v, Now: b.LogTime(), Clock: b.Clock(), Driver: b.Driver}
-	if b.hosts {
+	if b.hosts() {
 		s.App = b.describe
 	}
 	return s
@@ -207,7 +214,7 @@ func (b *Board) Explaining() (v *fsm.View, agents *planner.Known, plan func() *p
 	defer b.mu.Unlock()
 	s, after := b.snapshot(), b.plan
 	s.ForExplaining, s.Settled = true, false
-	s.Grants = nil // users are shown the state
+	s.Uncommitted = planner.Uncommitted{} // users are shown the state
 	return s.View, s.Agents, func() *planner.Plan {
 		b.explainMu.Lock()
 		defer b.explainMu.Unlock()

@@ -76,3 +76,20 @@ func TestAnApplicationOnBusyAgentsIsNotToldThatTheyAreTooSmall(t *testing.T) {
 		}
 	}, withMaster, hostAlone)
 }
+
+func TestStatusesAreRecordedWhileANewLeaderAwaitsTheMaster(t *testing.T) {
+	inSetups(t, []int64{8, 8}, func(c *cluster) {
+		c.start(spec{driver: 1, cores: 1, executors: 1, startup: 100 * time.Second, work: forEver})
+		c.run(5 * time.Second)
+		notebook := c.notebook(spec{cores: 1, executors: 100}, 14)
+		c.stop()
+		c.delay = time.Hour
+		c.lead()
+		c.run(2 * tick)
+
+		ends := notebook.live()[0]
+		c.finish(ends.FrameworkID, ends.TaskID())
+		c.within(tick, "the end", func() bool { return len(notebook.live()) == 13 })
+		c.within(slack, "its replacement", func() bool { return len(notebook.live()) == 14 })
+	}, withMaster)
+}

@@ -116,3 +116,23 @@ func TestJobsThatOnlyTheirUsersLimitHoldsBackLeaveTheGuaranteeToOthers(t *testin
 		c.within(preemptAfter+preemptGrace+slack, "bob's job", c.start(spec{queue: "etl", user: "bob", driver: 3, work: forEver}).hasBegun)
 	}, withMaster, offersAlone)
 }
+
+func TestASessionThatUsesNoOfferDoesNotDelayItsQueuesGuarantee(t *testing.T) {
+	inSetups(t, []int64{8, 2}, func(c *cluster) {
+		c.guarantee("etl", 8)
+		c.notebook(spec{cores: 4, executors: 2}, 2)
+		session := c.notebook(spec{queue: "etl", fine: true, longTasks: true, executors: 1, think: 300 * time.Millisecond}, 1)
+		session.tasks.picky.Store(true)
+		c.mu.Lock()
+		c.addAgent(3)
+		c.addAgent(3)
+		c.mu.Unlock()
+		c.run(5 * time.Second)
+
+		before := c.log.Entries()
+		c.within(preemptAfter+preemptGrace+5*tick, "the driver", c.start(spec{queue: "etl", driver: 4, work: forEver}).hasBegun)
+		if n := c.log.Entries() - before; n > 20 {
+			c.t.Errorf("that took %d log entries, want at most 20", n)
+		}
+	}, withMaster)
+}

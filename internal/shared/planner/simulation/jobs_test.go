@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -26,10 +27,11 @@ type spec struct {
 	driverRack              string
 	port                    string // that its executors need; no agent offers any
 
-	driver           int64 // cores; 0 in client mode
-	cores, executors int64 // no executors: its driver does the work; no cores: they take what is offered
-	fine             bool  // it runs tasks of a few seconds
-	longTasks        bool  // or tasks that only the test ends
+	driver           int64         // cores; 0 in client mode
+	cores, executors int64         // no executors: its driver does the work; no cores: they take what is offered
+	fine             bool          // it runs tasks of a few seconds
+	longTasks        bool          // or tasks that only the test ends
+	think            time.Duration // before its driver answers
 	startup, work    time.Duration
 }
 
@@ -80,9 +82,7 @@ func (c *cluster) startAs(name string, s spec) *job {
 func (c *cluster) settle(err error) {
 	c.t.Helper()
 	c.must(err)
-	if c.latency > 0 {
-		synctest.Wait()
-	}
+	synctest.Wait()
 }
 
 func (j *job) properties() map[string]string {
@@ -191,6 +191,7 @@ func (j *job) end() {
 
 // taskDriver is the driver of a fine-grained session, which always has tasks for all cores.
 type taskDriver struct {
+	picky    atomic.Bool // it uses no offer, as while it waits for locality
 	session  string
 	received uint64
 	next     int64
@@ -235,6 +236,9 @@ func (j *job) serveTasks(ctx context.Context, h *host.Host) {
 		if stream.Err() != nil {
 			continue
 		}
+		if j.think > 0 {
+			retry.Sleep(stream, j.think)
+		}
 		if _, err := h.AnswerTasks(stream, j.name, j.tasks.answer(batch)); err != nil {
 			end()
 		}
@@ -253,6 +257,9 @@ func (d *taskDriver) answer(batch []api.TaskMessage) *api.TaskAnswer {
 		}
 		for _, o := range m.Offers {
 			answer.Offers = m.Number
+			if d.picky.Load() {
+				continue
+			}
 			for range o.Cores {
 				answer.Tasks = append(answer.Tasks, api.Task{ID: d.next, Name: "task", Agent: o.Agent, CPUs: 1, Data: []byte("work")})
 				d.running = append(d.running, d.next)

@@ -72,6 +72,7 @@ func TestAFirmGuaranteeTakesBackRoomBesideAReservation(t *testing.T) {
 func TestAFirmGuaranteeLendsNothingThatItCannotTakeBack(t *testing.T) {
 	for name, borrower := range map[string]spec{
 		"executors":          {cores: 2, executors: 4},
+		"another firm queue": {queue: "ml", cores: 2, executors: 4},
 		"of any size":        {executors: 4},
 		"fine-grained tasks": {fine: true, longTasks: true, executors: 1},
 	} {
@@ -80,13 +81,18 @@ func TestAFirmGuaranteeLendsNothingThatItCannotTakeBack(t *testing.T) {
 				c.agents[0].listedToo = object{"web": []object{{"name": "mem", "role": "web", "scalar": object{"value": 64}}}}
 				c.lead()
 				c.limit(api.QuotaChange{Queue: "etl", GuaranteedCores: new(4.0), Firm: new(true)})
+				if borrower.queue != "" {
+					c.limit(api.QuotaChange{Queue: borrower.queue, GuaranteedCores: new(2.0), Firm: new(true)})
+				}
 				borrower.role, borrower.work = "web", forEver
-				c.start(borrower)
+				j := c.start(borrower)
 				c.run(time.Minute)
 				if got := c.busyCores(); got != 4 {
 					c.t.Errorf("the other role has %v cores, want the 4 outside the guarantee", got)
 				}
+				c.says(j, "lend nothing on agents with a reservation")
 				c.within(slack, "the guarantee", c.start(spec{queue: "etl", driver: 4, work: forEver}).hasBegun)
+				c.says(j, "0 of 1 agents have")
 			})
 		})
 	}
