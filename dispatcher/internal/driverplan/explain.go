@@ -2,6 +2,7 @@ package driverplan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -170,6 +171,13 @@ func (k *Agents) explain(n Need, hold planner.Hold) *explanation {
 	}
 	e := &explanation{wording.Explain(s.count, s.heldBack, largest), s.left}
 	e.Never = never
+	if s.count == 0 && !never {
+		need := n.In("")
+		need.Audience = k.Drivers
+		if count := r.Withheld(&need); count > 0 {
+			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s", count, e.Agents, planner.CheckOffers)
+		}
+	}
 	return e
 }
 

@@ -44,7 +44,7 @@ type Agent struct {
 	until    time.Time // its free room counts
 
 	quietSince time.Time // its latest offer, or the latest list in which it had nothing to offer
-	offerDue   time.Time // zero unless Mesos owes an offer of it; see withheld.go
+	unoffered  room.Size // the free room that does not count; see withheld.go
 
 	// Offers race with the log; see splitFor.
 	splitUntil, gainedUntil time.Time
@@ -168,7 +168,7 @@ type Agents struct {
 	now         time.Time
 	listedUntil time.Time // the master's list is better than offers
 	leaving     int       // agents with a window
-	expectations
+	requests
 
 	// The latest snapshot and its parts; nil if they are out of date.
 	known     *Known
@@ -240,7 +240,7 @@ func (m *Agents) put(a *Agent) {
 
 func sameInInventory(a, b *Agent) bool {
 	same := a.open.size == b.open.size && slices.EqualFunc(a.reserved, b.reserved, func(x, y share) bool { return x.size == y.size }) &&
-		a.Heard == b.Heard && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive &&
+		a.Heard == b.Heard && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive && a.unoffered == b.unoffered &&
 		(a.Window == nil) == (b.Window == nil) && a.Host == b.Host && len(a.Attributes) == len(b.Attributes)
 	for i := 0; same && i < len(a.Attributes); i++ {
 		same = a.Attributes[i].Equal(&b.Attributes[i])
@@ -261,7 +261,7 @@ func (m *Agents) Offered(to Audience, offers []mesos.Offer, now time.Time) {
 	m.now = now
 	for _, o := range merge(offers) {
 		a := m.edit(o.AgentID)
-		listed := a.Heard && !a.inactive && !a.isWithheld(now) && now.Before(m.listedUntil)
+		listed := a.Heard && !a.inactive && !a.isWithheld() && now.Before(m.listedUntil)
 		a.Host, a.Attributes = o.Host, o.attributes
 		a.Resources, a.Window = o.Resources, o.window
 		a.hasGPUs = a.hasGPUs || room.In(o.Resources).GPUs > 0
@@ -272,13 +272,12 @@ func (m *Agents) Offered(to Audience, offers []mesos.Offer, now time.Time) {
 		}
 		a.Heard, a.HeardAt = true, now
 		a.inactive, a.until = false, latest(a.until, now.Add(OffersCountFor))
-		a.quietSince, a.offerDue = now, time.Time{}
+		a.quietSince, a.unoffered = now, room.Size{}
 		m.put(a)
 	}
 	if len(offers) > 0 {
-		m.expectBeside(&offers[0], to)
+		m.noteRequest(offers[0].FrameworkID.Value, to)
 	}
-	m.discountOverdue()
 }
 
 func latest(a, b time.Time) time.Time {
@@ -308,8 +307,7 @@ func (m *Agents) Left(id string, resources []mesos.Resource) {
 // Changed follows the ends of our work, and the launches of applications. now is the log time, or zero if it is unknown.
 func (m *Agents) Changed(c *fsm.Change, now time.Time) {
 	m.now = latest(m.now, now)
-	m.noteRevival(c)
-	m.discountOverdue()
+	m.noteNewJob(c)
 	switch e, d := c.Executor, c.Driver; {
 	case e != nil && c.Event == fsm.EventLaunch:
 		m.launched(e.AgentID, e.Host, SizeOfExecutor(e))
@@ -326,7 +324,6 @@ func (m *Agents) launched(id, host string, size room.Size) {
 		a.Host = cmp.Or(host, a.Host)
 	}
 	a.free(size.Times(-1))
-	m.held = m.held.Plus(size)
 	m.put(a)
 }
 

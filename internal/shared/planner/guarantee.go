@@ -16,18 +16,6 @@ const (
 	blockedPerGroup = 64
 )
 
-// Why nothing is preempted for a job.
-const (
-	tooLarge = "it needs more than the whole guarantee"
-	noAgent  = "no agent or Mesos quota is large enough for it and meets its constraints"
-	blocked  = "the room that it needs is held by work that cannot be preempted (drivers, last executors, fine-grained sessions, " +
-		"other guarantees, other roles or other frameworks)"
-	outside = "it does not fit outside the firm guarantees of other queues"
-	lost    = "room that was freed for its queue went to another framework"
-	unused  = "it has not used the room that was free for it; check its ports and custom resources, " +
-		"and whether another framework holds the offers"
-)
-
 type guarantee struct {
 	room.Size
 	firm    bool
@@ -349,6 +337,9 @@ func (e *enforcement) findRoom(j *job, launches []launch) bool {
 	switch {
 	case e.stopped[j.queue]:
 		j.problem = lost
+		if e.isWithheld(launches) {
+			j.problem = notOffered
+		}
 		if before := e.committedTo(j); j.lostMs != 0 && e.since(j.lostMs) < e.HoldFor && len(j.spots) == 0 && before != nil {
 			e.keep(j, before.Rooms) // in case the other framework's task is short
 		}
@@ -358,7 +349,7 @@ func (e *enforcement) findRoom(j *job, launches []launch) bool {
 		if o = (&search{planning: e.planning, job: j, reach: mayEnd}).best(launches); o == nil {
 			return false
 		}
-	case by.preempts() && j.due:
+	case by.preempts() && j.due && !e.awaitsOffer(j, launches):
 		j.preempt(o)
 	}
 	e.adopt(j, o)
@@ -378,13 +369,7 @@ func (e *enforcement) cheapestRoom(j *job, launches []launch, lax bool) (*option
 	return nil, free
 }
 
-func (e *enforcement) whyBlocked(launches []launch) string {
-	for i := range launches {
-		l := &launches[i]
-		small := func(in *pool) bool { return !in.quota.leftover && !in.quota.limit.Holds(l.Size) }
-		if !e.Agents.Inventory().mayFit(&l.Need) || slices.ContainsFunc(e.quotasOf(l.Role), small) {
-			return noAgent
-		}
-	}
-	return blocked
+// awaitsOffer reports whether it is too early to give up on withheld room, because another framework may soon return it.
+func (e *enforcement) awaitsOffer(j *job, launches []launch) bool {
+	return e.since(j.SinceMs) < usesWithin && e.isWithheld(launches)
 }

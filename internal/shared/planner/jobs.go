@@ -86,7 +86,7 @@ func (s *search) sizeOn(in *pool, l *launch) (room.Size, bool) {
 	switch {
 	case a.Window != nil, a.inactive, !a.isFor(l.Audience), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
 		return room.Size{}, false
-	case s.reach > free && a.isWithheld(s.Now): // Mesos would not offer what becomes free there either
+	case s.reach > free && a.isWithheld(): // Mesos would not offer what becomes free there either
 		return room.Size{}, false
 	case l.apart && !s.apart(in, l.Audience).Holds(l.Size):
 		return room.Size{}, false

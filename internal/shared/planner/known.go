@@ -36,6 +36,7 @@ type Inventory struct {
 	agents    []*Agent
 	positions map[string]int // by id
 	largest   *index.Amounts // for anybody
+	withheld  index.Set
 	fitting   index.Memo[shapeFor, bool]
 	matched   index.Memo[string, bool]
 }
@@ -98,6 +99,7 @@ func newInventory(agents []*Agent, drivers Audience) *Inventory {
 		largest:    index.NewAmounts(len(agents), func(i int) room.Size { return agents[i].most().size }),
 		ForDrivers: all.Where(func(i int) bool { return agents[i].Heard && agents[i].isFor(drivers) }),
 		Staying:    all.Where(func(i int) bool { return agents[i].Window == nil && !agents[i].inactive }),
+		withheld:   all.Where(func(i int) bool { return agents[i].isWithheld() }),
 		Silent:     all.Where(func(i int) bool { return !agents[i].Heard && !agents[i].inactive }).Len(),
 	}
 }
@@ -117,6 +119,17 @@ func (r *Inventory) Hosts(n *Need, among index.Set) iter.Seq[*Agent] {
 			}
 		}
 	}
+}
+
+// Withheld counts the agents that have free room for a need, but that Mesos does not offer.
+func (r *Inventory) Withheld(n *Need) (count int) {
+	for i := range r.withheld.All() {
+		a := r.agents[i]
+		if a.Window == nil && a.unoffered.Min(a.Size(n.Audience)).Holds(n.Size) && n.Constraints.Match(a.Attributes) && n.isMet(a, nil) {
+			count++
+		}
+	}
+	return count
 }
 
 // mayFit reports whether some agent may be able to run a need one day.

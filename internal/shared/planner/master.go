@@ -252,16 +252,11 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 		if master.partial {
 			a.Window = old.Window
 		}
-		a.quietSince = s.Now
-		if a.most().free.MilliCores > 0 && !a.inactive {
-			a.quietSince, a.offerDue = cmp.Or(old.quietSince, s.Now), old.offerDue
-		}
-		if a.isWithheld(s.Now) {
-			a.free(a.most().free.Times(-1))
-		}
+		a.stayQuiet(old, ours[a.ID], s.Now)
 		m.put(&a)
 	}
+	m.now = latest(m.now, s.Now)
+	m.findWithheld(master, s, ours)
 	m.listedUntil, m.known = until, nil
-	m.beginExpecting(master, s, ours)
 	return true
 }

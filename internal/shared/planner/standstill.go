@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
@@ -22,6 +23,14 @@ type Standstill struct {
 	byJob   map[string][]*holding
 	onAgent map[*pool]map[string]room.Size // by role
 	used    map[fsm.Account]room.Size
+	untried map[waiterShape]index.Set // the agents that may have room; the others have none until a waiter ends there
+}
+
+// waiterShape is equal for waiters that fit the same agents.
+type waiterShape struct {
+	room.Size
+	Audience
+	constraints string
 }
 
 // Standstill returns one in which nobody stays yet.
@@ -33,8 +42,9 @@ func (i *Idle) Standstill(v *fsm.View) *Standstill {
 		p.quotas = append(p.quotas, &pool{quota: &q})
 	}
 	s := &Standstill{
-		search: search{planning: p, job: new(job), lax: true}, // ports are freed too, and exclusions expire
-		byJob:  make(map[string][]*holding), onAgent: make(map[*pool]map[string]room.Size), used: make(map[fsm.Account]room.Size),
+		search:  search{planning: p, job: new(job)}, // exclusions expire
+		untried: make(map[waiterShape]index.Set),
+		byJob:   make(map[string][]*holding), onAgent: make(map[*pool]map[string]room.Size), used: make(map[fsm.Account]room.Size),
 	}
 	for h := range holdingsIn(&snapshot) {
 		if !h.leaving {
@@ -79,6 +89,9 @@ func (s *Standstill) count(w *Waiter, sign int64) {
 			s.onAgent[in][role] = s.onAgent[in][role].Plus(size)
 			in.agent = in.agent.withOnly(s.onAgent[in])
 			s.search.reindex(in)
+			for _, agents := range s.untried {
+				agents.Add(in.place)
+			}
 		}
 	}
 }
@@ -104,8 +117,24 @@ func (s *Standstill) Next(w *Waiter) (size room.Size, fits bool) {
 		}
 	}
 	l.Size = w.Task.Plus(w.Executor.Size)
-	in, _ := s.search.bestAgent(&l, true)
-	return l.Size, unknown || in != nil
+	return l.Size, unknown || s.fits(&l)
+}
+
+// fits reports whether any agent has room for a launch. Ports don't count, because they are freed too.
+func (s *Standstill) fits(l *launch) bool {
+	shape := waiterShape{l.Size, l.Audience, l.Constraints.String()}
+	if s.untried[shape] == nil {
+		s.untried[shape] = s.search.roomy().Holding(index.First(len(s.search.agents)), l.Size)
+	}
+	agents := s.untried[shape]
+	for i := range agents.All() {
+		in := s.search.agentAt(i)
+		if in.agent.Free(l.Audience).Holds(l.Size) && l.Constraints.Match(in.agent.Attributes) && s.search.try(in, l, true).agent != nil {
+			return true
+		}
+		agents.Remove(i)
+	}
+	return false
 }
 
 // WaitOf returns where a waiter has no room. The cause is FirstExecutor for the agents, and NoWait if it has room.

@@ -5,122 +5,136 @@ import (
 	"slices"
 	"time"
 
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
-
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
 // The master also lists agents that Mesos does not offer, such as those off its whitelist or in another region.
 //
-// Mesos owes us an offer of an agent if one of our frameworks wants offers, has not refused that agent, and could have
-// its free room. Once the offer is overdue, the agent counts as full until any of our frameworks gets one. It keeps its
-// size, because another framework may just be holding its offers.
+// An agent is withheld if a list shows free room on it that we have asked for in vain. It then counts as full until any
+// of our frameworks is offered it. It keeps its size, because another framework may just be holding its offers.
+//
+// Invariant: an agent becomes withheld and loses its free room in one step. So room that a victim has freed in vain looks
+// like room that another framework has taken, and that stops preemption; see othersGrew.
 
-// offeredWithin is how long Mesos may take over an offer that it owes. It must be shorter than the time for which
-// a framework without demand still takes offers.
+// offeredWithin is how long Mesos may take to answer a request. It must be shorter than the time for which a framework
+// without demand still takes offers.
 const offeredWithin = 3 * time.Second
 
-// expectations is what Agents needs to tell which offers Mesos owes.
-type expectations struct {
-	master     *Master   // has listed the agents; nil if none has
-	held       room.Size // by our work at that time, and launched since
-	dispatcher string    // the ID of its framework
-	revived    revival
-	nextDue    time.Time // no further offer is overdue before then; zero if none is expected
+// request says that a framework has wanted offers.
+type request struct {
+	Audience
+	at      time.Time
+	revived time.Time // it refuses no agent that has been quiet since before then
+	size    room.Size // zero if it is unknown
+	agent   string    // empty for all
 }
 
-// revival is the latest time at which the log shows that a framework takes back all its refusals.
-type revival struct {
-	framework string
-	at        time.Time
+// requests is what offers and new jobs have shown since the last list.
+type requests struct {
+	pending    map[Audience]request
+	dispatcher string // the ID of its framework
+	newest     string // the framework of the latest job, which begins without refusals
+	arrived    time.Time
 }
 
-// beginExpecting starts from a new list of agents. ours is what our work holds on each.
-func (m *Agents) beginExpecting(master *Master, s *Snapshot, ours map[string]room.Size) {
-	m.now = latest(m.now, s.Now)
-	m.master, m.dispatcher = master, s.View.Framework().ID
-	m.held = room.Size{}
-	for _, size := range ours {
-		m.held = m.held.Plus(size)
-	}
-	for _, c := range s.View.Claims() {
-		m.expectFor(c, s)
-	}
-	// What a firm guarantee lends by mistake cannot be taken back, so it does not wait until somebody wants offers. That holds
-	// nobody up: no framework has refused an agent that was never offered, so the first to ask gets it.
-	if hasFirmGuarantee(s.View) {
-		m.expect(m.drivers, func(*Agent) bool { return false })
-	}
-}
-
-func hasFirmGuarantee(v *fsm.View) bool {
-	for _, g := range guaranteesIn(v) {
-		if g.firm {
-			return true
-		}
-	}
-	return false
-}
-
-// noteRevival follows the changes after which a framework revives its offers.
-func (m *Agents) noteRevival(c *fsm.Change) {
+func (m *Agents) noteNewJob(c *fsm.Change) {
 	switch d := c.Driver; {
 	case c.App != nil && c.Event == fsm.FrameworkSubscribe:
-		m.revived = revival{c.App.Framework.ID, m.now}
+		m.newest, m.arrived = c.App.Framework.ID, m.now
 	case d != nil && c.From == "" && d.State == fsm.DriverQueued && !d.Held() && d.Due() <= m.now.UnixMilli():
-		m.revived = revival{m.dispatcher, m.now}
+		m.newest, m.arrived = m.dispatcher, m.now
 	}
 }
 
-// expectBeside takes an offer as proof that its framework wants offers.
-func (m *Agents) expectBeside(o *mesos.Offer, to Audience) {
-	var revived time.Time
-	if o.FrameworkID.Value == m.revived.framework {
-		revived = m.revived.at.Add(-splitFor) // a later offer may have been refused after the revival
-	}
-	m.expect(to, func(a *Agent) bool { return a.quietSince.Before(revived) })
-}
-
-// expectFor covers a cluster that makes no offers at all: a job keeps reviving them while its claimed room is free.
-func (m *Agents) expectFor(c *fsm.Claim, s *Snapshot) {
-	if len(c.Rooms) == 0 || c.FreeMs == 0 || s.Now.Sub(time.UnixMilli(c.FreeMs)) < OffersCountFor {
+// noteRequest takes an offer as proof that its framework wants offers.
+func (m *Agents) noteRequest(framework string, to Audience) {
+	if _, found := m.pending[to]; found || m.pending == nil || !m.now.Before(m.listedUntil) {
 		return
 	}
-	next := c.Rooms[0]
-	if app, found := s.View.App(c.AppId); found && app.Framework.State == fsm.FrameworkSubscribed {
-		// It may go on refusing the agents that it could never use.
-		m.expect(Audience{s.RoleOf(next.Role), next.Gpus > 0}, func(a *Agent) bool { return a.ID == next.AgentId })
-	} else if next.Driver && s.View.Framework().State == fsm.FrameworkSubscribed {
-		m.expect(m.drivers, func(a *Agent) bool { return m.now.Sub(a.quietSince) >= OffersCountFor })
+	r := request{Audience: to, at: m.now}
+	if framework == m.newest {
+		r.revived = m.arrived.Add(-splitFor) // a later offer may have been refused again
 	}
+	m.pending[to] = r
 }
 
-// expect notes what Mesos owes to a framework that wants offers. welcome reports whether the framework is known not
-// to refuse an agent that has been offered before.
-func (m *Agents) expect(to Audience, welcome func(*Agent) bool) {
-	if m.master == nil || !m.now.Before(m.listedUntil) { // free room expires anyway
-		return
+// takeRequests returns the requests that Mesos has had time to answer.
+func (m *Agents) takeRequests(s *Snapshot) (due []request) {
+	m.dispatcher = s.View.Framework().ID
+	if m.pending == nil || s.Now.After(m.listedUntil) { // nobody knows what was free in the meantime
+		m.pending = make(map[Audience]request)
 	}
-	var owed []string
-	first := m.held // Mesos may spend a quota on this before it gets to the owed agents
-	for _, a := range m.agents {
-		switch free := a.Free(to); {
-		case !a.offerDue.IsZero():
-		case free.MilliCores > 0 && (a.Resources == nil || welcome(a)):
-			owed = append(owed, a.ID)
-		default:
-			first = first.Plus(free)
+	for to, r := range m.pending {
+		if s.Now.Sub(r.at) >= offeredWithin {
+			due = append(due, r)
+			delete(m.pending, to)
 		}
 	}
-	if !m.master.allowsMoreThan(first, to.Role) {
-		return
+	for _, c := range s.View.Claims() {
+		if r, found := m.requestOf(c, s); found && !slices.Contains(due, r) {
+			due = append(due, r)
+		}
 	}
-	for _, id := range owed {
-		a := m.edit(id)
-		a.offerDue = latest(m.now.Add(offeredWithin), a.quietSince.Add(OffersCountFor))
-		m.checkAt(a.offerDue)
-		m.put(a)
+	// What a firm guarantee lends by mistake cannot be taken back, so it does not wait until somebody asks. That holds
+	// nobody up: whoever asks first gets the unreserved room of an agent that has never been offered.
+	for _, g := range guaranteesIn(s.View) {
+		if g.firm {
+			return append(due, request{Audience: Audience{Role: "*"}, at: s.Now})
+		}
+	}
+	return due
+}
+
+// requestOf covers a cluster that makes no offers at all: a job keeps reviving them while its claimed room is free.
+func (m *Agents) requestOf(c *fsm.Claim, s *Snapshot) (request, bool) {
+	if len(c.Rooms) == 0 || c.FreeMs == 0 || s.Now.Sub(time.UnixMilli(c.FreeMs)) < OffersCountFor {
+		return request{}, false
+	}
+	next := c.Rooms[0]
+	r := request{Audience: m.drivers, at: s.Now, revived: s.Now, size: sizeOfRoom(next)}
+	if app, found := s.View.App(c.AppId); found {
+		r.Audience = Audience{s.RoleOf(next.Role), next.Gpus > 0}
+		r.agent = next.AgentId // it may go on refusing the agents that it could never use
+		return r, app.Framework.State == fsm.FrameworkSubscribed
+	}
+	return r, next.Driver && s.View.Framework().State == fsm.FrameworkSubscribed
+}
+
+// isFor reports whether Mesos should have answered a request with an agent, of which our work holds this much.
+func (r *request) isFor(a *Agent, ours room.Size) bool {
+	if (r.agent != "" && r.agent != a.ID) || a.quietSince.After(r.at) {
+		return false
+	}
+	welcome := a.Resources == nil || a.quietSince.Before(r.revived)
+	// Mesos does not offer scraps, and its minimum is unknown. But it has offered what our work holds.
+	free := a.Free(r.Audience)
+	return welcome && free.MilliCores > 0 && free.Holds(cmp.Or(r.size, ours))
+}
+
+// findWithheld applies the rule to a new list. ours is what our work holds on each agent.
+func (m *Agents) findWithheld(master *Master, s *Snapshot, ours map[string]room.Size) {
+	var withheld []string
+	for _, r := range m.takeRequests(s) {
+		var owed []string
+		var first room.Size // Mesos may spend a quota on this before it gets to the owed agents
+		for _, a := range m.agents {
+			first = first.Plus(ours[a.ID])
+			if s.Now.Sub(a.quietSince) >= OffersCountFor && r.isFor(a, ours[a.ID]) {
+				owed = append(owed, a.ID)
+			} else {
+				first = first.Plus(a.Free(r.Audience))
+			}
+		}
+		if master.allowsMoreThan(first, r.Role) {
+			withheld = append(withheld, owed...)
+		}
+	}
+	for _, id := range withheld {
+		if a := m.edit(id); !a.isWithheld() {
+			a.withhold()
+			m.put(a)
+		}
 	}
 }
 
@@ -134,29 +148,22 @@ func (m *Master) allowsMoreThan(ours room.Size, role string) bool {
 	})
 }
 
-func (a *Agent) isWithheld(now time.Time) bool {
-	return !a.offerDue.IsZero() && !now.Before(a.offerDue)
+func (a *Agent) isWithheld() bool { return a.unoffered != room.Size{} }
+
+func (a *Agent) withhold() {
+	a.unoffered = a.most().free
+	a.free(a.unoffered.Times(-1))
 }
 
-func (m *Agents) checkAt(due time.Time) {
-	if m.nextDue.IsZero() || due.Before(m.nextDue) {
-		m.nextDue = due
-	}
-}
-
-// discountOverdue takes away the free room of the agents whose offers are overdue.
-func (m *Agents) discountOverdue() {
-	if m.nextDue.IsZero() || m.now.Before(m.nextDue) {
+// stayQuiet carries an agent's silence over to a new list, as long as it has something to offer.
+func (a *Agent) stayQuiet(old *Agent, ours room.Size, now time.Time) {
+	free := a.most().free
+	if free.MilliCores == 0 || a.inactive {
+		a.quietSince = now
 		return
 	}
-	m.nextDue = time.Time{}
-	for _, a := range m.agents {
-		if a.isWithheld(m.now) {
-			full := m.edit(a.ID)
-			full.free(a.most().free.Times(-1))
-			m.put(full)
-		} else if !a.offerDue.IsZero() {
-			m.checkAt(a.offerDue)
-		}
+	a.quietSince = cmp.Or(old.quietSince, now)
+	if old.isWithheld() && free.Holds(old.unoffered.Min(ours)) {
+		a.withhold()
 	}
 }

@@ -2,6 +2,7 @@ package planner
 
 import (
 	"cmp"
+	"strconv"
 	"testing"
 	"time"
 
@@ -101,4 +102,18 @@ func (c silence) check(t *testing.T) {
 	wantFull("after an offer", false)
 	wait()
 	wantFull("long after an offer", false)
+}
+
+func BenchmarkOneOfferAmongManyListedAgents(b *testing.B) {
+	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
+	answer := Answer{Before: s, After: s}
+	for i := range 10_000 {
+		answer.Agents = append(answer.Agents, listedWithCores(strconv.Itoa(i), operator.Active, "*", 8))
+	}
+	agents := NewAgents(s.View, Audience{})
+	agents.Listed(NewMaster("batch", answer), s, s.Now.Add(time.Hour))
+	offers := []mesos.Offer{{AgentID: mesos.AgentID{Value: "0"}, Resources: []mesos.Resource{mesosutil.NewScalarResource("cpus", 8, "", nil)}}}
+	for b.Loop() {
+		agents.Offered(Audience{}, offers, s.Now)
+	}
 }

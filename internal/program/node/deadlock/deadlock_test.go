@@ -2,6 +2,7 @@ package deadlock_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -326,5 +327,21 @@ func TestConstraintsMatchListedAttributesByType(t *testing.T) {
 		if got := w.report(after); (got != "") != matches { // an executor that suits no agent is not deadlocked
 			t.Errorf("%s: report = %q, want a deadlock = %t", text, got, matches)
 		}
+	}
+}
+
+func TestADeadlockIsFoundAmongManyAgentsOfAnotherRole(t *testing.T) {
+	w := newWorld(t, slices.Repeat([]float64{4}, 10_000)...)
+	for i := range w.agents {
+		w.agents[i].ID = fmt.Sprintf("a%05d", i)
+		if i >= 250 {
+			w.agents[i].Resources[0].Role = "web"
+		}
+	}
+	for i := range 1000 {
+		w.job(fmt.Sprint("j", i), w.agents[i/4].ID, 1, 3) // no single victim is enough
+	}
+	if got := w.report(time.Hour); !strings.Contains(got, "and 995 more wait for executors") {
+		t.Errorf("the report is %q, want a deadlock of all jobs", got)
 	}
 }

@@ -35,6 +35,9 @@ func (s *Set) Add(i int) {
 	(*s)[i/Block] |= 1 << (i % Block)
 }
 
+// Remove takes out an agent that is in the set.
+func (s Set) Remove(i int) { s[i/Block] &^= 1 << (i % Block) }
+
 // Has reports whether the set contains a position.
 func (s Set) Has(i int) bool { return i/Block < len(s) && s[i/Block]&(1<<(i%Block)) != 0 }
 

@@ -33,6 +33,7 @@ type master struct {
 	delay      time.Duration // of its HTTP endpoints
 	lazy       bool          // a REVIVE takes effect in the next round
 	starved    []string      // the names of frameworks that get no offers
+	minimum    room.Size     // of an offer, as with --min_allocatable_resources
 	frameworks []*framework
 	offers     int
 }
@@ -288,6 +289,9 @@ func (m *master) makeOffers() {
 				continue
 			}
 			size, refused := m.offerable(a, f.role, f.GPUs, byAgent, byRole), f.filters[a]
+			if !size.Holds(m.minimum) {
+				continue
+			}
 			if size.MilliCores < 10 && size.MemMiB < 32 || time.Now().Before(refused.until) && refused.Holds(size) {
 				continue
 			}

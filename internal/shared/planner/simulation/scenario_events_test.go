@@ -17,6 +17,8 @@ import (
 var verbs = map[string]func(*scenario, *event){
 	"agent":    (*scenario).newAgent,
 	"withhold": (*scenario).withhold,
+	"release":  (*scenario).release,
+	"minimum":  (*scenario).setMinimum,
 	"drain":    (*scenario).drain,
 	"role":     (*scenario).setRole,
 	"master":   func(s *scenario, e *event) { s.delay = e.duration("delay") },
@@ -85,6 +87,18 @@ func (s *scenario) withhold(e *event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.agent(e).withheld = true
+}
+
+func (s *scenario) release(e *event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.agent(e).withheld = false
+}
+
+func (s *scenario) setMinimum(e *event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.minimum = room.Size{MilliCores: 1000 * e.number("cores"), MemMiB: e.number("memory")}
 }
 
 func (s *scenario) drain(e *event) {
