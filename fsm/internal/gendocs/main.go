@@ -48,17 +48,20 @@ supervised driver that fails backs off in RETRYING, and is then launched again a
 new attempt. Terminal states are final.
 
 Most events come from a status of Mesos: "finished" from TASK_FINISHED, "ended" from
-TASK_KILLED, and "dropped" if the task never started. Any end without success becomes
-"retry" if the driver is supervised and the policy allows another attempt.
+TASK_KILLED, and "dropped" if the task never started. A failure or a loss becomes
+"retry" if the driver is supervised, has retries left, and is not being killed. The
+[setting](configuration.md) spark.mesos.dispatcher.supervise.retryOn can name other ends.
 
 When you kill a driver:
 
-1. If it is QUEUED or RETRYING, it is KILLED at once.
-2. Otherwise, it becomes KILLING, and the leader sends KILL until Mesos reports the end
-   of its task. If the policy waits for unreachable agents, so does the kill.
+1. If it is QUEUED or RETRYING, it is KILLED at once. If it has ended, the kill is refused.
+2. A launched driver becomes KILLING, and the leader
+   [sends KILL](../internal/framework/calls.go) until Mesos reports the end of its task.
+   With spark.mesos.dispatcher.unreachable=wait, the kill waits for an unreachable agent.
 3. It then becomes KILLED, even if it is supervised. Only a task that succeeds all the
    same makes it FINISHED.
-4. If the nodes launch its executors, the leader then stops its applications, whose
+4. If the nodes launch its executors, the leader then
+   [stops its applications](../backend/host/drivers.go), whose
    executors go through DRAINING. Executors that Spark launches itself end with the
    driver's own framework.
 `,
