@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 func TestSubmitQueuesValidDriversUnderUniqueIDs(t *testing.T) {
@@ -252,5 +253,18 @@ func TestATaskIDNamesItsDriverAndAttempt(t *testing.T) {
 		if got := TaskID(c.driver, c.attempt); got != c.task || DriverOfTask(got) != c.driver {
 			t.Errorf("attempt %d of %s is %s, of %s; want %s, of %s", c.attempt, c.driver, got, DriverOfTask(got), c.task, c.driver)
 		}
+	}
+}
+
+func TestALaunchRecordsTheAgentForItsFirstExecutorFromSet10(t *testing.T) {
+	for set, want := range map[uint32]string{commandset.ExecutorAgentSince - 1: "", commandset.ExecutorAgentSince: "b"} {
+		n := newNode(t)
+		n.set = set
+		n.ok(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw"})
+		id := n.submit(supervised)
+		n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", ExecutorAgentId: "b"}}})
+
+		d, _ := restored(t, snapshot(t, n.s)).Driver(id)
+		wantEqual(t, fmt.Sprint("the restored agent at set ", set), d.Current().ExecutorAgentID, want)
 	}
 }
