@@ -104,9 +104,6 @@ func (c *application) yield(allowed planner.Allowance, plan *Plan) {
 		c.member.Load().Yield(agent)
 		return true
 	}
-	if allowed.Claimed == nil && allowed.Fixed == nil {
-		return
-	}
 	for i := range plan.Declines {
 		if d := &plan.Declines[i]; yields(d.Reason, d.offer.AgentID.Value) {
 			d.Refuse = &yieldFor

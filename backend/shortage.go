@@ -151,11 +151,11 @@ func (f *Fine) Shortage() *Shortage {
 		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
 		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
 	}
-	f.countAgents(out, a, now)
 	fresh, refused := f.agentsWithoutExecutor(a)
 	if fresh {
 		out.Needs.Cores += f.settings.AgentExecutorCores
 	}
+	f.countAgents(out, a, now)
 	allowed := f.member.Load().Allowance(a)
 	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
 		out.OverLimit = size
@@ -193,6 +193,9 @@ func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 		case ReasonStopping, ReasonPaused, ReasonLimit, ReasonExcluded, ReasonMaxCores, ReasonMaxGPUs, ReasonBatch, ReasonNoTask,
 			reasonTotals, reasonFirm: // no fault of the agent
 			g = c.sinceOffer(id, g, out.Needs)
+			if claimed[id] != nil {
+				g.reason, g.free = reasonClaimed, Room{}
+			}
 			out.Agents[g.reason]++
 		case reasonClaimed, ReasonCores, ReasonMemory: // a claim may have begun or been met since its last offer
 			if claimed[id] != nil {

@@ -22,7 +22,8 @@ func (p *planning) readFirmRoom() {
 	for i, a := range p.Agents.All {
 		in := p.agentAt(i)
 		free := in.known(p.Agents.Drivers)
-		if a.Resources == nil { // Mesos may never offer it, and what is lent by mistake cannot be taken back
+		// Mesos may never offer it, and what is lent by mistake cannot be taken back. Under a quota, a missing offer proves nothing.
+		if a.Resources == nil && !p.Master.HasQuotas() {
 			free = free.Beyond(a.open.free)
 		}
 		if a.Window == nil {
@@ -114,10 +115,10 @@ func (p *planning) isCharged(j *job) bool {
 func (p *planning) outsideGuarantee(j *job, needs fsm.Usage) fsm.Usage {
 	size := room.OfUsage(needs)
 	switch {
+	case j.app != nil && j.app.FineGrained && len(j.app.AgentExecutors) > 0: // tasks may borrow, but not their executors
+		size = size.Beyond(j.settings.Task)
 	case len(j.start) == 0 || len(j.spots) > 0: // further executors may borrow
 		return fsm.Usage{}
-	case j.app != nil && j.app.FineGrained && len(j.app.AgentExecutors) > 0: // so may tasks, but not their executors
-		size = size.Beyond(j.settings.Task)
 	case j.start[len(j.start)-1].apart, p.isCharged(j):
 		size = size.Beyond(j.start[len(j.start)-1].Size)
 	}
@@ -154,15 +155,22 @@ func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 	return found
 }
 
-// FirmWait returns the wait of an application that firm guarantees hold back, or else zero. notLent means that they keep it from
-// borrowing free room.
-func (p *Plan) FirmWait(a *fsm.App, notLent bool) Wait {
-	c := p.Jobs[a.ID]
-	lacksFirst := c != nil && c.problem == outside
-	if !lacksFirst && !notLent {
+// FirmWait returns the wait of an application that firm guarantees hold back, or else zero. left has the agents whose free
+// room it has not been allowed, and enough reports whether a size would be of use to it.
+func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, left []string, enough func(room.Size) bool) Wait {
+	w := Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues()}
+	isOutside := func(agent string) bool {
+		return len(a.AgentExecutors) > 0 && a.OnAgent(agent) == nil && allowed.Fixed != nil
+	}
+	isNotLent := func(agent string) bool { return !enough(allowed.Lent(agent, nil, fsm.Usage{})) }
+	switch c := p.Jobs[a.ID]; {
+	case c != nil && c.problem == outside, slices.ContainsFunc(left, isOutside):
+	case slices.ContainsFunc(left, isNotLent):
+		w.notLent = true
+	default:
 		return Wait{}
 	}
-	return Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues(), notLent: !lacksFirst}
+	return w
 }
 
 func (p *planning) firmQueues() string {

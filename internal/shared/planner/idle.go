@@ -22,6 +22,7 @@ func NewIdle(s Snapshot, answer Answer) *Idle {
 			a := listed.withOnly(nil)
 			// An agent is not known to be kept for GPUs if something else explains the lack of offers.
 			a.offeredToAll = a.offeredToAll || listed.open.free.MilliCores == 0 || master.HasQuotas()
+			a.inactive = a.inactive || (listed.isWithheld() && listed.Resources == nil)
 			idle.put(a)
 		}
 	}

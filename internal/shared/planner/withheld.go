@@ -76,13 +76,6 @@ func (m *Agents) takeRequests(s *Snapshot) (due []request) {
 			due = append(due, r)
 		}
 	}
-	// What a firm guarantee lends by mistake cannot be taken back, so it does not wait until somebody asks. That holds
-	// nobody up: whoever asks first gets the unreserved room of an agent that has never been offered.
-	for _, g := range guaranteesIn(s.View) {
-		if g.firm {
-			return append(due, request{Audience: Audience{Role: "*"}, at: s.Now})
-		}
-	}
 	return due
 }
 

@@ -200,7 +200,7 @@ func (m *Member) claimed() map[string]*planner.Claim {
 	}
 	all, allowed := make(map[string]*planner.Claim), m.allowance(b.view(), m.want.App)
 	check := func(agent string) {
-		if free, unclaimed, by := m.freeOn(agent, allowed); m.wantsAnyOf(free) && !m.wantsAnyOf(unclaimed) {
+		if free, unclaimed, by := m.freeOn(agent, allowed); by != nil && m.wantsAnyOf(free) && !m.wantsAnyOf(unclaimed) {
 			all[agent] = by
 		}
 	}
@@ -215,31 +215,32 @@ func (m *Member) claimed() map[string]*planner.Claim {
 	return all
 }
 
-// freeOn returns what Mesos could offer the member of an agent, and what claims leave of it.
+// freeOn returns what is free for the member on an agent, and what claims and held offers leave of it.
 func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaimed room.Size, by *planner.Claim) {
 	agents := m.board.agents.Known()
 	if i, found := agents.Position(agent); found {
 		free = agents.All[i].Free(planner.Audience{Role: m.app.Role, AcceptsGPUs: true})
 	}
+	offered := free
 	if agent == m.board.agents.Held {
-		free = free.Beyond(m.board.held)
+		offered = free.Beyond(m.board.held)
 	}
 	var kept room.Size
 	if allowed.Claimed != nil {
-		kept, by = allowed.Claimed(agent, free)
+		kept, by = allowed.Claimed(agent, offered)
 	}
-	return free, free.Minus(kept), by
+	return free, offered.Minus(kept), by
 }
 
-// isNotLent reports whether the member has left room that it could use, if firm guarantees lent it.
-func (m *Member) isNotLent(allowed planner.Allowance) bool {
+// firmWait returns how firm guarantees hold the member back, or zero.
+func (m *Member) firmWait(a *fsm.App, allowed planner.Allowance) planner.Wait {
+	var left []string // agents on which it could otherwise launch
 	for agent := range m.yields {
-		_, unclaimed, _ := m.freeOn(agent, allowed)
-		if m.wantsAnyOf(unclaimed) && !m.wantsAnyOf(allowed.Lent(agent, nil, fsm.Usage{})) {
-			return true
+		if _, unclaimed, _ := m.freeOn(agent, allowed); m.wantsAnyOf(unclaimed) {
+			left = append(left, agent)
 		}
 	}
-	return false
+	return m.board.plan.FirmWait(a, allowed, left, m.wantsAnyOf)
 }
 
 // IsFull reports whether an agent is known to be too full for all that the member wants, and what is free there.
@@ -270,7 +271,7 @@ func (b *Board) WaitOf(a *fsm.App, size fsm.Usage) planner.Wait {
 	if lacks := allowed.Lacks(size); lacks != nil {
 		return *lacks
 	}
-	if w := b.plan.FirmWait(a, m.isNotLent(allowed)); w.Cause != planner.NoWait {
+	if w := m.firmWait(a, allowed); w.Cause != planner.NoWait {
 		return w
 	}
 	if claimed := m.claimed(); len(claimed) > 0 {

@@ -90,6 +90,7 @@ func TestAFirmGuaranteeLendsNothingThatItCannotTakeBack(t *testing.T) {
 				if got := c.busyCores(); got != 4 {
 					c.t.Errorf("the other role has %v cores, want the 4 outside the guarantee", got)
 				}
+				c.lead()
 				c.says(j, "lend nothing on agents with a reservation")
 				c.within(slack, "the guarantee", c.start(spec{queue: "etl", driver: 4, work: forEver}).hasBegun)
 				c.says(j, "0 of 1 agents have")
