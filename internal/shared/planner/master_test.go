@@ -2,8 +2,13 @@ package planner
 
 import (
 	"testing"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -22,5 +27,26 @@ func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 		if got := m.quotas[0].limit.Minus(m.quotas[0].others).Cores(); got != want {
 			t.Errorf("a limit of %v leaves %v cores, want %v", limit, got, want)
 		}
+	}
+}
+
+func TestAnAgentThatIsNeverOfferedEndsNoDeadlock(t *testing.T) {
+	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
+	answer := Answer{Before: s, After: s, Agents: []operator.Agent{
+		listedWithCores("offered", operator.Active, "*", 2), listedWithCores("silent", operator.Active, "*", 8),
+	}}
+	agents := NewAgents(s.View, Audience{})
+	offer := mesos.Offer{AgentID: mesos.AgentID{Value: "offered"}}
+	offer.Resources = []mesos.Resource{mesosutil.NewScalarResource("cpus", 2, "", nil)}
+	for i, want := range []bool{true, true, false} {
+		agents.Listed(NewMaster("", answer), s, s.Now.Add(OffersCountFor))
+		agents.Offered(Audience{}, []mesos.Offer{offer}, s.Now)
+		s.Agents = agents.Known()
+
+		waiter := &Waiter{App: new(fsm.App), Executor: Need{Size: room.Of(3, 0, 0)}}
+		if _, fits := NewIdle(*s, answer).Standstill(s.View).Next(waiter); fits != want {
+			t.Errorf("after %d s, the executor could fit: %t, want %t", 10*i, fits, want)
+		}
+		s.Now = s.Now.Add(10 * time.Second)
 	}
 }

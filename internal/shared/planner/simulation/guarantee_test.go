@@ -49,7 +49,8 @@ func TestLossesAreSpread(t *testing.T) {
 			notebooks = append(notebooks, c.notebook(spec{cores: 1, executors: 8}, 8))
 		}
 		job := c.start(spec{queue: "etl", cores: 1, executors: 100, work: forEver})
-		c.run(preemptAfter + preemptGrace/2)
+		c.within(preemptAfter+slack, "the victims", func() bool { return c.preempted(notebooks...) > 0 })
+		c.run(preemptGrace / 2)
 		c.lead()
 		c.within(preemptGrace+slack, "the guarantee", func() bool { return len(job.live()) == 19 })
 		c.run(2 * time.Minute)
