@@ -232,7 +232,7 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 	p.countUnplaced(min(p.last.Unplaced, waiting)) // some may have been killed since the last plan
 	if waiting == 0 {
 		p.decline("no driver waits", framework.OfferIDs(offers))
-		if received == 0 || refresh { // the offers show which agents exist; see Leader.explain
+		if received == 0 || refresh || p.leader.board.WantsOffers() { // the offers show which agents exist; see Leader.explain
 			return framework.DemandNow
 		}
 		return framework.DemandNone

@@ -19,13 +19,12 @@ func (p *planning) readFirmRoom() {
 	}
 	p.readHoldings()
 	var all, used room.Size
-	rationed := p.Master.HasQuotas() && p.offersAreRationed()
 	for i, a := range p.Agents.All {
 		in := p.agentAt(i)
 		free := in.known(p.Agents.Drivers)
 		// Mesos may never offer it, and what is lent by mistake cannot be taken back.
-		if a.Resources == nil && !rationed {
-			free = free.Beyond(a.open.free)
+		if a.Resources == nil && free != (room.Size{}) {
+			free, p.out.WantsOffers = room.Size{}, true
 		}
 		if a.Window == nil {
 			all = all.Plus(free.Plus(in.ours).Min(a.Size(p.Agents.Drivers)))
@@ -40,18 +39,6 @@ func (p *planning) readFirmRoom() {
 	p.firm = &limit{quota: onlyOf(all.Minus(firm), firm).Quota(), used: used.Usage()}
 	p.first = make(map[string]room.Size)
 	p.out.WantsAgents = true // no offer says that an agent has been drained, and a first executor cannot be taken back
-}
-
-// offersAreRationed reports whether an application has a role with a quota of its own. Mesos may show it only one agent in each round,
-// so the others' silence proves nothing.
-func (p *planning) offersAreRationed() bool {
-	for a := range p.View.Apps {
-		role := p.ofApp(a).role
-		if !a.Stopped && role != "" && slices.ContainsFunc(p.quotasOf(role), func(in *pool) bool { return !in.quota.leftover }) {
-			return true
-		}
-	}
-	return false
 }
 
 // fixedByQueue returns how much of the drivers' room each queue holds with work that is never preempted.

@@ -161,7 +161,7 @@ func (p *planning) holdOffers() *offer {
 	return in.offer
 }
 
-// holdInTurn finds an agent to hold for a driver, whatever runs there; see Snapshot.HoldsInTurn.
+// holdInTurn finds an agent to hold for a driver, whatever runs there; see Round.HoldsInTurn.
 func (p *planning) holdInTurn(j *job) *option {
 	own, lasts := j.Driver == p.Hold.DriverID, p.Now.Before(p.Hold.Until)
 	next := p.Hold.Until.Add(p.HoldFor)

@@ -87,6 +87,8 @@ type Plan struct {
 	Pending bool
 	// WantsAgents means that the master's list of agents would make the next plan better.
 	WantsAgents bool
+	// WantsOffers means that the dispatcher should take offers even if no driver waits, to see whether Mesos offers an agent at all.
+	WantsOffers bool
 
 	mu       sync.Mutex // guards planning, which WaitOf changes for a moment
 	planning *planning

@@ -76,12 +76,25 @@ func (m *Agents) takeRequests(s *Snapshot) (due []request) {
 			due = append(due, r)
 		}
 	}
+	for _, c := range s.Previous {
+		i, found := m.position(c.promise.agent)
+		if found && len(c.Rooms) > 0 && m.agents[i].Resources == nil && s.isLongFree(c.freeMs) {
+			r := c.Rooms[len(c.Rooms)-1]
+			due = append(due, request{Audience: Audience{r.Role, r.GPUs > 0}, at: s.Now, size: r.Size, agent: r.Agent})
+		}
+	}
 	return due
 }
 
-// requestOf covers a cluster that makes no offers at all: a job keeps reviving them while its claimed room is free.
+// isLongFree reports whether a claim's room has been free for so long that its job, which keeps reviving offers, should have had one.
+// That covers a cluster that makes no offers at all.
+func (s *Snapshot) isLongFree(freeMs int64) bool {
+	return freeMs != 0 && s.Now.Sub(time.UnixMilli(freeMs)) >= OffersCountFor
+}
+
+// requestOf returns the request of a guaranteed job.
 func (m *Agents) requestOf(c *fsm.Claim, s *Snapshot) (request, bool) {
-	if len(c.Rooms) == 0 || c.FreeMs == 0 || s.Now.Sub(time.UnixMilli(c.FreeMs)) < OffersCountFor {
+	if len(c.Rooms) == 0 || !s.isLongFree(c.FreeMs) {
 		return request{}, false
 	}
 	next := c.Rooms[0]

@@ -277,3 +277,10 @@ func (b *Board) Claims() []*planner.Claim {
 	}
 	return b.plan.Claims
 }
+
+// WantsOffers returns that field of the latest plan.
+func (b *Board) WantsOffers() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.plan != nil && b.plan.WantsOffers
+}

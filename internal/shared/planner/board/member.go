@@ -209,7 +209,7 @@ func (m *Member) claimed() map[string]*planner.Claim {
 			check(r.Agent)
 		}
 	}
-	for agent := range m.yields { // a new leader may keep agents for a job that has no claim yet
+	for agent := range m.yields { // a guaranteed driver's own room is also kept while it is launching
 		check(agent)
 	}
 	return all

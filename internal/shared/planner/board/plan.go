@@ -108,7 +108,7 @@ func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 	if r != nil {
 		b.beginLaunches(plan)
 	}
-	changed := last == nil || !plan.HasSameClaims(last)
+	changed := last == nil || !plan.HasSameClaims(last) || plan.WantsOffers != last.WantsOffers
 	if changed || remind {
 		b.wakeMembers(changed)
 	}
@@ -143,9 +143,6 @@ func (b *Board) snapshot() planner.Snapshot {
 	s.Agents, s.Master = b.agents.Known(), b.master.latest
 	s.Uncommitted = b.uncommitted(s.View)
 	s.Cache = b.cache
-	if b.plan != nil {
-		s.Previous = b.plan.Jobs
-	}
 	if b.Unreconciled != nil {
 		s.Unreconciled = b.Unreconciled()
 	}
@@ -161,10 +158,13 @@ func (b *Board) snapshot() planner.Snapshot {
 	return s
 }
 
-// holdings returns the part of a snapshot that says who holds what. It must be called with mu held, and the result
-// be used without.
+// holdings returns the part of a snapshot that says who holds and claims what. It must be called with mu held, and the
+// result be used without.
 func (b *Board) holdings(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{Rules: b.Rules, View: v, Now: b.LogTime(), Clock: b.Clock(), Driver: b.Driver}
+	if b.plan != nil {
+		s.Previous = b.plan.Jobs
+	}
 	if b.hosts() {
 		s.App = b.describe
 	}

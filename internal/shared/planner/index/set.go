@@ -11,7 +11,7 @@ import (
 // Block is the number of agents in one word of a Set.
 const Block = 64
 
-// Set is a set of positions. Missing words are empty, so nil is the empty set. Only Add changes a set; the
+// Set is a set of positions. Missing words are empty, so nil is the empty set. Only Add and Remove change a set; the
 // results of the other methods may share memory with their arguments.
 type Set []uint64
 
