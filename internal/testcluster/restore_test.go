@@ -41,9 +41,9 @@ func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 		restore()
 		pause(false)
 		want := c.In(id, fsm.DriverRunning).Current()
-		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.CrashThere)
+		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.HoldThere) // a crash there could cut off the response
 		restore()
-		c.Snap(trap)
+		c.Snap(trap).Crash()
 
 		// The client retries until the next leader knows the driver.
 		app, _, err := clientOf(t, c).RegisterApp(c.Ctx(), api.Application{
