@@ -152,14 +152,12 @@ func (k *Agents) explain(n Need, hold planner.Hold) *explanation {
 	r, never := k.Inventory(), k.Never(n)
 	var s filter
 	if never && len(n.Others()) == 0 { // the free resources don't matter
-		s = *k.lasting().refused.Get(n.Shape, len(n.Shape), func() *filter { return k.applyRequirements(n, never) })
+		s = *k.lasting().refused.Get(n.Shape, len(n.Shape), func() *filter { return k.applyRequirements(n, r.ForDrivers, never) })
 	} else {
-		s = *k.applyRequirements(n, never)
+		s = *k.applyRequirements(n, r.ForDrivers, never)
 	}
 	s.heldBack = slices.Clip(s.heldBack)
-	if held, found := k.Position(hold.AgentID); found && s.left.Has(held) {
-		s.keep(wording.RuleHold, hold.DriverID, s.left.Without(held))
-	}
+	s.besides(k, hold)
 	if r.Silent > 0 {
 		s.heldBack = append(s.heldBack, api.HeldBack{Rule: wording.RuleOffer, Agents: r.Silent})
 	}
@@ -176,6 +174,9 @@ func (k *Agents) explain(n Need, hold planner.Hold) *explanation {
 		need.Audience = k.Drivers
 		if count := r.Withheld(&need); count > 0 {
 			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s", count, e.Agents, planner.CheckOffers)
+			offered := r.Offered(r.ForDrivers)
+			silent := api.HeldBack{Rule: wording.RuleOffer, Agents: r.Silent + r.ForDrivers.Len() - offered.Len()}
+			e.HeldBack = append(k.applyRequirements(n, offered, false).besides(k, hold).heldBack, silent)
 		}
 	}
 	return e
@@ -201,14 +202,22 @@ func (s *filter) keep(rule, needs string, left index.Set) {
 	}
 }
 
+// besides takes the agent that is held for another driver out of the filter, which it returns.
+func (s *filter) besides(k *Agents, hold planner.Hold) *filter {
+	if held, found := k.Position(hold.AgentID); found && s.left.Has(held) {
+		s.keep(wording.RuleHold, hold.DriverID, s.left.Without(held))
+	}
+	return s
+}
+
 // applyRequirements applies the requirements of a need: to the sizes of the agents if it can never run, and otherwise to what
 // is free.
-func (k *Agents) applyRequirements(n Need, never bool) *filter {
+func (k *Agents) applyRequirements(n Need, among index.Set, never bool) *filter {
 	r, amounts := k.Inventory(), k.Vacancies.ForDrivers()
 	if never {
 		amounts = r.Sizes
 	}
-	s := &filter{left: r.ForDrivers, count: r.ForDrivers.Len(), matching: r.ForDrivers}
+	s := &filter{left: among, count: among.Len(), matching: among}
 	s.keep(wording.RuleMaintenance, wording.NoMaintenance, s.left.And(r.Staying))
 	for i, req := range n.List() {
 		var left index.Set

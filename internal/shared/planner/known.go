@@ -121,6 +121,11 @@ func (r *Inventory) Hosts(n *Need, among index.Set) iter.Seq[*Agent] {
 	}
 }
 
+// Offered returns the agents of a set that Mesos is not known to withhold.
+func (r *Inventory) Offered(among index.Set) index.Set {
+	return among.Where(func(i int) bool { return !r.withheld.Has(i) })
+}
+
 // Withheld counts the agents that have free room for a need, but that Mesos does not offer.
 func (r *Inventory) Withheld(n *Need) (count int) {
 	for i := range r.withheld.All() {

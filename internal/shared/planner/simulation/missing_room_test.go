@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -108,4 +109,20 @@ func TestADriverIsNotToldOfRoomThatAnotherFrameworkHasTaken(t *testing.T) {
 		c.mu.Unlock()
 		c.says(c.start(spec{driver: 1, work: forEver}), "another framework may have taken it")
 	}, withMaster, offersAlone)
+}
+
+func TestAnAgentThatIsNotOfferedIsNotCountedAsShortOfCores(t *testing.T) {
+	simulate(t, 1, []int64{2, 8}, func(c *cluster) {
+		c.agents[1].withheld = true
+		c.lead()
+		c.guarantee("etl", 4)
+		j := c.start(spec{queue: "etl", driver: 4, work: forEver})
+		c.run(time.Minute)
+
+		d, _ := c.state.Driver(j.id)
+		want := []api.HeldBack{{Rule: "cpus", Needs: "4 cpus free", Agents: 1}, {Rule: "offer", Agents: 1}}
+		if got := c.service.Waiting(c.t.Context(), d).HeldBack; !slices.Equal(got, want) {
+			c.t.Errorf("held back = %+v, want %+v", got, want)
+		}
+	})
 }
