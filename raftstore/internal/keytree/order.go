@@ -1,0 +1,170 @@
+package keytree
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"time"
+	"unsafe"
+)
+
+// Order compares the keys of one type. It uses reflection only once, to find their parts.
+type Order struct {
+	typ    reflect.Type
+	parts  []part
+	times  []uintptr // the offsets of the parts that are times
+	fields []field   // of a struct
+	err    error
+}
+
+// part is a string, an integer, a boolean, a time or an array of bytes within a key.
+type part struct {
+	offset  uintptr
+	compare comparison
+}
+
+type comparison func(a, b unsafe.Pointer) int
+
+type field struct {
+	reflect.StructField
+	parts int // of this field and those before it
+}
+
+var orders sync.Map // reflect.Type → *Order
+
+func orderOf(key reflect.Type) *Order {
+	if o, ok := orders.Load(key); ok {
+		return o.(*Order)
+	}
+	o := &Order{typ: key}
+	if err := o.add(key, 0); err != nil {
+		o.err = fmt.Errorf("%v cannot be the key of an ordered.Map: %w", key, err)
+	}
+	orders.Store(key, o)
+	return o
+}
+
+// CheckKey returns an error unless a type can be a key.
+func CheckKey(key reflect.Type) error { return orderOf(key).err }
+
+// OrderOf panics unless the type can be a key.
+func OrderOf(key reflect.Type) *Order {
+	o := orderOf(key)
+	if o.err != nil {
+		panic(o.err)
+	}
+	return o
+}
+
+var scalars = map[reflect.Kind]comparison{
+	reflect.String: compareStrings,
+	reflect.Bool:   compareAs[uint8],
+	reflect.Int:    compareAs[int],
+	reflect.Int8:   compareAs[int8],
+	reflect.Int16:  compareAs[int16],
+	reflect.Int32:  compareAs[int32],
+	reflect.Int64:  compareAs[int64],
+	reflect.Uint:   compareAs[uint],
+	reflect.Uint8:  compareAs[uint8],
+	reflect.Uint16: compareAs[uint16],
+	reflect.Uint32: compareAs[uint32],
+	reflect.Uint64: compareAs[uint64],
+}
+
+func compareAs[T cmp.Ordered](a, b unsafe.Pointer) int { return cmp.Compare(*(*T)(a), *(*T)(b)) }
+
+func compareStrings(a, b unsafe.Pointer) int { return strings.Compare(*(*string)(a), *(*string)(b)) }
+
+func compareTimes(a, b unsafe.Pointer) int { return (*time.Time)(a).Compare(*(*time.Time)(b)) }
+
+func compareBytes(n int) comparison {
+	return func(a, b unsafe.Pointer) int {
+		return bytes.Compare(unsafe.Slice((*byte)(a), n), unsafe.Slice((*byte)(b), n))
+	}
+}
+
+func (o *Order) add(t reflect.Type, offset uintptr) error {
+	switch kind := t.Kind(); {
+	case scalars[kind] != nil:
+		o.parts = append(o.parts, part{offset, scalars[kind]})
+	case t.ConvertibleTo(reflect.TypeFor[time.Time]()):
+		o.parts = append(o.parts, part{offset, compareTimes})
+		o.times = append(o.times, offset)
+	case kind == reflect.Struct:
+		return o.addFields(t, offset)
+	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
+		o.parts = append(o.parts, part{offset, compareBytes(t.Len())})
+	case kind == reflect.Array:
+		for i := range uintptr(t.Len()) {
+			if err := o.add(t.Elem(), offset+i*t.Elem().Size()); err != nil {
+				return err
+			}
+		}
+	default:
+		return fmt.Errorf("%v is not a string, an integer, a bool, a time.Time, or an array or struct of those", t)
+	}
+	return nil
+}
+
+func (o *Order) addFields(t reflect.Type, offset uintptr) error {
+	for f := range t.Fields() {
+		if f.Name == "_" {
+			continue
+		}
+		if f.Tag.Get("json") == "-" {
+			return fmt.Errorf("field %s is tagged `json:\"-\"`, so it would not be stored", f.Name)
+		}
+		if err := o.add(f.Type, offset+f.Offset); err != nil {
+			return fmt.Errorf("field %s: %w", f.Name, err)
+		}
+		if t == o.typ {
+			o.fields = append(o.fields, field{f, len(o.parts)})
+		}
+	}
+	return nil
+}
+
+// position is a key, or the gap on one side of all the keys that start with the same parts.
+type position struct {
+	key   unsafe.Pointer
+	parts int32 // how many of the key's parts count
+	side  Side
+}
+
+// Side is the gap before or after a key.
+type Side int8
+
+// The sides. Zero is the key itself.
+const (
+	Before Side = -1
+	After  Side = 1
+)
+
+// at returns a position at a key. It changes the key's times to UTC, which also drops their monotonic readings.
+// So equal keys are identical, before and after a snapshot.
+func (o *Order) at(key unsafe.Pointer, side Side) position {
+	for _, offset := range o.times {
+		if t := (*time.Time)(unsafe.Add(key, offset)); t.Location() != time.UTC { // a stored key may have other readers
+			*t = t.UTC()
+		}
+	}
+	return position{key, int32(len(o.parts)), side}
+}
+
+func (o *Order) less(a, b position) bool {
+	for _, p := range o.parts[:min(a.parts, b.parts)] {
+		if order := p.compare(unsafe.Add(a.key, p.offset), unsafe.Add(b.key, p.offset)); order != 0 {
+			return order < 0
+		}
+	}
+	switch {
+	case a.parts < b.parts:
+		return a.side == Before
+	case a.parts > b.parts:
+		return b.side == After
+	}
+	return a.side < b.side
+}
