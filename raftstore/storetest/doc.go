@@ -17,7 +17,7 @@
 //   - a disk: [Disk.Hang], [Disk.Slow], [Disk.Fail] and [Disk.Heal] of Node.Disk.
 //
 // [Replicate] is for an apply function, [New] for a raftstore.Machine, and [Start] for a
-// whole program that opens a store itself.
+// whole program that opens a store itself. [Simulate] chooses the faults for you, and runs in virtual time.
 //
 // However a raftstore.Replicated was started, the test fails if a command leaves a state
 // that a snapshot would lose or change. That check encodes the state after every command. To

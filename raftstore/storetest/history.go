@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -62,6 +63,22 @@ func (h *history) compare(s subject, where string, value any, limit int) string 
 		}
 	}
 	return ""
+}
+
+// attempt is what a call of apply has led to.
+type attempt struct {
+	state, result any
+	err           error
+}
+
+// compareAttempt is compare for all subjects of a step. limit applies to the state.
+func (h *history) compareAttempt(s step, where string, a attempt, limit int) string {
+	state := h.compare(subject{s, "state"}, where, a.state, limit)
+	if a.err != nil { // its text may differ
+		return cmp.Or(state, h.compare(subject{s, "outcome"}, fmt.Sprintf("%s (%.200v)", where, a.err), "error", historySize))
+	}
+	outcome := h.compare(subject{s, "outcome"}, where, "success", historySize)
+	return cmp.Or(state, outcome, h.compare(subject{s, "result"}, where, a.result, historySize))
 }
 
 func (h *history) add(s subject, r record) {

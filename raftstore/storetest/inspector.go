@@ -19,6 +19,7 @@ const (
 	readAdvice  = "only apply may change the state: look for a write inside Read or Wait, or through a pointer, map or slice that was kept from them"
 	cacheAdvice = "a restart from a snapshot empties the fields tagged `json:\"-\"`: " +
 		"rebuild them in Config.Setup, and change nothing else there"
+	invariantAdvice = "apply must check each command against the current state before it changes anything"
 )
 
 // limitAt returns the size of the largest state that is compared at a log index. A state that is twice as large is
@@ -36,6 +37,10 @@ type inspector struct {
 	reloads bool
 	opts    *Options
 	claim   func(node string, index uint64) bool // reports whether the node is the first to reach the index
+
+	// Only a simulation sets these.
+	rehearse  func(execution, typed.Call)
+	invariant func(state any) error
 
 	mu   sync.Mutex
 	last execution // zero during apply
@@ -73,16 +78,20 @@ func (in *inspector) inspect(opaque any) {
 	if in.opts.CheckCaches && in.claim(in.node, e.index) {
 		in.checkCaches(e, call)
 	}
+	if in.rehearse != nil && in.claim(in.node, e.index) {
+		in.rehearse(e, call)
+	}
 	apply := call.Apply
 	if in.opts.CheckErrors && in.claim(in.node, e.index) {
 		apply = func() (any, error) { return in.applyAndCheckError(e, call) }
 	}
 	result, err := apply()
 	limit := limitAt(e.index)
-	in.report(e, in.history.compare(subject{e.step, "state"}, in.node, e.state, limit), in.advice)
-	in.compareResult(e, result, err)
+	in.report(e, in.history.compareAttempt(e.step, in.node, attempt{e.state, result, err}, limit), in.advice)
+	in.checkInvariant(e, "the invariant is broken", invariantAdvice)
 	if in.reloads {
 		e.state = in.reload(e, call, limit)
+		in.checkInvariant(e, "a restart breaks the invariant", cacheAdvice)
 	}
 	in.swap(e)
 }
@@ -94,14 +103,12 @@ func (in *inspector) reportPanic(e execution) {
 	}
 }
 
-func (in *inspector) compareResult(e execution, result any, err error) {
-	outcome, where := "success", in.node
-	if err != nil { // its text may differ
-		outcome, where = "error", fmt.Sprintf("%s (%.200v)", in.node, err)
+func (in *inspector) checkInvariant(e execution, problem, advice string) {
+	if in.invariant == nil {
+		return
 	}
-	in.report(e, in.history.compare(subject{e.step, "outcome"}, where, outcome, historySize), in.advice)
-	if err == nil {
-		in.report(e, in.history.compare(subject{e.step, "result"}, in.node, result, historySize), in.advice)
+	if err := in.invariant(e.state); err != nil {
+		in.blame(e, fmt.Sprintf("%s: %v", problem, err), advice)
 	}
 }
 

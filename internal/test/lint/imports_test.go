@@ -38,8 +38,8 @@ var doors = []struct {
 	{zookeeper, []string{"internal/program/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
 	{"testing", []string{
 		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow", "internal/test/sim",
-		"cmd/ha-dispatcher/internal/cli/clitest",
-	}, "it registers flags in every program that imports it"},
+		"cmd/ha-dispatcher/internal/cli/clitest", "raftstore/storetest",
+	}, "only tests should link it"},
 }
 
 var listOurs = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "./...") })

@@ -56,6 +56,7 @@ var layers = map[string]layer{
 	"internal/test":            tests,
 	"internal/testcluster":     tests,
 	"mesosutil/mesostest":      tests,
+	"raftstore/storetest":      tests,
 }
 
 // narrower lists trees that may depend on less than their layer allows: on themselves, the base, the standalone
@@ -82,7 +83,8 @@ var narrower = map[string][]string{
 	"dispatcher/node": {"fsm", "raftstore", "mesosutil", "dispatcher", "backend", "shuffle", "internal"},
 	"examples":        {"fsm", "raftstore", "mesosutil", "backend", "internal/shared", "internal/framework", "internal/state/claim"},
 
-	"mesosutil/mesostest":             {"raftstore", "mesosutil", "internal/program/dev/localmesos", "internal/test/sim/simnet"},
+	"mesosutil/mesostest":             {"raftstore", "mesosutil", "internal/program/dev/localmesos", "internal/test/sim"},
+	"raftstore/storetest":             {"raftstore", "internal/test/sim"},
 	"backend/backendtest":             {"fsm", "raftstore", "mesosutil", "backend", "internal"},
 	"internal/program/dev/localmesos": {},
 	"internal/program/nodeadmin":      {"raftstore"},

@@ -45,12 +45,27 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 		ran := false // -failfast and -run can skip it
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran = true
-			Run(t, seed, randomSetup(seed), program, (*World).campaign)
+			Plan{Seed: seed, Rounds: rounds}.Run(t, program)
 		})
 		if !ran && t.Failed() {
 			return
 		}
 	}
+}
+
+// Plan describes one campaign.
+type Plan struct {
+	Seed       uint64
+	Rounds     int      // of random faults
+	Finale     []string // the names of faults that follow those, each in a round of its own
+	NoDataLoss bool     // leave out the faults that lose acknowledged commands
+	// Report gets the failure, which then neither fails the test nor prints the trace. Optional.
+	Report func(failure string)
+}
+
+// Run runs the campaign on hardware that the seed chooses.
+func (p Plan) Run(t *testing.T, program func(*World) Program) {
+	p.run(t, randomSetup(p.Seed), program, (*World).campaign)
 }
 
 func randomSetup(seed uint64) Setup {
@@ -88,10 +103,17 @@ func (w *World) campaign() {
 		w.beside(d, 1+d.IntN(3), func() { w.Sleep(time.Second) })
 	}
 	w.Settle()
-	for i := 1; i <= rounds && !w.Failed(); i++ {
+	for i := 1; i <= w.plan.Rounds && !w.Failed(); i++ {
 		w.Logf("round %d", i)
 		w.round(d.Fork())
 		w.Settle()
+	}
+	for _, fault := range w.catalog {
+		if slices.Contains(w.plan.Finale, fault.Name) && !w.Failed() {
+			w.Logf("round of the finale")
+			w.strike(d.Fork()).run(fault.Name)
+			w.Settle()
+		}
 	}
 }
 

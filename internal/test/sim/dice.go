@@ -17,7 +17,7 @@ func NewDice(seed uint64, purpose string) Dice {
 }
 
 // Dice returns choices that the world's seed fixes.
-func (w *World) Dice(purpose string) Dice { return NewDice(w.seed, purpose) }
+func (w *World) Dice(purpose string) Dice { return NewDice(w.plan.Seed, purpose) }
 
 // Fork returns dice for another goroutine.
 func (d Dice) Fork() Dice { return NewDice(d.Uint64(), "") }
@@ -29,6 +29,11 @@ func (d Dice) OneIn(n int) bool { return d.IntN(n) == 0 }
 func (d Dice) Between(least, most time.Duration) time.Duration {
 	scaled := float64(least) * math.Pow(float64(most)/float64(least), d.Float64())
 	return time.Duration(scaled).Round(time.Microsecond)
+}
+
+// Patience returns how long a client waits for an answer.
+func (d Dice) Patience() time.Duration {
+	return Pick(d, 5*time.Second, d.Between(100*time.Microsecond, 20*time.Second))
 }
 
 // Pick returns one of the choices.

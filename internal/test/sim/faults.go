@@ -17,6 +17,8 @@ type Fault struct {
 	Procedure bool
 	// Alone means that no accident may run beside it either, because its promise depends on nodes reaching each other.
 	Alone bool
+	// LosesData means that it may undo acknowledged commands, by design.
+	LosesData bool
 	// Inject returns once the fault has ended.
 	Inject func(Strike)
 }

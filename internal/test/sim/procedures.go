@@ -24,7 +24,7 @@ var procedures = []Fault{
 	{Name: "stranded", Procedure: true, Inject: stranded},
 	{Name: "bad-sector", Procedure: true, Inject: badSector},
 	{Name: "undone-repair", Procedure: true, Inject: undoneRepair},
-	{Name: "recovery", Procedure: true, Inject: recovery},
+	{Name: "recovery", Procedure: true, LosesData: true, Inject: recovery},
 	{Name: "overwritten", Procedure: true, Inject: overwritten},
 	{Name: "unwritten", Procedure: true, Inject: unwritten},
 	{Name: "deposed", Procedure: true, Inject: deposed},

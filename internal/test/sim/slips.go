@@ -12,7 +12,7 @@ import (
 // slips are an operator's mistakes that could leave two clusters, or a node without its files.
 var slips = []Fault{
 	{Name: "emptied", Procedure: true, Inject: emptied},
-	{Name: "old-nodes", Procedure: true, Alone: true, Inject: oldNodes},
+	{Name: "old-nodes", Procedure: true, Alone: true, LosesData: true, Inject: oldNodes},
 	{Name: "sole-founder", Procedure: true, Alone: true, Inject: soleFounder},
 }
 

@@ -48,7 +48,7 @@ type World struct {
 	T   *testing.T
 	Net *simnet.Network
 
-	seed     uint64
+	plan     Plan
 	setup    Setup
 	program  Program
 	catalog  []Fault
@@ -82,16 +82,21 @@ var Usual = Setup{Nodes: 3, Latency: 200 * time.Microsecond, SyncTime: time.Mill
 
 // Run creates a world in virtual time, and calls script with it. The nodes are starting by then.
 func Run(t *testing.T, seed uint64, setup Setup, program func(*World) Program, script func(*World)) {
-	trace := &trace{seed: seed}
+	Plan{Seed: seed}.run(t, setup, program, script)
+}
+
+func (p Plan) run(t *testing.T, setup Setup, program func(*World) Program, script func(*World)) {
+	trace := &trace{seed: p.Seed}
 	defer trace.watchForHangs()()
 	synctest.Test(t, func(t *testing.T) {
-		w := &World{T: t, Net: simnet.New(seed, setup.Latency), seed: seed, setup: setup, dir: t.TempDir(), trace: trace}
+		w := &World{T: t, Net: simnet.New(p.Seed, setup.Latency), plan: p, setup: setup, dir: t.TempDir(), trace: trace}
 		w.traps, w.elections = make(map[*trap]bool), newElections()
 		w.ctx, w.cancel = context.WithCancel(context.Background())
 		defer w.end()
 		w.Logf("%+v", setup)
 		w.program = program(w)
 		w.catalog = slices.Concat(accidents, procedures, slips, w.program.Faults())
+		w.catalog = slices.DeleteFunc(w.catalog, func(f Fault) bool { return f.LosesData && p.NoDataLoss })
 		w.found()
 		clients, stopClients := context.WithCancel(w.ctx)
 		var working sync.WaitGroup
@@ -138,6 +143,10 @@ func (w *World) Failf(format string, args ...any) {
 	w.cancel()
 	w.Logf("FAILED: "+format, args...)
 	w.trace.close()
+	if w.plan.Report != nil {
+		w.plan.Report(fmt.Sprintf(format, args...))
+		return
+	}
 	w.T.Errorf("simulation failed: "+format, args...)
 }
 

@@ -65,10 +65,6 @@ func (p *program) call(h *sim.Host, what string, limit time.Duration, f func(con
 	})
 }
 
-func patience(d sim.Dice) time.Duration {
-	return sim.Pick(d, 5*time.Second, d.Between(100*time.Microsecond, 20*time.Second))
-}
-
 func (p *program) do(ctx context.Context, process *sim.Process, c command) (transition, error) {
 	t, err := nodeOf(process).Do(ctx, c)
 	p.history.answered(c.ID, t, err)
@@ -80,7 +76,7 @@ func (p *program) read(ctx context.Context, process *sim.Process) error {
 	return nodeOf(process).Read(ctx, func(s *state) { check(s.Digest) })
 }
 
-func (p *program) readOnce(h *sim.Host, d sim.Dice) { p.call(h, "Read", patience(d), p.read) }
+func (p *program) readOnce(h *sim.Host, d sim.Dice) { p.call(h, "Read", d.Patience(), p.read) }
 
 // sendOne sends a command, and reads from any node as soon as it is acknowledged.
 func (p *program) sendOne(h *sim.Host, d sim.Dice) {
@@ -89,14 +85,14 @@ func (p *program) sendOne(h *sim.Host, d sim.Dice) {
 	if d.OneIn(4) {
 		c.Remind = d.Between(time.Millisecond, maxReminder)
 	}
-	p.call(h, "Do", patience(d), func(ctx context.Context, process *sim.Process) error {
+	p.call(h, "Do", d.Patience(), func(ctx context.Context, process *sim.Process) error {
 		_, err := p.do(ctx, process, c)
 		return err
 	})
 	p.readOnce(sim.Pick(d, p.Hosts()...), d)
 }
 
-func (p *program) sendMany(h *sim.Host, d sim.Dice) { p.doAll(h, patience(d), 2+d.IntN(5), 0) }
+func (p *program) sendMany(h *sim.Host, d sim.Dice) { p.doAll(h, d.Patience(), 2+d.IntN(5), 0) }
 
 // flood fills several batches at once, by their bytes or by their number of commands.
 func (p *program) flood(s sim.Strike) {
@@ -144,7 +140,7 @@ func (p *program) restoredSince(restores int64) bool {
 func (p *program) sendWithKey(h *sim.Host, d sim.Dice) {
 	c := p.newCommand()
 	for range 2 {
-		p.call(h, "DoWithKey", patience(d), func(ctx context.Context, process *sim.Process) error {
+		p.call(h, "DoWithKey", d.Patience(), func(ctx context.Context, process *sim.Process) error {
 			t, err := nodeOf(process).DoWithKey(ctx, c.ID, c)
 			if err == nil {
 				p.history.answered(c.ID, t, nil)

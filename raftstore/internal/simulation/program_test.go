@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,29 +46,7 @@ func withAnySettings(w *sim.World) sim.Program {
 	if w.Dice("releases").OneIn(2) {
 		p.changeRelease("n2")
 	}
-	d := w.Dice("settings")
-	if d.OneIn(4) {
-		return p
-	}
-	if d.OneIn(4) {
-		p.keyFile = filepath.Join(w.T.TempDir(), "keys")
-		if err := os.WriteFile(p.keyFile, base64.StdEncoding.AppendEncode(nil, make([]byte, 32)), 0o600); err != nil {
-			w.T.Fatal(err)
-		}
-	}
-	trailing := sim.Pick[uint64](d, 1, 10, 100)
-	interval := sim.Pick(d, 0, 2*time.Second)
-	background := d.OneIn(3)
-	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, p.keyFile != "")
-	p.tune = func(cfg *raftstore.Config) {
-		own := w.Dice("settings of " + cfg.NodeID)
-		ahead := time.Duration(own.IntN(7200)-3600) * time.Second
-		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
-		cfg.LogStore = sim.Pick(own, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
-		cfg.TrailingLogs, cfg.EncryptionKeyFile = trailing, p.keyFile
-		cfg.SnapshotInterval, cfg.SnapshotThreshold = interval, 50
-		cfg.BackgroundSnapshots = background
-	}
+	p.tune, p.keyFile = w.AnySettings()
 	return p
 }
 
@@ -127,7 +102,7 @@ func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 func (p *program) Faults() []sim.Fault {
 	return []sim.Fault{
 		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
-		{Name: "restore", Procedure: true, Inject: p.restore},
+		{Name: "restore", Procedure: true, LosesData: true, Inject: p.restore},
 		{Name: "mistaken-recovery", Procedure: true, Alone: true, Inject: p.mistakenRecovery},
 		{Name: "data-format", Procedure: true, Inject: p.switchDataFormat},
 		{Name: "rollout", Procedure: true, Inject: p.rollOut},
@@ -158,10 +133,7 @@ func (p *program) restore(s sim.Strike) {
 	defer p.restores.Add(1)
 	p.history.mayReturnTo(saved, true)
 	defer p.history.mayReturnTo(saved, false)
-	limit := sim.Pick(s.Dice, 10*time.Second, s.Dice.Between(10*time.Microsecond, 100*time.Millisecond))
-	err = p.Operate(s.Victim, "restore", limit, func(ctx context.Context, process *sim.Process) error {
-		return process.Store.RestoreSnapshot(ctx, &archive)
-	})
+	err = s.Restore(&archive)
 	var now transition
 	p.Until(2*time.Minute, "a command after the restore", func() error {
 		return p.Call(s.Victim, "Do", time.Second, func(ctx context.Context, process *sim.Process) (err error) {

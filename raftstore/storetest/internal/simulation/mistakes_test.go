@@ -1,0 +1,170 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+type state struct {
+	Count int
+	Value int
+	Ratio float64
+	cache int `json:"-"`
+}
+
+type command struct{ N int }
+
+type simulation = storetest.Simulation[state, command, int]
+
+func counter() simulation {
+	return simulation{
+		Apply: func(s *state, _ command) (int, error) {
+			s.Count++
+			return 0, nil
+		},
+		Generate:  func(r *rand.Rand, _ *state) command { return command{r.IntN(10)} },
+		Invariant: func(*state) error { return nil },
+		Runs:      1,
+	}
+}
+
+// onSeven makes one command in ten call f for its result.
+func onSeven(f func(*state) int) func(*simulation) {
+	return func(s *simulation) {
+		s.Apply = func(s *state, c command) (int, error) {
+			if c.N != 7 {
+				return 0, nil
+			}
+			return f(s), nil
+		}
+	}
+}
+
+func storing(value func() int) func(*simulation) {
+	return onSeven(func(s *state) int {
+		s.Value = value()
+		return 0
+	})
+}
+
+func anyKey() (key int) {
+	for k := range map[int]bool{1: true, 2: true} {
+		key = k
+	}
+	return key
+}
+
+func working(work func() error) func(*simulation) {
+	return func(s *simulation) {
+		s.Worker = func(context.Context, *raftstore.Replicated[state, command, int]) error { return work() }
+	}
+}
+
+func failIf(wrong func(*state) bool) func(*state) error {
+	return func(s *state) error {
+		if wrong(s) {
+			return errors.New("wrong")
+		}
+		return nil
+	}
+}
+
+var global int
+
+const (
+	seven    = `after the command {"N":7} at log index \d+, `
+	differs  = ` is \d+ on .*, but \d+ on .*`
+	byDate   = differs + `reads the clock.*\n.*set Seed: 1 and Runs: 1`
+	byChance = seven + `state.Value` + differs
+)
+
+var mistakes = map[string]struct {
+	plant func(*simulation)
+	want  string // how the failure begins
+}{
+	"day":     {storing(func() int { return time.Now().Day() }), seven + "state.Value" + byDate},
+	"weekday": {storing(func() int { return int(time.Now().Weekday()) }), seven + "state.Value" + byDate},
+	"month":   {onSeven(func(*state) int { return int(time.Now().Month()) }), seven + "result" + byDate},
+	"year":    {onSeven(func(*state) int { return time.Now().Year() }), seven + "result" + byDate},
+	"map":     {storing(anyKey), byChance + "map order"},
+	"random":  {storing(rand.Int), byChance + "randomness"},
+	"global": {storing(func() int {
+		global++
+		return global
+	}), byChance + "variable"},
+	"cache": {onSeven(func(s *state) int {
+		s.cache++
+		return s.cache
+	}), seven + "result" + differs + "Config.Setup"},
+	"cache-of-invariant": {func(s *simulation) {
+		onSeven(func(s *state) int {
+			s.Value, s.cache = 1, 1
+			return 0
+		})(s)
+		s.Invariant = failIf(func(s *state) bool { return s.Value != s.cache })
+	}, seven + "a restart breaks the invariant: wrong"},
+	"snapshot": {onSeven(func(s *state) int {
+		s.Ratio = math.NaN()
+		return 0
+	}), seven + "a snapshot would be refused.*NaN"},
+	"invariant": {func(s *simulation) {
+		s.Seed = 42
+		s.Invariant = failIf(func(s *state) bool { return s.Count == 5 })
+	}, `after the command .* the invariant is broken: wrong.*\n.*Seed: 42 `},
+	"panic": {storing(func() int { panic("oops") }), `apply panicked on the command {"N":7}: oops.*\n.*mistakes_test.go`},
+	"generator-panic": {func(s *simulation) {
+		s.Generate = func(r *rand.Rand, s *state) command { return command{r.IntN(s.Count)} }
+	}, "Generate panicked: invalid argument"},
+	"setup-panic": {func(s *simulation) {
+		s.Config.Setup = raftstore.SetupWith(func(s *state) { s.cache = 1 / (s.Count - 3) })
+	}, "after the command .* panicked: .*divide by zero.*Config.Setup"},
+	"only-errors": {func(s *simulation) {
+		s.Apply = func(*state, command) (int, error) { return 0, errors.New("no such account") }
+	}, `no generated command has succeeded.*\n.*no such account`},
+	"only-refusals": {func(s *simulation) { s.Config.MaxCommandBytes = 1 }, `no generated command has succeeded.*\n.*refused \(such as`},
+	"worker-error":  {working(func() error { return errors.New("oops") }), "Worker has failed on .*oops"},
+	"worker-leak":   {working(func() error { select {} }), "a goroutine has outlived the run"},
+	"never":         {func(s *simulation) { s.Eventually = failIf(func(*state) bool { return true }) }, "Eventually still fails .*: wrong"},
+
+	"no-apply":     {func(s *simulation) { s.Apply = nil }, "storetest.Simulate: set Apply"},
+	"no-generator": {func(s *simulation) { s.Generate = nil }, "storetest.Simulate: set Generate"},
+	"no-invariant": {func(s *simulation) { s.Invariant = nil }, "storetest.Simulate: set Invariant"},
+	"runs":         {func(s *simulation) { s.Runs = -1 }, "storetest.Simulate: set Runs"},
+	"setup-type":   {func(s *simulation) { s.Config.Setup = raftstore.SetupWith((*shop).setup) }, "storetest.Simulate: .*Setup takes"},
+	"config":       {func(s *simulation) { s.Config.MaxKeys = -1 }, "storetest.Simulate: .*MaxKeys"},
+}
+
+// Each mistake fails this test in a process of its own, whose output is what a user would see.
+func TestMistakesAreFoundAndExplained(t *testing.T) {
+	const variable = "SIMULATE_MISTAKE"
+	if name := os.Getenv(variable); name != "" {
+		s := counter()
+		mistakes[name].plant(&s)
+		storetest.Simulate(t, s)
+		return
+	}
+	only := "-test.run=^" + t.Name() + "$"
+	for name, mistake := range mistakes {
+		t.Run(name, func(t *testing.T) {
+			child := exec.CommandContext(t.Context(), os.Args[0], only, "-test.timeout=5m")
+			child.Env = append(os.Environ(), variable+"="+name, "SIM_TRACE=")
+			output, err := child.CombinedOutput()
+			t.Logf("%s", output)
+			want := regexp.MustCompile(`^--- FAIL.*\n +mistakes_test.go:\d+: ` + mistake.want)
+			if err == nil || !want.Match(output) || strings.Count(string(output), "\n") > 15 {
+				t.Errorf("got %v, want a short failure that matches %s", err, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package storetest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Simulation describes a program for [Simulate]. Apply, Generate and Invariant are required.
+//
+// Generate, Invariant, Observe and Eventually never run at the same time, so they need no lock for what only they share.
+// They must neither change nor keep any part of the state, and must not call t.Fatal.
+type Simulation[S, C, R any] struct {
+	// Config has the program's own settings, such as Version and Setup. The simulation supplies ids, addresses, directories,
+	// clocks, raft's timers and the logger, and varies the storage. It leaves out TLS, metrics, Hooks, Able and Fit.
+	Config raftstore.Config
+	// Apply is the function that the program passes to raftstore.Replicate. It is also called on copies of the state.
+	Apply func(*S, C) (R, error)
+	// Generate returns a random command. It gets the state of some node, which may be out of date.
+	Generate func(r *rand.Rand, state *S) C
+	// Invariant returns an error if the state is wrong. It is called after each command on each node, even during a replay.
+	Invariant func(*S) error
+
+	// Begin is called before each run, in its virtual time, to reset the test's fakes. Runs don't overlap.
+	Begin func()
+	// Observe gets each generated command, with what Do has returned for it.
+	Observe func(C, R, error)
+	// Worker runs beside each started node, and must return when ctx ends with that node's process. If it returns an error
+	// while the node is still a running member, the test fails. It runs concurrently with everything else.
+	Worker func(ctx context.Context, node *raftstore.Replicated[S, C, R]) error
+	// Eventually must return nil within 15 minutes of virtual time after the faults and the generated commands have ended.
+	// It gets the latest state.
+	Eventually func(*S) error
+
+	// NoDataLoss leaves out restores and recoveries, which lose acknowledged commands by design.
+	NoDataLoss bool
+	// Runs is how many clusters are simulated, one after the other. Default 3.
+	Runs int
+	// Seed chooses the settings and faults of the first run. Each further run takes the next number. Default 1.
+	Seed uint64
+}
+
+const (
+	defaultRuns  = 3
+	roundsPerRun = 4
+)
+
+// Simulate runs a program on clusters in virtual time, while processes, disks and the network fail, and an operator changes
+// members and restores backups. It ends the test at the first failure, and names the command, the likely cause and the seed.
+//
+// Besides a broken invariant, it finds a panic in apply, a state that a snapshot would lose, and an apply that depends on the
+// date, map order, randomness, a global variable or a cache that a restart loses. It also fails if no generated command succeeds.
+//
+// Each run is a bubble of package testing/synctest, so don't call Simulate inside one, and use no real network in it.
+// If the environment variable SIM_TRACE is set, it logs the faults and the nodes' messages.
+func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
+	t.Helper()
+	if err := s.check(); err != nil {
+		t.Fatal("storetest.Simulate:", err)
+	}
+	calendar := sim.NewCalendar(t)
+	var outcomes tally
+	for i := range uint64(cmp.Or(s.Runs, defaultRuns)) {
+		seed := cmp.Or(s.Seed, 1) + i
+		plan := sim.Plan{Seed: seed, Rounds: roundsPerRun, Finale: []string{"blackout", "recovery", "restore"}, NoDataLoss: s.NoDataLoss}
+		failure := failureOf(t, plan, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
+		if failure != "" {
+			t.Fatalf("%s\nTo repeat these faults, set Seed: %d and Runs: 1 in the Simulation. Timing varies, so you may need go test -count=10. "+
+				"SIM_TRACE=1 shows the faults and the nodes' logs.", failure, seed)
+		}
+	}
+	if outcomes.succeeded == 0 {
+		t.Fatalf("no generated command has succeeded, so little was tested; Generate must also return valid commands\n%v", &outcomes)
+	}
+	t.Log(&outcomes)
+}
+
+func (s Simulation[S, C, R]) check() error {
+	switch {
+	case s.Apply == nil:
+		return errors.New("set Apply to the function that the program passes to raftstore.Replicate")
+	case s.Generate == nil:
+		return errors.New("set Generate to a function that returns a random command")
+	case s.Invariant == nil:
+		return errors.New("set Invariant to a function that returns an error if the state is wrong")
+	case s.Runs < 0:
+		return fmt.Errorf("set Runs to a positive number, or to 0 for the default, not to %d", s.Runs)
+	case s.Config.Embedded != nil:
+		return errors.New("nodes cannot share a Config.Embedded; test a framework with package backendtest")
+	}
+	cfg := onHost(s.Config, raftstore.Config{NodeID: "n1", DataDir: "unused", BindAddr: "unused"})
+	return cmp.Or(cfg.Check(), raftstore.MachineFor(cfg, s.Apply).(typed.Checked).Mistake())
+}
+
+// failureOf makes one run, and returns its first failure, or "".
+func failureOf(t *testing.T, plan sim.Plan, program func(*sim.World) sim.Program) (failure string) {
+	var first sync.Once
+	plan.Report = func(message string) { first.Do(func() { failure = message }) }
+	defer func() {
+		why := recover()
+		if strings.Contains(fmt.Sprint(why), "blocked goroutines remain") { // from package synctest
+			plan.Report("a goroutine has outlived the run; Worker and all that it starts must end with its context, and Begin must start none")
+		} else if why != nil {
+			panic(why)
+		}
+	}()
+	plan.Run(t, program)
+	return failure
+}

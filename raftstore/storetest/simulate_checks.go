@@ -1,0 +1,104 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+const (
+	// reloadingNode restarts from a snapshot after each command.
+	reloadingNode = "n2"
+	// eventuallyLimit leaves room for several long backoffs.
+	eventuallyLimit = 15 * time.Minute
+)
+
+// inspect returns the raftstore.Hooks.Inspect for one process.
+func (s *simulated[S, C, R]) inspect(node string) func(any) {
+	era := s.era.Load()
+	in := &inspector{
+		node: node, history: &era.history, claim: era.check.claim, opts: &Options{}, reloads: node == reloadingNode,
+		advice: cacheAdvice + "; also, " + applyAdvice, fail: func(message string) { s.Failf("%s", message) },
+	}
+	in.rehearse = func(e execution, call typed.Call) { s.rehearsal.check(in, e, call) }
+	in.invariant = func(state any) (err error) {
+		s.inTurn("Invariant", func() { err = s.user.Invariant(state.(*S)) })
+		return err
+	}
+	return func(call any) {
+		if !s.Failed() {
+			in.inspect(call)
+		}
+	}
+}
+
+// apply wraps the user's function. Background snapshots and recoveries call it too, without an inspector.
+func (s *simulated[S, C, R]) apply(state *S, command C) (result R, err error) {
+	defer func() {
+		why := recover()
+		if why != nil {
+			err = fmt.Errorf("apply panicked on the command %s: %v; that would stop every node, so return an error instead. "+
+				"If it needs a map or a cache, create that in Config.Setup%s", describeCommand(command), why, panicSite())
+		}
+		s.rehearsal.note(state, result, err)
+		if why != nil {
+			s.rehearsal.afterward(func() { s.Failf("%v", err) })
+		}
+	}()
+	return s.user.Apply(state, command)
+}
+
+// Finish waits for Simulation.Eventually.
+func (s *simulated[S, C, R]) Finish() {
+	if s.user.Eventually == nil {
+		return
+	}
+	began := time.Now()
+	for {
+		err := s.Call(s.LeadingHost(), "Read", sim.ServeLimit, s.eventually)
+		if err == nil || !s.Sleep(50*time.Millisecond) {
+			return
+		}
+		s.Notef("Eventually: %v", err)
+		if time.Since(began) > eventuallyLimit {
+			s.Failf("Eventually still fails %v after the last fault and command: %v", eventuallyLimit, err)
+		}
+	}
+}
+
+func (s *simulated[S, C, R]) eventually(ctx context.Context, p *sim.Process) error {
+	var unmet error
+	err := s.nodeOf(p).Read(ctx, func(state *S) {
+		s.inTurn("Eventually", func() { unmet = s.user.Eventually(state) })
+	})
+	return errors.Join(err, unmet)
+}
+
+// failOnPanic must be deferred.
+func failOnPanic(w *sim.World, name string) {
+	if why := recover(); why != nil {
+		w.Failf("%s panicked: %v%s", name, why, panicSite())
+	}
+}
+
+// panicSite returns the calls between this package and a panic. It is for the deferred function that recovers.
+func panicSite() string {
+	calls := make([]uintptr, 16)
+	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)])
+	var site strings.Builder
+	for {
+		frame, more := frames.Next()
+		if !more || strings.Contains(frame.Function, "/raftstore/storetest.") {
+			return site.String()
+		}
+		if !strings.HasPrefix(frame.Function, "runtime.") {
+			fmt.Fprintf(&site, "\n\t%s:%d", frame.File, frame.Line)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package storetest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// simulated is the sim.Program for one run of a Simulation.
+type simulated[S, C, R any] struct {
+	*sim.World
+	user      Simulation[S, C, R]
+	tune      func(*raftstore.Config)
+	keyFile   string
+	rehearsal *rehearsal
+	era       atomic.Pointer[era]
+
+	turn     longlock.Mutex // held during the user's callbacks; guards the rest
+	commands sim.Dice
+	outcomes *tally
+}
+
+// era is what the nodes have executed since the latest recovery, after which log indexes can be used again.
+type era struct {
+	history history
+	check   stateCheck
+}
+
+func newSimulated[S, C, R any](user Simulation[S, C, R], w *sim.World, calendar *sim.Calendar, outcomes *tally) sim.Program {
+	s := &simulated[S, C, R]{World: w, user: user, commands: w.Dice("commands"), outcomes: outcomes}
+	s.rehearsal = &rehearsal{calendar: calendar, dates: w.Dice("dates")}
+	s.tune, s.keyFile = w.AnySettings()
+	s.era.Store(new(era))
+	if user.Begin != nil {
+		s.inTurn("Begin", user.Begin)
+	}
+	return s
+}
+
+// inTurn makes a call to one of the user's callbacks.
+func (s *simulated[S, C, R]) inTurn(name string, call func()) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	defer failOnPanic(s.World, name)
+	if !s.Failed() {
+		call()
+	}
+}
+
+// onHost replaces the settings of a program that belong to its surroundings with those of a simulated host.
+func onHost(cfg, host raftstore.Config) raftstore.Config {
+	cfg.NodeID, cfg.Peers = host.NodeID, host.Peers
+	cfg.BindAddr, cfg.AdvertiseAddr = host.BindAddr, host.AdvertiseAddr
+	cfg.Transport, cfg.TLS = host.Transport, host.TLS
+	cfg.DataDir, cfg.EncryptionKeyFile = host.DataDir, host.EncryptionKeyFile
+	cfg.Logger, cfg.Registerer = host.Logger, host.Registerer
+	cfg.Clock, cfg.Hooks = host.Clock, host.Hooks
+	cfg.Able, cfg.Fit = host.Able, host.Fit
+	// The simulator's time limits assume the default timers.
+	cfg.Profile, cfg.DisableCrashDetector = host.Profile, host.DisableCrashDetector
+	cfg.CommitTimeout, cfg.DiskDeadline = host.CommitTimeout, host.DiskDeadline
+	return cfg
+}
+
+func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.Node, error) {
+	if s.Failed() {
+		return sim.Node{}, context.Canceled
+	}
+	cfg := onHost(s.user.Config, host)
+	s.tune(&cfg)
+	cfg.Hooks.Inspect = s.inspect(cfg.NodeID)
+	node, err := raftstore.Replicate(p.Ctx, cfg, s.apply)
+	if err != nil {
+		return sim.Node{}, err
+	}
+	if s.user.Worker != nil {
+		go s.runWorker(p, node)
+	}
+	return sim.Node{Store: node.Store, Close: node.Close, Crash: node.Crash, Value: node}, nil
+}
+
+func (s *simulated[S, C, R]) nodeOf(p *sim.Process) *raftstore.Replicated[S, C, R] {
+	return p.Value.(*raftstore.Replicated[S, C, R])
+}
+
+func (s *simulated[S, C, R]) runWorker(p *sim.Process, node *raftstore.Replicated[S, C, R]) {
+	defer failOnPanic(s.World, "Worker")
+	err := s.user.Worker(p.Ctx, node)
+	ending := p.Ctx.Err() != nil || node.Err() != nil || errors.Is(err, raftstore.ErrRemoved)
+	if err != nil && !ending {
+		s.Failf("Worker has failed on %s while that node was running: %v", p.Host, err)
+	}
+}
+
+func (s *simulated[S, C, R]) Recover(h *sim.Host, peers []raftstore.Peer) error {
+	defer failOnPanic(s.World, "a recovery")
+	s.era.Store(new(era))
+	return raftstore.RecoverPeers(h.DataDir(), s.keyFile, raftstore.MachineFor(s.user.Config, s.apply), peers)
+}
+
+func (s *simulated[S, C, R]) Faults() []sim.Fault {
+	return []sim.Fault{{Name: "restore", Procedure: true, LosesData: true, Inject: s.restore}}
+}
+
+// restore takes a backup, goes on, and restores it.
+func (s *simulated[S, C, R]) restore(strike sim.Strike) {
+	var archive bytes.Buffer
+	err := s.Operate(sim.Pick(strike.Dice, s.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
+		return p.Store.SaveSnapshot(ctx, &archive)
+	})
+	if err != nil {
+		return
+	}
+	s.Sleep(time.Second + strike.Lasts)
+	_ = strike.Restore(&archive) // the program must be right whether or not it takes effect
+	s.CheckServing(2*time.Minute, strike.Victim)
+	s.Sleep(time.Second)
+}

@@ -1,0 +1,123 @@
+package storetest
+
+import (
+	"cmp"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+const (
+	clockAdvice = "apply or Config.Setup reads the clock, so a node that replays its log later gets something else: " +
+		"embed raftstore.Dated or raftstore.Timed in the command, and use that time"
+	chanceAdvice = "the state, the command and the time were the same, so apply depends on map order, randomness or a global variable: " +
+		"sort the keys, put random values in the command, and keep all else in the state"
+
+	// horizon is how far ahead the date of a rehearsal can be. Virtual time begins in 2000.
+	horizon = 100 * 365 * 24 * time.Hour
+	// repetitions is how often an outcome must recur before the date gets the blame.
+	repetitions = 10
+)
+
+// rehearsal applies commands to copies of the state, now and on another date, and compares the outcomes.
+type rehearsal struct {
+	calendar *sim.Calendar
+
+	busy  sync.Mutex // held during a check; guards dates
+	dates sim.Dice
+
+	mu        sync.Mutex
+	attempts  map[any]attempt // by their states, since nodes call apply meanwhile; nil between attempts
+	postponed []func()
+}
+
+// check must be called before the command is applied.
+func (r *rehearsal) check(in *inspector, e execution, call typed.Call) {
+	if _, ok := fingerprint.SumUpTo(e.state, limitAt(e.index)); !ok {
+		return
+	}
+	r.busy.Lock()
+	defer r.busy.Unlock()
+	now := time.Now().UTC()
+	later := now.Add(time.Duration(r.dates.Int64N(int64(horizon))))
+	on := func(date time.Time) attempt { return r.try(in, e, call, date) }
+	first, second := on(now), on(later)
+	const layout = "Monday, 2006-01-02 15:04"
+	byDate := differenceOf(e, first, second, now.Format(layout), later.Format(layout))
+	if byDate == "" {
+		return
+	}
+	for range repetitions {
+		byChance := cmp.Or(differenceOf(e, first, on(now), "one call", "another"), differenceOf(e, second, on(later), "one call", "another"))
+		if byChance != "" {
+			in.blame(e, byChance, chanceAdvice)
+			return
+		}
+	}
+	in.blame(e, byDate, clockAdvice)
+}
+
+// try applies the command to a copy of the state.
+func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.Time) attempt {
+	r.mu.Lock()
+	r.attempts = make(map[any]attempt)
+	r.mu.Unlock()
+	var state any
+	var err error
+	r.calendar.On(date, func() {
+		defer func() {
+			if why := recover(); why != nil {
+				site := panicSite()
+				r.afterward(func() {
+					in.blame(e, fmt.Sprint("a restart from a snapshot panicked: ", why), "look at Config.Setup"+site)
+				})
+			}
+		}()
+		state, _, err = call.Rehearse()
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, report := range r.postponed {
+		report()
+	}
+	if err != nil {
+		in.blame(e, "a snapshot would be refused", err.Error())
+	}
+	a := r.attempts[state]
+	r.attempts, r.postponed = nil, nil
+	return a
+}
+
+// note must get the outcome of every call of apply.
+func (r *rehearsal) note(state, result any, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.attempts != nil {
+		r.attempts[state] = attempt{state, result, err}
+	}
+}
+
+// afterward calls report once no attempt is under way, because a goroutine on another date must not touch the world.
+func (r *rehearsal) afterward(report func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.attempts == nil {
+		report()
+	} else {
+		r.postponed = append(r.postponed, report)
+	}
+}
+
+// differenceOf returns "" if two attempts agree, or if the state could not be copied for one of them.
+func differenceOf(e execution, a, b attempt, whereA, whereB string) string {
+	if a.state == nil || b.state == nil {
+		return ""
+	}
+	var h history
+	h.compareAttempt(e.step, whereA, a, historySize)
+	return h.compareAttempt(e.step, whereB, b, historySize)
+}
