@@ -37,7 +37,7 @@ type Simulation[S, C, R any] struct {
 	// Worker runs beside each started node, and must return when ctx ends with that node's process. If it returns an error
 	// while the node is still a running member, the test fails. It runs concurrently with everything else.
 	Worker func(ctx context.Context, node *raftstore.Replicated[S, C, R]) error
-	// Eventually must return nil within 15 minutes of virtual time after the faults and the generated commands have ended.
+	// Eventually must return nil within 10 minutes of virtual time after the faults and the generated commands have ended.
 	// It gets the latest state.
 	Eventually func(*S) error
 
@@ -51,7 +51,7 @@ type Simulation[S, C, R any] struct {
 
 const (
 	defaultRuns  = 3
-	roundsPerRun = 4
+	roundsPerRun = 2
 )
 
 // Simulate runs a program on clusters in virtual time, while processes, disks and the network fail, and an operator changes

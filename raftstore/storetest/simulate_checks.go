@@ -16,7 +16,7 @@ const (
 	// reloadingNode restarts from a snapshot after each command.
 	reloadingNode = "n2"
 	// eventuallyLimit leaves room for several long backoffs.
-	eventuallyLimit = 15 * time.Minute
+	eventuallyLimit = 10 * time.Minute
 )
 
 // inspect returns the raftstore.Hooks.Inspect for one process.
@@ -62,7 +62,7 @@ func (s *simulated[S, C, R]) Finish() {
 	began := time.Now()
 	for {
 		err := s.Call(s.LeadingHost(), "Read", sim.ServeLimit, s.eventually)
-		if err == nil || !s.Sleep(50*time.Millisecond) {
+		if err == nil || !s.Sleep(max(50*time.Millisecond, time.Since(began)/100)) {
 			return
 		}
 		s.Notef("Eventually: %v", err)

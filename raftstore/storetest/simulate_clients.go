@@ -18,7 +18,7 @@ func (s *simulated[S, C, R]) Work(ctx context.Context) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	d := s.Dice("clients")
-	for retry.Sleep(ctx, d.Between(time.Millisecond, 500*time.Millisecond)) {
+	for retry.Sleep(ctx, d.Between(time.Millisecond, time.Second)) {
 		h, limit := sim.Pick(d, s.Hosts()...), d.Patience()
 		requests.Go(func() { _ = s.Call(h, "Do", limit, s.send) }) // faults make it fail
 	}

@@ -117,6 +117,11 @@ func differenceOf(e execution, a, b attempt, whereA, whereB string) string {
 	if a.state == nil || b.state == nil {
 		return ""
 	}
+	sumA, _ := e.release.Scope().SumUpTo(a.state, historySize)
+	sumB, _ := e.release.Scope().SumUpTo(b.state, historySize)
+	if sumA == sumB { // spares the history an outline, which costs far more
+		a.state, b.state = "equal", "equal"
+	}
 	var h history
 	h.compareAttempt(e.step, whereA, a, historySize)
 	return h.compareAttempt(e.step, whereB, b, historySize)

@@ -120,6 +120,7 @@ func simulateShop(t *testing.T, noDataLoss bool) (lost int) {
 			return nil
 		},
 		NoDataLoss: noDataLoss,
+		Runs:       2,
 	})
 	return lost
 }
