@@ -110,6 +110,9 @@ func checkTypes(p typed.Program) error {
 		if field := roundtrip.Unexported(t); field != "" {
 			return unexportedError(t, field)
 		}
+		if err := checkOrderedKeys(t); err != nil {
+			return err
+		}
 	}
 	return nil
 }

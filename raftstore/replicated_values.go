@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -21,6 +22,19 @@ func unexportedError(t reflect.Type, field string) error {
 	}
 	return fmt.Errorf("raftstore: %s would be lost, because JSON omits it: "+
 		"export the field, or tag it `json:\"-\"` if it is only a cache", field)
+}
+
+// checkOrderedKeys returns an error for an ordered map within t whose keys have no order, even if it is only a cache.
+func checkOrderedKeys(t reflect.Type) error {
+	var err error
+	isUnusable := func(part reflect.Type) bool {
+		err = anymap.CheckKey(part)
+		return err != nil
+	}
+	if containsType(t, isUnusable, map[reflect.Type]bool{}) {
+		return fmt.Errorf("raftstore: in %v, %w", t, err)
+	}
+	return nil
 }
 
 // warnOfMapKeys logs the maps that JSON cannot store. They are no error, because a program runs as long as it stores none.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // CacheDifference is a difference within a field that is tagged `json:"-"`.
@@ -32,20 +34,20 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 		return nil
 	}
 	c.inOpaque = c.inOpaque || infoOf(a.Type()).class == opaque
-	if kind := a.Kind(); c.inOpaque && (kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice) {
+	if kind := anymap.KindOf(a); c.inOpaque && (kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice) {
 		if c.visited[referenceTo(a)] {
 			return nil
 		}
 		c.visited[referenceTo(a)] = true
 	}
-	switch a.Kind() {
+	switch anymap.KindOf(a) {
 	case reflect.Pointer, reflect.Interface:
 		return c.values(path, a.Elem(), b.Elem())
 	case reflect.Struct:
 		return c.fields(path, addressable(a), addressable(b))
 	case reflect.Map:
-		for key, value := range a.Seq2() {
-			if d := c.values(path+Scope{Marshaled: true}.keyStep(key), value, b.MapIndex(key)); d != nil {
+		for key, value := range anymap.All(a) {
+			if d := c.values(path+Scope{Marshaled: true}.keyStep(key), value, anymap.Get(b, key)); d != nil {
 				return d
 			}
 		}
@@ -101,5 +103,6 @@ func isSameObject(a, b reflect.Value) bool {
 	if a.Kind() == reflect.Interface {
 		a, b = a.Elem(), b.Elem()
 	}
-	return a.Kind() == b.Kind() && (a.Kind() == reflect.Pointer || a.Kind() == reflect.Map) && a.Pointer() == b.Pointer()
+	kind := anymap.KindOf(a)
+	return kind == anymap.KindOf(b) && (kind == reflect.Pointer || kind == reflect.Map) && anymap.Pointer(a) == anymap.Pointer(b)
 }

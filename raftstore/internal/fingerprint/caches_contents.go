@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // contents outlines what caches hold. It leaves out whatever depends on how a correct cache was built: the order of lists,
@@ -27,7 +29,7 @@ type reference struct {
 }
 
 func referenceTo(v reflect.Value) reference {
-	r := reference{typ: v.Type(), address: v.Pointer()}
+	r := reference{typ: v.Type(), address: anymap.Pointer(v)}
 	if v.Kind() == reflect.Slice {
 		r.length = v.Len()
 	}
@@ -48,7 +50,7 @@ func (c *contents) of(v reflect.Value) Outline {
 	if !v.IsValid() || v.IsZero() {
 		return Outline{}
 	}
-	switch class, kind := infoOf(v.Type()).class, v.Kind(); {
+	switch class, kind := infoOf(v.Type()).class, anymap.KindOf(v); {
 	case kind == reflect.Interface:
 		return c.of(v.Elem())
 	case class == opaque || class == text || isUUID(v.Type()):
@@ -80,11 +82,11 @@ func (c *contents) referredTo(v reflect.Value) Outline {
 		return o
 	}
 	c.known[r] = o // ends cycles
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Pointer:
 		o = c.of(v.Elem())
 	case reflect.Map:
-		o = c.entries(v.Seq2())
+		o = c.entries(anymap.All(v))
 	default:
 		o = c.elements(v)
 	}
@@ -104,7 +106,7 @@ func (c *contents) entries(all iter.Seq2[reflect.Value, reflect.Value]) (o Outli
 		if !value.IsValid() || value.Type().Size() == 0 { // a set
 			part.text = "present"
 		}
-		o.add("["+c.of(key).String()+"]", part)
+		o.add(stepOf(c.of(key)), part)
 	}
 	slices.SortFunc(o.parts, compareOutlines)
 	return o

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // mayHaveCaches reports whether a stored type is searched for the program's caches.
@@ -62,9 +64,9 @@ func addTypesWithin(t reflect.Type, found map[reflect.Type]bool, skips func(refl
 			addTypesWithin(part, found, skips)
 		}
 	}
-	switch t.Kind() {
+	switch anymap.Kind(t) {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		add(t.Elem())
+		add(anymap.Elem(t))
 	case reflect.Struct:
 		for f := range t.Fields() {
 			if !skips(t, f) {

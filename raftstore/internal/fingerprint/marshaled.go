@@ -3,6 +3,8 @@ package fingerprint
 import (
 	"encoding/json"
 	"reflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Scope says how much of a value counts. The zero value is what all releases compare.
@@ -48,7 +50,7 @@ func hasCollections(t reflect.Type) bool {
 	addTypesWithin(t, types, func(reflect.Type, reflect.StructField) bool { return false })
 	for t := range types {
 		isList := t.Kind() == reflect.Slice && t.Elem() != reflect.TypeFor[byte]()
-		if isList || t.Kind() == reflect.Map || t.Kind() == reflect.Interface {
+		if isList || anymap.Kind(t) == reflect.Map || t.Kind() == reflect.Interface {
 			return true
 		}
 	}

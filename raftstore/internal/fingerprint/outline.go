@@ -3,10 +3,13 @@ package fingerprint
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Outline is a copy of what Sum sees in a value, to tell later where another value differs.
@@ -32,7 +35,7 @@ func (s Scope) outline(step string, v reflect.Value) Outline {
 		return Outline{step: step}
 	}
 	o := Outline{step: step}
-	switch info, kind := infoOf(v.Type()), v.Kind(); {
+	switch info, kind := infoOf(v.Type()), anymap.KindOf(v); {
 	case s.Marshaled && IsOpaque(v.Type()):
 		return marshaledOutline(step, v)
 	case info.class == message:
@@ -53,10 +56,10 @@ func (s Scope) outline(step string, v reflect.Value) Outline {
 			o.parts = append(o.parts, s.outline(f.step, v.Field(f.index)))
 		}
 	case kind == reflect.Map:
-		for key, value := range v.Seq2() {
+		for key, value := range anymap.All(v) {
 			o.parts = append(o.parts, s.outline(s.keyStep(key), value))
 		}
-		slices.SortFunc(o.parts, func(a, b Outline) int { return cmp.Compare(a.step, b.step) })
+		slices.SortStableFunc(o.parts, func(a, b Outline) int { return cmp.Compare(a.step, b.step) })
 	case kind == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():
 		o.text = quote(string(v.Bytes()))
 	case kind == reflect.Slice || kind == reflect.Array:
@@ -73,8 +76,11 @@ func (s Scope) keyStep(key reflect.Value) string {
 	if isUUID(key.Type()) {
 		return "[" + quote(textOf(key)) + "]"
 	}
-	return "[" + s.outline("", key).String() + "]"
+	return stepOf(s.outline("", key))
 }
+
+// stepOf returns the step to the entry with a key. It has all parts of the key, because two keys may differ only in the last.
+func stepOf(key Outline) string { return "[" + key.format(math.MaxInt) + "]" }
 
 // scalar formats a value without calling its methods.
 func scalar(v reflect.Value) string {
@@ -110,17 +116,19 @@ func (o Outline) Size() int {
 }
 
 // String returns the value, or the beginning of a large one.
-func (o Outline) String() string {
+func (o Outline) String() string { return o.format(maxText) }
+
+func (o Outline) format(limit int) string {
 	if len(o.parts) == 0 {
 		return cmp.Or(o.text, "empty")
 	}
 	var b strings.Builder
 	for _, p := range o.parts {
-		if b.Len() > maxText {
+		if b.Len() > limit {
 			b.WriteString(" ...")
 			break
 		}
-		b.WriteString(" " + strings.TrimPrefix(p.step, ".") + ":" + p.String())
+		b.WriteString(" " + strings.TrimPrefix(p.step, ".") + ":" + p.format(limit))
 	}
 	return "{" + b.String()[1:] + "}"
 }

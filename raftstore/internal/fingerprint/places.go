@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // maxVisits is at how many places the fields of one struct are listed. Types that refer to each other have countless paths.
@@ -35,7 +37,7 @@ func (w *placeWalk) visit(path string, t reflect.Type, outer []reflect.Type) {
 	w.stopped = !w.yield(cmp.Or(strings.TrimPrefix(path, "."), "the whole value"), t)
 	w.visits[t]++
 	outer = append(outer, t)
-	switch info, kind := infoOf(t), t.Kind(); {
+	switch info, kind := infoOf(t), anymap.Kind(t); {
 	case info.class == encoded:
 		for _, name := range slices.Sorted(maps.Keys(w.kinds)) {
 			w.visit(path+"("+name+")", w.kinds[name], outer)
@@ -44,8 +46,8 @@ func (w *placeWalk) visit(path string, t reflect.Type, outer []reflect.Type) {
 	case kind == reflect.Pointer:
 		w.visit(path, t.Elem(), outer)
 	case kind == reflect.Map:
-		w.visit(path+"[key]", t.Key(), outer)
-		w.visit(path+"[]", t.Elem(), outer)
+		w.visit(path+"[key]", anymap.Key(t), outer)
+		w.visit(path+"[]", anymap.Elem(t), outer)
 	case kind == reflect.Slice || kind == reflect.Array:
 		w.visit(path+"[]", t.Elem(), outer)
 	case w.visits[t] <= maxVisits:

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Sample looks at about limit values of v: all of them if v is small enough, or else the lengths of its large maps and
@@ -46,9 +48,9 @@ func probeOf(v reflect.Value, limit int) probe {
 		probes = append(probes, func(other reflect.Value) bool { other = find(other); return other.IsValid() && p(other) })
 	}
 	t := v.Type()
-	if k := v.Kind(); k == reflect.Map || k == reflect.Slice {
-		n := v.Len()
-		probes = append(probes, func(other reflect.Value) bool { return other.Len() == n })
+	if k := anymap.KindOf(v); k == reflect.Map || k == reflect.Slice {
+		n := anymap.Len(v)
+		probes = append(probes, func(other reflect.Value) bool { return anymap.Len(other) == n })
 	}
 	var large []part
 	eachPart(v, func(p part) bool {
@@ -77,7 +79,7 @@ func eachPart(v reflect.Value, visit func(part) bool) {
 		return
 	}
 	by := func(find func(reflect.Value) reflect.Value) bool { return visit(part{find(v), find}) }
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Pointer, reflect.Interface:
 		by(reflect.Value.Elem)
 	case reflect.Struct:
@@ -92,11 +94,11 @@ func eachPart(v reflect.Value, visit func(part) bool) {
 			}
 		}
 	case reflect.Map:
-		if infoOf(v.Type().Key()).class != plain { // a restored key need not be identical
+		if !anymap.IsOrdered(v.Type()) && infoOf(v.Type().Key()).class != plain { // a restored key need not be identical
 			return
 		}
-		for key, value := range v.Seq2() {
-			if !visit(part{value, func(v reflect.Value) reflect.Value { return v.MapIndex(key) }}) {
+		for key, value := range anymap.FromAnywhere(v) {
+			if !visit(part{value, func(v reflect.Value) reflect.Value { return anymap.Get(v, key) }}) {
 				return
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Sum returns a checksum of v. It is 0 for a zero value.
@@ -90,7 +92,7 @@ func (w *walk) value(v reflect.Value) (sum uint64) {
 }
 
 func (w *walk) plain(v reflect.Value, info *typeInfo) (sum uint64) {
-	switch kind := v.Kind(); {
+	switch kind := anymap.KindOf(v); {
 	case kind == reflect.String:
 		return w.text(v.String())
 	case v.CanInt():
@@ -140,15 +142,13 @@ func (w *walk) fits(n int) bool {
 }
 
 func (w *walk) entries(v reflect.Value) (sum uint64) {
-	if v.Len() == 0 || !w.fits(2*v.Len()) {
+	if n := anymap.Len(v); n == 0 || !w.fits(2*n) {
 		return 0
 	}
-	key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-	for it := v.MapRange(); w.left >= 0 && it.Next(); {
-		key.SetIterKey(it)
-		value.SetIterValue(it)
+	anymap.Scan(v, func(key, value reflect.Value) bool {
 		sum += Combine(w.value(key), w.value(value))
-	}
+		return w.left >= 0
+	})
 	return sum
 }
 

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // class says how the values of a type are compared.
@@ -97,6 +99,8 @@ func classOf(t reflect.Type) class {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return instant
+	case anymap.IsOrdered(t):
+		return plain
 	case t.Kind() == reflect.Struct && t.Implements(reflect.TypeFor[command]()):
 		return encoded
 	case t.PkgPath() == library+"/protovalue" && implements[json.Marshaler](t):

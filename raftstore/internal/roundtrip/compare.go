@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"time"
 	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // comparison walks through a value and its decoded copy, and stops at the first difference that
@@ -90,7 +92,7 @@ func (c *comparison) values(a, b reflect.Value) error {
 }
 
 func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
-	if kind := a.Kind(); isReference(kind) {
+	if kind := a.Kind(); refers(a) {
 		defer func(before bool) { c.byValue = before }(c.byValue)
 		c.byValue = kind == reflect.Map || kind == reflect.Interface
 	}
@@ -104,7 +106,7 @@ func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
 	case info.equal != nil:
 		return c.equivalent(a, b, info.equal(addressable(a), addressable(b)))
 	}
-	switch a.Kind() {
+	switch anymap.KindOf(a) {
 	case reflect.Struct:
 		return c.structs(addressable(a), addressable(b), info.fields)
 	case reflect.Pointer:
@@ -157,7 +159,7 @@ func isBytes(t reflect.Type) bool {
 // enter records a reference, and reports whether its content has yet to be compared.
 func (c *comparison) enter(a, b reflect.Value) bool {
 	r := referenceOf(a)
-	if r.start == b.Pointer() {
+	if r.start == anymap.Pointer(b) {
 		return false // both refer to something outside, such as a global variable
 	}
 	if !c.message && c.shared == nil {
@@ -194,11 +196,13 @@ func (c *comparison) structs(a, b reflect.Value, fields []field) error {
 
 func (c *comparison) pointers(a, b reflect.Value) error {
 	switch {
+	case b.IsNil() && pointsToZeroMap(a):
+		return c.lostPointer(a, b)
 	case a.IsNil() || b.IsNil():
 		return c.expect(a.IsNil() == b.IsNil())
 	case a.Type().Elem().Size() == 0 || !c.enter(a, b):
 		return nil
-	case isReference(a.Elem().Kind()):
+	case isReference(a.Type().Elem()):
 		c.push(Dereference)
 		defer c.pop()
 	}
@@ -229,7 +233,7 @@ func (c *comparison) lists(a, b reflect.Value) error {
 }
 
 func (c *comparison) maps(a, b reflect.Value) error {
-	if !a.IsNil() && !c.enter(a, b) {
+	if !anymap.IsNil(a) && !c.enter(a, b) {
 		return nil
 	}
 	if c.trustsKeys(a) && a.Len() != b.Len() && !hasKeys(b, a) { // keys have merged
@@ -240,7 +244,7 @@ func (c *comparison) maps(a, b reflect.Value) error {
 }
 
 func (c *comparison) trustsKeys(m reflect.Value) bool {
-	return !c.strict && infoOf(m.Type().Key()).trusted
+	return !c.strict && m.Kind() == reflect.Map && infoOf(m.Type().Key()).trusted
 }
 
 // hasKeys reports whether the map m has all keys of another.
@@ -255,7 +259,7 @@ func hasKeys(m, other reflect.Value) bool {
 
 func (c *comparison) entries(a, b reflect.Value) error {
 	var byText map[string]reflect.Value // keys such as times need not be identical in a message
-	if c.message && infoOf(a.Type().Key()).encodes {
+	if c.message && a.Kind() == reflect.Map && infoOf(a.Type().Key()).encodes {
 		byText = make(map[string]reflect.Value)
 		for key, value := range b.Seq2() {
 			byText[keyText(key)] = value
@@ -263,7 +267,7 @@ func (c *comparison) entries(a, b reflect.Value) error {
 	}
 	for _, e := range sortedEntries(a) {
 		c.push(e.text)
-		other := b.MapIndex(e.key)
+		other := anymap.Get(b, e.key)
 		if !other.IsValid() {
 			other = byText[e.text]
 		}
@@ -272,7 +276,7 @@ func (c *comparison) entries(a, b reflect.Value) error {
 			c.tolerate(c.changed)
 			c.pop()
 			continue
-		case !other.IsValid() && !utf8.ValidString(e.text):
+		case !other.IsValid() && (!utf8.ValidString(e.text) || hasInvalidText(e.key)):
 			return c.differs("has a key that is not valid UTF-8: encode it as hex")
 		case !other.IsValid():
 			return c.changed()
@@ -282,7 +286,7 @@ func (c *comparison) entries(a, b reflect.Value) error {
 		}
 		c.pop()
 	}
-	return c.expect(a.Len() == b.Len())
+	return c.expect(anymap.Len(a) == anymap.Len(b))
 }
 
 func (c *comparison) interfaces(a, b reflect.Value) error {
@@ -292,8 +296,8 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 		return c.expect(!b.IsValid())
 	case b.IsValid() && a.Type() == b.Type():
 		return c.values(a, b)
-	case !b.IsValid() && (a.Kind() == reflect.Slice || a.Kind() == reflect.Map) && c.message:
-		return c.expect(a.Len() == 0)
+	case !b.IsValid() && (a.Kind() == reflect.Slice || anymap.KindOf(a) == reflect.Map) && c.message:
+		return c.expect(anymap.Len(a) == 0)
 	case !b.IsValid() && a.Kind() == reflect.Pointer && c.message:
 		return c.expect(a.IsNil())
 	case !b.IsValid():

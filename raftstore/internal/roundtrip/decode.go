@@ -14,6 +14,8 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // sameRules are the rules of encoding/json, except that the input is not validated in a pass of its own.
@@ -31,6 +33,9 @@ var delegated = jsonv2.JoinOptions(sameRules, jsonv2.WithUnmarshalers(jsonv2.Joi
 func delegate[T any](d *jsontext.Decoder, into T) error {
 	if _, isTime := any(into).(*time.Time); isTime {
 		return errors.ErrUnsupported // which selects the default
+	}
+	if v := reflect.ValueOf(into).Elem(); anymap.IsOrdered(v.Type()) {
+		return decodeOrdered(d, v)
 	}
 	data, err := d.ReadValue()
 	if err != nil {

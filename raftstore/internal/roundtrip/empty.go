@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Empty tells empty maps and slices from nil ones, in the fields of one name. With omitempty, JSON
@@ -84,14 +86,14 @@ func (w *emptyWalk) wants(f field) bool {
 
 // walk reports whether it has changed v itself, as opposed to something that v refers to.
 func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
-	if !mayHaveFields(v.Type()) || isReference(v.Kind()) && (v.IsNil() || !w.firstVisit(v)) {
+	if !mayHaveFields(v.Type()) || (refers(v) && (anymap.IsNil(v) || !w.firstVisit(v))) {
 		return false
 	}
 	if infoOf(v.Type()).custom() {
 		w.custom++
 		defer func() { w.custom-- }()
 	}
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Struct:
 		return w.walkFields(v)
 	case reflect.Pointer:
@@ -104,7 +106,7 @@ func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
 	case reflect.Map:
 		for _, e := range sortedEntries(v) {
 			if value := addressable(e.value); w.walk(value) {
-				v.SetMapIndex(e.key, value)
+				anymap.Set(v, e.key, value)
 			}
 		}
 	default:
@@ -157,8 +159,8 @@ func (Codec) IsEmpty(v any) bool { return isEmpty(reflect.ValueOf(v).Elem()) }
 
 func isEmpty(v reflect.Value) bool {
 	switch info := infoOf(v.Type()); {
-	case isCollection(v.Type()):
-		return v.Len() == 0
+	case isCollection(anymap.JSONType(v.Type())):
+		return anymap.Len(v) == 0
 	case v.Kind() != reflect.Struct || info.encodes || info.time:
 		return v.IsZero()
 	default:

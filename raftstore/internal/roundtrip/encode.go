@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"io"
 	"reflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 const (
@@ -39,6 +41,8 @@ func (e *encoder) value(v reflect.Value, depth int) {
 	switch {
 	case depth > deepestSplit || !isLarge(v):
 		e.whole(v)
+	case anymap.IsOrdered(v.Type()):
+		e.orderedEntries(v, depth+1)
 	case v.Kind() == reflect.Struct:
 		e.fields(v, depth+1)
 	case v.Kind() == reflect.Map:
@@ -145,6 +149,18 @@ func (f *placedField) isSplittable(v reflect.Value) bool {
 
 func isLarge(v reflect.Value) bool { return countDown(v, largeValue) < 0 }
 
+func countDownEntries(m reflect.Value, n int) int {
+	size := anymap.Len(m)
+	n -= size
+	if size > 0 && mayHaveFields(anymap.Elem(m.Type())) {
+		anymap.Scan(m, func(_, value reflect.Value) bool {
+			n = countDown(value, n)
+			return n >= 0
+		})
+	}
+	return n
+}
+
 // countDown subtracts the number of parts into which v can be split from n. It stops below zero.
 func countDown(v reflect.Value, n int) int {
 	if n < 0 || !v.IsValid() || !mayHaveFields(v.Type()) {
@@ -154,18 +170,14 @@ func countDown(v reflect.Value, n int) int {
 	if info.encodes || v.Kind() == reflect.Interface && v.NumMethod() > 0 {
 		return n
 	}
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Struct:
 		for i := range info.layout {
 			part, _ := v.FieldByIndexErr(info.layout[i].Index) // invalid in an embedded pointer that is nil
 			n = countDown(part, n-1)
 		}
 	case reflect.Map:
-		if n -= v.Len(); mayHaveFields(v.Type().Elem()) {
-			for entry := v.MapRange(); n >= 0 && entry.Next(); {
-				n = countDown(entry.Value(), n)
-			}
-		}
+		n = countDownEntries(v, n)
 	case reflect.Slice, reflect.Array:
 		for i := 0; i < v.Len() && n >= 0 && v.Type().Elem().Kind() != reflect.Uint8; i++ {
 			n = countDown(v.Index(i), n-1)

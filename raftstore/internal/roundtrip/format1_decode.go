@@ -7,6 +7,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // DecodeExact is like Decode. It also reports whether the document appears to have been written from
@@ -62,7 +64,7 @@ func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err er
 // mayWrite returns false if no value of type t has this JSON. It looks only at the start of each collection.
 func mayWrite(t reflect.Type, data document) bool {
 	const samples = 16
-	t = indirect(t)
+	t = anymap.JSONType(indirect(t))
 	info, kind := infoOf(t), t.Kind()
 	switch {
 	case info.encodes || kind == reflect.Interface || kind == reflect.Pointer || data[0] == 'n':

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // usage records, for each field name, whether the field holds a value anywhere in a document. Names are
@@ -55,7 +57,7 @@ func (u *usage) misread(written Notes) error {
 }
 
 func (u *usage) holdsValue(v reflect.Value) bool {
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Struct:
 		return u.structHoldsValue(v)
 	case reflect.Pointer, reflect.Interface:
@@ -64,12 +66,12 @@ func (u *usage) holdsValue(v reflect.Value) bool {
 		}
 		return !v.IsNil()
 	case reflect.Map:
-		if mayHaveFields(v.Type().Elem()) && u.firstVisit(v) {
-			for _, value := range v.Seq2() {
+		if mayHaveFields(anymap.Elem(v.Type())) && u.firstVisit(v) {
+			for _, value := range anymap.All(v) {
 				u.holdsValue(value)
 			}
 		}
-		return v.Len() > 0
+		return anymap.Len(v) > 0
 	case reflect.Slice, reflect.Array:
 		if mayHaveFields(v.Type().Elem()) {
 			for i := range v.Len() {
@@ -122,7 +124,7 @@ func (f field) mayLookZero() bool {
 
 // mayLookSet reports whether the field's JSON may look set when it is zero.
 func (f field) mayLookSet() bool {
-	switch f.typ.Kind() {
+	switch anymap.Kind(f.typ) {
 	case reflect.Pointer, reflect.Interface:
 		return false
 	case reflect.Struct, reflect.Array:
@@ -145,8 +147,8 @@ func mayHaveNotes(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return false
 	}
 	seen[t] = true
-	if t.Kind() != reflect.Struct {
-		return mayHaveNotes(t.Elem(), seen)
+	if anymap.Kind(t) != reflect.Struct {
+		return mayHaveNotes(anymap.Elem(t), seen)
 	}
 	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool { return f.mayBeNoted() || !f.hidden && mayHaveNotes(f.typ, seen) })
 }

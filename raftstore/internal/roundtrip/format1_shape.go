@@ -6,6 +6,8 @@ import (
 	"io"
 	"reflect"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // shapeOf returns a hash that changes if the type might read a document differently. The version
@@ -32,10 +34,10 @@ func describe(w io.Writer, t reflect.Type, seen map[reflect.Type]int) {
 	seen[t] = len(seen)
 	info := infoOf(t)
 	fmt.Fprintf(w, "%v %v %v(", t, t.Kind(), info.decodes)
-	switch t.Kind() {
+	switch anymap.Kind(t) {
 	case reflect.Map:
-		describe(w, t.Key(), seen)
-		describe(w, t.Elem(), seen)
+		describe(w, anymap.Key(t), seen)
+		describe(w, anymap.Elem(t), seen)
 	case reflect.Array:
 		fmt.Fprint(w, t.Len())
 		describe(w, t.Elem(), seen)

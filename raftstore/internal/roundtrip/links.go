@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Link records that the pointer, slice or map at one path in a state shares memory with another.
@@ -21,7 +23,8 @@ type Link struct {
 	Resize   bool   `json:"resize,omitempty"` // the link only sets the capacity
 	Zone     string `json:"zone,omitempty"`
 	Bytes    []byte `json:"bytes,omitzero"`
-	Empty    bool   `json:"-"` // the collection is not nil; a reader makes such links from Notes.Empty
+	New      bool   `json:"new,omitempty"` // At points to a zero value, which JSON writes as null
+	Empty    bool   `json:"-"`             // the collection is not nil; a reader makes such links from Notes.Empty
 }
 
 // intricate reports whether a link does more than make two pointers or maps equal. Such links
@@ -48,7 +51,7 @@ type region struct {
 }
 
 func newRegion(a, b reflect.Value, at *position) region {
-	r := region{span: spanOf(a), decoded: b.Pointer(), typ: a.Type(), at: at}
+	r := region{span: spanOf(a), decoded: anymap.Pointer(b), typ: a.Type(), at: at}
 	if a.Kind() == reflect.Slice {
 		r.capacity = a.Cap()
 	}
@@ -68,7 +71,8 @@ func spanOf(v reflect.Value) span {
 	case reflect.Slice:
 		size = v.Type().Elem().Size() * uintptr(v.Len())
 	}
-	return span{v.Pointer(), v.Pointer() + size}
+	start := anymap.Pointer(v)
+	return span{start, start + size}
 }
 
 // overlapping returns the start of each span that overlaps another.
@@ -151,7 +155,8 @@ func linksTo(homes []*region, regions []region) ([]Link, error) {
 func (l *Link) lookInside(home, r *region) bool {
 	t, offset := home.typ, r.start-home.start
 	if t.Kind() == reflect.Pointer {
-		if t = t.Elem(); home.at != nil && isReference(t.Kind()) {
+		t = t.Elem()
+		if home.at != nil && isReference(t) {
 			l.To = append(l.To, Dereference)
 		}
 	}

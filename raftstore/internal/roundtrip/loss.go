@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // encodeAgain encodes a value that was decoded from a document of that size.
@@ -23,7 +25,7 @@ func encodeAgain(v reflect.Value, size int) (document, error) {
 
 // documents is like compare, but parses large documents one part at a time.
 func (s *search) documents(t reflect.Type, name string, stored, again document) error {
-	t = indirect(t)
+	t = anymap.JSONType(indirect(t))
 	switch info := infoOf(t); {
 	case info.dropped || again.extends(stored):
 		return nil
@@ -83,6 +85,9 @@ type member struct {
 func (s *search) compare(t reflect.Type, name string, stored, again any) error {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
+	}
+	if t != nil {
+		t = anymap.JSONType(t)
 	}
 	if t != nil && infoOf(t).decodes {
 		if infoOf(t).dropped {

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	jsonv2 "github.com/go-json-experiment/json"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // An ordinary type uses nothing on which encoding/json and go-json-experiment could disagree, except for the parts that
@@ -29,6 +31,9 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	case t == numberType || t == rawType || t == reflect.TypeFor[any]() || t == reflect.TypeFor[[]byte]():
 		o.delegates = true
 		return true
+	case anymap.IsOrdered(t):
+		o.delegates = true
+		return anymap.CheckKey(t) == nil && o.accepts(anymap.JSONType(t))
 	case info.decodes:
 		o.delegates = true
 		o.callsProgram = o.callsProgram || !info.dropped
@@ -80,7 +85,7 @@ func (o *ordinariness) acceptsFields(t reflect.Type) bool {
 }
 
 func isOrdinaryEmbedding(f reflect.StructField) bool {
-	return !infoOf(indirect(f.Type)).custom() && (f.IsExported() || f.Type.Kind() == reflect.Struct)
+	return !hasMethods(indirect(f.Type)) && (f.IsExported() || f.Type.Kind() == reflect.Struct)
 }
 
 func hasOrdinaryOptions(tag string) bool {

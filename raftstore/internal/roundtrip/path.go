@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // A path leads to a part of a value. Its steps are the names of fields, the keys of maps and the
@@ -29,6 +31,8 @@ func (p path) String() string {
 		switch _, err := strconv.Atoi(step); {
 		case err == nil:
 			b.WriteString("[" + step + "]")
+		case strings.HasPrefix(step, `{"`) && json.Valid([]byte(step)): // a key with fields
+			fmt.Fprintf(&b, "[%.200s]", step)
 		case unusual || step == "" || len(step) > 64:
 			fmt.Fprintf(&b, "[%.64q]", step)
 		default:
@@ -93,13 +97,15 @@ type mapEntry struct {
 	key, value reflect.Value
 }
 
-// sortedEntries returns the entries of a map in the same order on every node.
+// sortedEntries returns the entries of a map in the order of its JSON, which is the same on every node.
 func sortedEntries(m reflect.Value) []mapEntry {
-	entries := make([]mapEntry, 0, m.Len())
-	for key, value := range m.Seq2() {
-		entries = append(entries, mapEntry{keyText(key), key, value})
+	entries := make([]mapEntry, 0, anymap.Len(m))
+	for key, value := range anymap.All(m) {
+		entries = append(entries, mapEntry{stepTo(m, key), key, value})
 	}
-	slices.SortFunc(entries, func(a, b mapEntry) int { return strings.Compare(a.text, b.text) })
+	if !anymap.IsOrdered(m.Type()) {
+		slices.SortFunc(entries, func(a, b mapEntry) int { return strings.Compare(a.text, b.text) })
+	}
 	return entries
 }
 
@@ -138,7 +144,7 @@ func tryAlone(v reflect.Value) error {
 // parts returns the fields, elements or values that encoding/json visits in v.
 func parts(v reflect.Value) iter.Seq2[string, reflect.Value] {
 	return func(yield func(string, reflect.Value) bool) {
-		switch v.Kind() {
+		switch anymap.KindOf(v) {
 		case reflect.Struct:
 			for _, f := range infoOf(v.Type()).fields {
 				if !f.hidden && !yield(f.name, fieldOf(v, f)) {

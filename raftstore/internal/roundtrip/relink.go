@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 var (
@@ -23,11 +25,13 @@ func relink(root reflect.Value, links []Link) error {
 			switch {
 			case l.Empty && isCollection(place.Type()):
 				makeEmpty(place)
+			case l.New && place.Kind() == reflect.Pointer:
+				place.Set(reflect.New(place.Type().Elem()))
 			case l.Zone != "":
 				return setZone(place, l.Zone, zones)
 			case l.Bytes != nil && isBytes(place.Type()):
 				place.SetBytes(append([]byte(nil), l.Bytes...))
-			case l.Bytes != nil, l.Empty: // the field has another type now
+			case l.Bytes != nil, l.Empty, l.New: // the field has another type now
 			case l.Resize:
 				return setCapacity(place, l.Capacity)
 			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(place, home) }) != nil:
@@ -114,7 +118,7 @@ func (l Link) share(place, home reflect.Value) error {
 	default:
 		home = concrete(home)
 	}
-	if home.Kind() != old.Kind() || !isReference(home.Kind()) || !home.CanConvert(old.Type()) {
+	if home.Kind() != old.Kind() || !refers(home) || !home.CanConvert(old.Type()) {
 		return errNoSuchPlace
 	}
 	place.Set(home.Convert(old.Type()))
@@ -135,12 +139,12 @@ func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
 		return errDropped
 	case len(to) == 0:
 		return change(v)
-	case isReference(v.Kind()) && v.IsNil():
+	case refers(v) && anymap.IsNil(v):
 		return errNoSuchPlace
 	}
-	switch v.Kind() {
+	switch anymap.KindOf(v) {
 	case reflect.Pointer:
-		if isReference(v.Elem().Kind()) {
+		if isReference(v.Type().Elem()) {
 			to = to[1:]
 		}
 		return visit(v.Elem(), to, change)
@@ -149,9 +153,9 @@ func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
 		defer v.Set(content)
 		return visit(content, to, change)
 	case reflect.Map:
-		if key, ok := parseKey(v.Type().Key(), to[0]); ok && v.MapIndex(key).IsValid() {
-			value := addressable(v.MapIndex(key))
-			defer v.SetMapIndex(key, value)
+		if key, ok := keyAt(v, to[0]); ok && anymap.Get(v, key).IsValid() {
+			value := addressable(anymap.Get(v, key))
+			defer anymap.Set(v, key, value)
 			return visit(value, to[1:], change)
 		}
 	case reflect.Slice, reflect.Array:

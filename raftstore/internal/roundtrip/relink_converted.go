@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Relinker restores the notes of a state while parts of it are converted to other types.
@@ -85,14 +87,14 @@ func (p *Place) Forget() {
 }
 
 // MoveTo is for the entry of a map whose key has been converted.
-func (p *Place) MoveTo(key reflect.Value) {
+func (p *Place) MoveTo(m, key reflect.Value) {
 	for _, e := range p.pendingEnds() {
 		*e.path = slices.Clone(*e.path)
-		(*e.path)[p.depth-1] = keyText(key)
+		(*e.path)[p.depth-1] = stepTo(m, key)
 	}
 }
 
-func (l Link) completesValue() bool { return l.Zone != "" || l.Bytes != nil || l.Empty }
+func (l Link) completesValue() bool { return l.Zone != "" || l.Bytes != nil || l.Empty || l.New }
 
 // split returns the links within a place, with paths that start there, and the ends of those that cross its border.
 // Sharing the value as a whole is neither.
@@ -155,15 +157,15 @@ func (r *Relinker) Convert(p *Place, old reflect.Value, convert func(any) any) (
 
 // findReferences notes the first path to each pointer, map and slice in a value.
 func findReferences(v reflect.Value, at path, places map[reference]path) {
-	if v = concrete(v); isReference(v.Kind()) {
-		if _, seen := places[referenceOf(v)]; seen || v.IsNil() {
+	if v = concrete(v); refers(v) {
+		if _, seen := places[referenceOf(v)]; seen || anymap.IsNil(v) {
 			return
 		}
 		places[referenceOf(v)] = slices.Clone(at)
 	}
 	switch {
 	case !v.IsValid():
-	case v.Kind() == reflect.Pointer && isReference(v.Elem().Kind()):
+	case v.Kind() == reflect.Pointer && isReference(v.Type().Elem()):
 		findReferences(v.Elem(), append(at, Dereference), places)
 	default:
 		for step, part := range parts(addressable(reflect.Indirect(v))) {
@@ -176,7 +178,7 @@ func findReferences(v reflect.Value, at path, places map[reference]path) {
 func follow(old reflect.Value, to path, places map[reference]path) (moved path, ok bool) {
 	for n := len(to); n >= 0 && !ok; n-- {
 		_ = visit(old, to[:n], func(v reflect.Value) error { // a place that is gone is not kept either
-			if v = concrete(v); isReference(v.Kind()) {
+			if v = concrete(v); refers(v) {
 				moved, ok = places[referenceOf(v)]
 				moved = slices.Concat(moved, to[n:])
 			}
@@ -214,7 +216,7 @@ func (l Link) fits(state reflect.Value) bool {
 			return nil
 		})
 	}
-	return l.Resize || len(types) < 2 || (isReference(types[0].Kind()) && indirect(types[0]) == indirect(types[1]))
+	return l.Resize || len(types) < 2 || (isReference(types[0]) && indirect(types[0]) == indirect(types[1]))
 }
 
 // withoutLostZeros drops the links that only empty a field which the reader lacks. Forget cannot reach inside a type's own methods.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // Hints say what a document cannot show about the type that it was written from. Each is a mark, the name of a field's
@@ -39,6 +41,7 @@ type nesting struct {
 }
 
 func (h *Hints) collect(n nesting, seen map[nesting]bool) {
+	n.typ = anymap.JSONType(n.typ)
 	if seen[n] || !mayHaveFields(n.typ) || n.typ.Kind() == reflect.Interface {
 		return
 	}
@@ -84,6 +87,7 @@ func (s *renameSearch) value(n nesting, stored any) {
 	for n.typ.Kind() == reflect.Pointer {
 		n.typ = n.typ.Elem()
 	}
+	n.typ = anymap.JSONType(n.typ)
 	object, isObject := stored.(map[string]any)
 	list, isList := stored.([]any)
 	switch kind := n.typ.Kind(); {

@@ -3,6 +3,8 @@ package roundtrip
 import (
 	"reflect"
 	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // simple describes a type that consists of booleans, numbers, strings, bytes and times, in structs and slices or behind
@@ -27,7 +29,7 @@ type simpleField struct {
 
 // simpleOf returns nil unless the type is simple. outer lists the types that contain t.
 func simpleOf(t reflect.Type, outer ...reflect.Type) *simple {
-	s := &simple{kind: t.Kind(), time: t == timeType, bytes: isBytes(t)}
+	s := &simple{kind: anymap.Kind(t), time: t == timeType, bytes: isBytes(t)}
 	if s.time {
 		return s
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 const (
@@ -59,7 +61,7 @@ func (s *survey) grow(n int) {
 
 // value takes an addressable value. byValue means that encoding/json cannot take its address.
 func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) {
-	kind := v.Kind()
+	kind := anymap.KindOf(v)
 	switch {
 	case v.Type() == timeType:
 		t := timeOf(v)
@@ -72,7 +74,7 @@ func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) 
 		return utf8.ValidString(v.String())
 	case !mayHaveFields(v.Type()):
 		return true
-	case s.depth == deepestSurvey:
+	case s.depth >= deepestSurvey:
 		return false
 	}
 	s.depth++
@@ -83,7 +85,7 @@ func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) 
 		s.refer(v)
 		ok = s.value(v.Elem(), infoOf(v.Type().Elem()), false)
 	case reflect.Map:
-		ok = v.IsNil() || s.entries(v)
+		ok = anymap.IsNil(v) || s.entries(v)
 	case reflect.Slice:
 		s.refer(v)
 		ok = s.elements(v, false)
@@ -123,16 +125,13 @@ func (s *survey) elements(list reflect.Value, byValue bool) bool {
 
 func (s *survey) entries(m reflect.Value) bool {
 	s.refer(m)
-	key, value := reflect.New(m.Type().Key()).Elem(), reflect.New(m.Type().Elem()).Elem()
-	keys, values := infoOf(key.Type()), infoOf(value.Type())
-	for entry := m.MapRange(); entry.Next(); {
-		key.SetIterKey(entry)
-		value.SetIterValue(entry)
-		if !keySurvives(key, keys) || !s.value(value, values, true) {
-			return false
-		}
+	keys, values := infoOf(anymap.Key(m.Type())), infoOf(anymap.Elem(m.Type()))
+	if m.Kind() == reflect.Map {
+		return anymap.Scan(m, func(key, value reflect.Value) bool { return keySurvives(key, keys) && s.value(value, values, true) })
 	}
-	return true
+	s.depth++ // each entry is an object
+	defer func() { s.depth-- }()
+	return anymap.Scan(m, func(key, value reflect.Value) bool { return s.orderedKey(key, keys) && s.value(value, values, false) })
 }
 
 func keySurvives(key reflect.Value, info *typeInfo) bool {
@@ -201,7 +200,7 @@ func isTransparent(t reflect.Type) bool {
 	case reflect.Map:
 		return isReadableKey(t.Key())
 	case reflect.Pointer: // a target that is written as null would come back as a nil pointer
-		return t.Name() == "" && (t.Elem() == timeType || !isReference(t.Elem().Kind()) && !hasMethods(t.Elem()))
+		return t.Name() == "" && (t.Elem() == timeType || !isReference(t.Elem()) && !hasMethods(t.Elem()))
 	case reflect.Struct:
 		_, ok := layoutOf(t)
 		return ok && !slices.ContainsFunc(fieldsOf(t), func(f field) bool { return !f.isTransparent(t.Field(f.index)) })

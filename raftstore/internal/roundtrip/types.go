@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 var (
@@ -28,6 +30,7 @@ type typeInfo struct {
 	time             bool    // time.Time, or a type defined from it
 	fields           []field // a struct's fields, except those that hold no data
 	equal            func(a, b reflect.Value) bool
+	simple           func() *simple // see simpleOf
 }
 
 type field struct {
@@ -48,6 +51,16 @@ func infoOf(t reflect.Type) *typeInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*typeInfo)
 	}
+	info := newInfo(t)
+	info.simple = sync.OnceValue(func() *simple { return simpleOf(t) })
+	infos.Store(t, info)
+	return info
+}
+
+func newInfo(t reflect.Type) *typeInfo {
+	if anymap.IsOrdered(t) { // it counts as a map, without methods or fields
+		return &typeInfo{transparent: true}
+	}
 	info := &typeInfo{
 		encodes: encodesItself(t), decodes: decodesItself(t), transparent: isTransparent(t),
 		dropped: implements[dropper](t) && t.Size() == 0,
@@ -62,7 +75,6 @@ func infoOf(t reflect.Type) *typeInfo {
 		info.needsAddress = info.encodes && slices.ContainsFunc(info.fields, func(f field) bool { return f.hidden }) &&
 			!t.Implements(reflect.TypeFor[json.Marshaler]()) && !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 	}
-	infos.Store(t, info)
 	return info
 }
 
@@ -116,6 +128,10 @@ func fieldsOf(t reflect.Type) (fields []field) {
 
 func isBinary(t reflect.Type) bool {
 	for range 8 { // bounded, because a type can be its own element type
+		if anymap.IsOrdered(t) {
+			t = anymap.Elem(t)
+			continue
+		}
 		if k := t.Kind(); k != reflect.Pointer && k != reflect.Slice && k != reflect.Map || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
 			return false
 		}
@@ -180,8 +196,9 @@ func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen ma
 	if seen[t] || !mayHaveFields(t) {
 		return false
 	}
-	if seen[t] = true; t.Kind() != reflect.Struct {
-		return mayContain(t.Elem(), matches, exported, seen)
+	seen[t] = true
+	if anymap.Kind(t) != reflect.Struct {
+		return mayContain(anymap.Elem(t), matches, exported, seen)
 	}
 	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool {
 		return matches(f) || mayContain(f.typ, matches, exported && !f.hidden, seen)
@@ -192,6 +209,7 @@ func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen ma
 func Unexported(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
 
 func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
+	t = anymap.JSONType(t)
 	if seen[t] || infoOf(t).encodes || t == reflect.TypeFor[*url.Userinfo]() { // nil in most URLs; others are caught by their value
 		return ""
 	}
@@ -214,6 +232,7 @@ func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
 // isPlain reports whether a message of this type can lose nothing but invalid UTF-8, so that it
 // need not be decoded to check it. When in doubt, it returns false.
 func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
+	t = anymap.JSONType(t)
 	if seen[t] || infoOf(t).dropped {
 		return true
 	}
@@ -225,7 +244,7 @@ func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case reflect.Interface:
 		return false
 	case reflect.Pointer:
-		return !isReference(t.Elem().Kind()) && isPlain(t.Elem(), seen) // null could mean either
+		return !isReference(t.Elem()) && isPlain(t.Elem(), seen) // null could mean either
 	case reflect.Map:
 		return isPlain(t.Key(), seen) && isPlain(t.Elem(), seen)
 	case reflect.Slice, reflect.Array:
@@ -243,10 +262,18 @@ func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return true
 }
 
-func isReference(k reflect.Kind) bool {
+// refers reports whether v is a reference. It may be invalid.
+func refers(v reflect.Value) bool { return v.IsValid() && isReference(v.Type()) }
+
+func isReference(t reflect.Type) bool {
+	k := anymap.Kind(t)
 	return k == reflect.Pointer || k == reflect.Map || k == reflect.Slice || k == reflect.Interface
 }
 
 func mayHaveFields(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct || t.Kind() == reflect.Array || isReference(t.Kind())
+	switch t.Kind() {
+	case reflect.Struct, reflect.Array, reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
+		return true
+	}
+	return false
 }

@@ -100,7 +100,8 @@ func (k *checker) pair(p *pair, path string, inOld bool) {
 		k.choice(p.elem, path)
 		return
 	}
-	if p.key != nil && (p.key.best().own.label != "string" || p.key.best().conversion != nil) { // any key is text
+	// Any key of a Go map is text.
+	if p.key != nil && (p.own.Kind == kindOrdered || p.key.best().own.label != "string" || p.key.best().conversion != nil) {
 		k.choice(p.key, path+"[key]")
 	}
 	k.choice(p.elem, path+"[*]")

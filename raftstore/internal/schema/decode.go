@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strconv"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -156,7 +157,9 @@ func (d *decoder) noteUnset(p *pair) {
 
 func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) && (v.data != nil || !p.converts) {
-		v.place.Forget()
+		if p.stored.Kind != p.own.Kind { // otherwise, a link may restore the pointer
+			v.place.Forget()
+		}
 		if v.data != nil && p.own.Decodes && p.unmarshal(v.data, into) != nil { // its method may give null a meaning
 			into.SetZero()
 		}
@@ -220,25 +223,36 @@ func (d *decoder) entries(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) {
 		return nil
 	}
-	into.Set(reflect.MakeMap(into.Type()))
-	elem := reflect.New(into.Type().Elem()).Elem()
-	for text, data := range roundtrip.Parts(v.data) {
+	if err := anymap.CheckKey(into.Type()); err != nil { // the old type of a conversion may have any
+		return roundtrip.Loss("cannot be decoded: %v", err)
+	}
+	anymap.Make(into)
+	elem := reflect.New(anymap.Elem(into.Type())).Elem()
+	for e := range roundtrip.Entries(v.data) {
 		elem.SetZero()
-		part := value{data: data, place: v.place.In(text)}
-		key, err := p.key.decodeKey(text)
+		part := value{data: e.Value, place: v.place.In(e.Step)}
+		key, err := d.key(p, e)
 		if err == nil {
 			err = d.choice(p.elem, part, elem)
 		}
-		if err == nil && into.MapIndex(key).IsValid() {
+		if err == nil && anymap.Get(into, key).IsValid() {
 			err = roundtrip.Loss("would get the same key as another entry")
 		}
 		if err != nil {
-			return roundtrip.Within(text, err)
+			return roundtrip.Within(e.Step, err)
 		}
-		into.SetMapIndex(key, elem)
-		part.place.MoveTo(key)
+		anymap.Set(into, key, elem)
+		part.place.MoveTo(into, key)
 	}
 	return nil
+}
+
+func (d *decoder) key(p *pair, e roundtrip.Entry) (reflect.Value, error) {
+	if p.own.Kind == kindMap {
+		return p.key.decodeKey(e.Step)
+	}
+	key := reflect.New(p.own.Key.goType).Elem()
+	return key, d.choice(p.key, value{data: e.Key, isSet: true}, key)
 }
 
 func (c *choice) decodeKey(text string) (reflect.Value, error) {

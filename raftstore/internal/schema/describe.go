@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
@@ -97,6 +98,9 @@ func (d describer) describeParts(t *Type) {
 		t.Kind = kindNumber
 	case isBytes(goType):
 		t.Kind = kindBytes
+	case anymap.IsOrdered(goType):
+		t.Kind = kindOrdered
+		t.Key, t.Elem = d.describe(anymap.Key(goType)), d.describe(anymap.Elem(goType))
 	case t.Kind == kindMap:
 		t.Key, t.Elem = d.describe(goType.Key()), d.describe(goType.Elem())
 	case t.Kind == kindArray:
@@ -160,6 +164,8 @@ func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer
 			if leadsToMembers(f.Type, map[reflect.Type]bool{}) || holdsArgumentOf(f.Type, from) {
 				m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
 			}
+		case embeds && !m.tagged && anymap.IsOrdered(inner): // only its promoted methods store it
+			m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
 		case !embeds || m.tagged:
 			m.Type, t.Members = d.describe(f.Type), append(t.Members, &m)
 			m.Quoted = slices.Contains(strings.Split(options, ","), "string") && canBeQuoted(inner)
@@ -188,9 +194,9 @@ func leadsToMembers(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return false
 	}
 	seen[t] = true
-	switch t.Kind() {
+	switch anymap.Kind(t) {
 	case reflect.Map:
-		return leadsToMembers(t.Key(), seen) || leadsToMembers(t.Elem(), seen)
+		return leadsToMembers(anymap.Key(t), seen) || leadsToMembers(anymap.Elem(t), seen)
 	case reflect.Pointer, reflect.Slice, reflect.Array:
 		return leadsToMembers(t.Elem(), seen)
 	case reflect.Struct:

@@ -25,6 +25,13 @@ func locateEmpty(stored *Type, data []byte, notes roundtrip.Notes) roundtrip.Not
 	return notes
 }
 
+// mayReorder reports whether the reader may meet values in another order than the writer. An ordered map sorts by today's key.
+func (p *pair) mayReorder() bool {
+	may := p.converts
+	p.walk(nil, func(_ *choice, inner *pair) { may = may || inner.own.Kind == kindOrdered })
+	return may
+}
+
 type emptySearch struct {
 	bits   map[string]roundtrip.Empty
 	counts map[string]int
@@ -39,6 +46,10 @@ func (s *emptySearch) value(t *Type, data []byte, path []string) {
 		s.value(t.Elem.Type, data, append(path, roundtrip.Dereference))
 	case t.Kind == kindPointer:
 		s.value(t.Elem.Type, data, path)
+	case t.Key != nil:
+		for e := range roundtrip.Entries(data) {
+			s.value(t.Elem.Type, e.Value, append(path, e.Step))
+		}
 	case t.Elem != nil:
 		for step, part := range elements(t, data) {
 			s.value(t.Elem.Type, part, append(path, step))

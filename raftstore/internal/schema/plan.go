@@ -184,7 +184,7 @@ func (p *planner) pair(at place) *pair {
 	switch {
 	case n.how == asPointer:
 		n.elem = p.choice(place{stored: stored.target(), own: own.target(), inOld: at.inOld, chosen: at.chosen || own.Kind != kindPointer})
-	case stored.Kind == kindMap && own.Kind == kindMap:
+	case stored.Key != nil && stored.Kind == own.Kind:
 		n.key, n.elem = inside(stored.Key, own.Key), inside(stored.Elem, own.Elem)
 	case stored.isList() && own.isList():
 		n.elem = inside(stored.Elem, own.Elem)
@@ -210,7 +210,7 @@ func methodFor(stored, own *Type) method {
 	case stored.isList() && own.isList():
 		return asList
 	case stored.Kind == own.Kind:
-		return cmp.Or(map[kind]method{kindStruct: asStruct, kindMap: asMap}[own.Kind], asIs)
+		return cmp.Or(map[kind]method{kindStruct: asStruct, kindMap: asMap, kindOrdered: asMap}[own.Kind], asIs)
 	case isObject(stored) && isObject(own):
 		return asChecked
 	}

@@ -41,7 +41,7 @@ func (r *Reader) planFor(stored *Type) *choice {
 // Read returns a pointer to the value that valid JSON of the stored type stands for. It fails if a value would be lost.
 func (r *Reader) Read(stored *Type, data []byte, notes roundtrip.Notes) (value any, first error) {
 	plan := r.planFor(stored)
-	if plan.best().converts {
+	if len(notes.Empty) > 0 && plan.best().mayReorder() {
 		notes = locateEmpty(stored, bytes.TrimSpace(data), notes)
 	}
 	for _, n := range plan.candidates {

@@ -59,7 +59,8 @@ const (
 	kindBytes   kind = "bytes"
 	kindDropped kind = "dropped"
 	kindMap     kind = "map"
-	kindNumber  kind = "number" // json.Number
+	kindNumber  kind = "number"  // json.Number
+	kindOrdered kind = "ordered" // ordered.Map
 	kindPointer kind = "ptr"
 	kindSlice   kind = "slice"
 	kindStruct  kind = "struct"
@@ -143,7 +144,7 @@ func (t *Type) fields() []*Member { return slices.Concat(t.Members, t.Embedded, 
 // parts returns the types directly within t.
 func (t *Type) parts() (all []*Ref) {
 	switch t.Kind {
-	case kindMap:
+	case kindMap, kindOrdered:
 		all = []*Ref{t.Key, t.Elem}
 	case kindPointer, kindSlice, kindArray:
 		all = []*Ref{t.Elem}
@@ -167,7 +168,7 @@ func (t *Type) isBuiltIn() bool { return t.Name == "" || t.Name == string(t.Kind
 func (t *Type) isList() bool { return t.Kind == kindSlice || t.Kind == kindArray }
 
 func (t *Type) isReference() bool {
-	return slices.Contains([]kind{kindPointer, kindMap, kindSlice, kindBytes, kindAny}, t.Kind)
+	return slices.Contains([]kind{kindPointer, kindMap, kindOrdered, kindSlice, kindBytes, kindAny}, t.Kind)
 }
 
 // target returns what a pointer refers to, or else t.

@@ -14,7 +14,7 @@ func (t *Type) isZero(data []byte) bool {
 	switch text := string(data); {
 	case isNull(data), t.Encodes && roundtrip.SameDocument(data, t.Zero):
 		return true
-	case t.Kind == kindMap, t.Kind == kindSlice:
+	case t.Kind == kindMap, t.Kind == kindOrdered, t.Kind == kindSlice:
 		return text == "{}" || text == "[]"
 	case t.Encodes, t.Kind == kindPointer, t.Kind == kindAny:
 		return false
@@ -43,6 +43,12 @@ func (t *Type) isZeroAt(path []string, data []byte) (zero, known bool) {
 	switch {
 	case t.Kind == kindPointer:
 		return t.Elem.isZeroAt(path, data)
+	case t.Kind == kindOrdered && len(path) == 1: // an entry
+		return false, true
+	case t.Kind == kindOrdered && path[1] == "Key":
+		return t.Key.isZeroAt(path[2:], data)
+	case t.Kind == kindOrdered:
+		return t.Elem.isZeroAt(path[2:], data)
 	case t.Elem != nil:
 		return t.Elem.isZeroAt(path[1:], data)
 	}

@@ -1,0 +1,89 @@
+package roundtrip
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
+)
+
+// Through package anymap, an ordered.Map counts as a map. This file has what follows from its different JSON.
+
+// orderedEntries writes an ordered map that is not empty.
+func (e *encoder) orderedEntries(m reflect.Value, depth int) {
+	written := 0
+	anymap.ScanEntries(m, func(entry reflect.Value) bool {
+		e.separate(written, '[')
+		e.value(entry, depth)
+		written++
+		return e.err == nil
+	})
+	e.pending.WriteByte(']')
+}
+
+// decodeOrdered is like the map's UnmarshalJSON, but reads one entry at a time.
+func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
+	switch opening, err := d.ReadToken(); {
+	case err != nil || opening.Kind() == 'n':
+		return err
+	case opening.Kind() != '[':
+		return fmt.Errorf("an ordered.Map cannot start with %v", opening)
+	}
+	anymap.Make(m)
+	t := anymap.JSONType(m.Type()).Elem()
+	shortcut := infoOf(t).simple()
+	for d.PeekKind() != ']' {
+		entry := reflect.New(t).Elem()
+		if err := decodeEntry(d, entry, shortcut); err != nil {
+			return err
+		}
+		if err := anymap.AddEntry(m, entry); err != nil {
+			return err
+		}
+	}
+	_, err := d.ReadToken()
+	return err
+}
+
+func decodeEntry(d *jsontext.Decoder, entry reflect.Value, shortcut *simple) error {
+	if shortcut == nil {
+		return jsonv2.UnmarshalDecode(d, entry.Addr().Interface())
+	}
+	data, err := d.ReadValue()
+	if err != nil {
+		return err
+	}
+	if rest, ok := shortcut.decode(data, entry); ok && len(rest) == 0 {
+		return nil
+	}
+	entry.SetZero()
+	return json.Unmarshal(data, entry.Addr().Interface())
+}
+
+// orderedKey reports whether a key comes back identical. No method is trusted, because any difference may change the order.
+func (s *survey) orderedKey(key reflect.Value, info *typeInfo) bool {
+	if info.simple() != nil {
+		return s.value(key, info, false)
+	}
+	data, err := json.Marshal(key.Addr().Interface())
+	decoded := reflect.New(key.Type())
+	return err == nil && json.Unmarshal(data, decoded.Interface()) == nil && key.Equal(decoded.Elem())
+}
+
+func pointsToZeroMap(p reflect.Value) bool {
+	return !p.IsNil() && anymap.IsOrdered(p.Type().Elem()) && anymap.IsNil(p.Elem())
+}
+
+// lostPointer is for a pointer to a zero ordered map, which comes back as nil. Unlike one to a nil Go map, it is ready to use.
+func (c *comparison) lostPointer(a, b reflect.Value) error {
+	if c.message {
+		return c.differs("points to a zero ordered.Map, which JSON reads back as a nil pointer: use the map without a pointer")
+	}
+	c.restore = append(c.restore, Link{At: c.here().path(), New: true})
+	c.enter(a, b)
+	return nil
+}

@@ -1,0 +1,104 @@
+package schema
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+)
+
+type (
+	keyAB struct{ A, B int }
+	keyBA struct{ B, A int }
+)
+
+func sorted[K comparable, V any](entries map[K]V) (m ordered.Map[K, V]) {
+	for key, value := range entries {
+		m.Set(key, value)
+	}
+	return m
+}
+
+func TestOrderedMapsAreConverted(t *testing.T) {
+	for name, c := range map[string]struct{ old, want any }{
+		"values":         {sorted(map[int]productV1{1: {}}), sorted(map[int]product{1: onSale})},
+		"keys":           {sorted(map[dollars]int{1: 1}), sorted(map[cents]int{100: 1})},
+		"parts of keys":  {sorted(map[holder[dollars]]int{{1}: 1}), sorted(map[holder[cents]]int{{100}: 1})},
+		"struct keys":    {sorted(map[productV1]int{{}: 1, {Hidden: true}: 2}), sorted(map[product]int{onSale: 1, {}: 2})},
+		"reordered keys": {sorted(map[keyAB]int{{1, 2}: 1, {2, 1}: 2}), sorted(map[keyBA]int{{2, 1}: 1, {1, 2}: 2})},
+		"from a Go map":  {in(map[string]dollars{"a": 1}), in(sorted(map[string]cents{"a": 100}))},
+		"nested": {
+			map[int]ordered.Map[int, dollars]{1: sorted(map[int]dollars{1: 1}), 2: {}},
+			map[int]ordered.Map[int, cents]{1: sorted(map[int]cents{1: 100}), 2: {}},
+		},
+	} {
+		value, findings, err := store(c.old).readAs(reflect.TypeOf(c.want), listing, pricing, convert(sorted[string, cents]))
+		got, _ := json.Marshal(value)
+		if want, _ := json.Marshal(c.want); err != nil || len(findings) > 0 || string(got) != string(want) {
+			t.Errorf("%s: got %s, %v, %v, want %s", name, got, findings, err, want)
+		}
+	}
+}
+
+func TestHarmfulChangesOfOrderedMapsAreRefused(t *testing.T) {
+	type onlyA struct{ A int }
+	type oldWrapper struct{ ordered.Map[int, dollars] }
+	type wrapper struct{ ordered.Map[int, cents] }
+	halving := convert(func(d dollars) cents { return cents(d / 2) })
+	for _, c := range []struct {
+		old, reader  any
+		err, finding string
+	}{
+		{sorted(map[dollars]int{2: 0, 3: 0}), ordered.Map[cents, int]{}, "[3] would get the same key", "[]"},
+		{sorted(map[keyAB]int{{1, 2}: 0}), ordered.Map[onlyA, int]{}, `[{"A":1,"B":2}].B has a value`, "[key].B"},
+		{sorted(map[int]keyAB{7: {1, 2}}), ordered.Map[int, onlyA]{}, "[7].B has a value", "[*].B"},
+		{sorted(map[int]int{0: 0}), ordered.Map[string, int]{}, "does not fit", "[key]"},
+		{sorted(map[int]int{300: 0}), ordered.Map[int8, int]{}, "does not fit", "[key]"},
+		{in(map[int]int{1: 1}), in(ordered.Map[int, int]{}), "V has a value", ".V"},
+		{oldWrapper{sorted(map[int]dollars{1: 1})}, wrapper{}, "cannot reach inside", "cannot reach inside"},
+	} {
+		_, findings, err := store(c.old).readAs(reflect.TypeOf(c.reader), halving)
+		if !strings.Contains(fmt.Sprint(err), c.err) || !strings.Contains(fmt.Sprint(findings), c.finding) {
+			t.Errorf("%T: got %v and %v, want %s and %s", c.reader, err, findings, c.err, c.finding)
+		}
+	}
+}
+
+type (
+	notedRecord struct {
+		Shared *int
+		Tags   map[int]int `json:",omitempty"`
+	}
+	notedState[K any] struct {
+		Shared        *int
+		Records, Same ordered.Map[K, notedRecord]
+		New           *ordered.Map[K, notedRecord]
+	}
+)
+
+func TestNotesFollowTheEntriesOfAnOrderedMap(t *testing.T) {
+	type renamed struct{ X, Y int }
+	old := notedState[keyAB]{Shared: new(1), New: new(ordered.Map[keyAB, notedRecord])}
+	old.Records = sorted(map[keyAB]notedRecord{{1, 2}: {old.Shared, map[int]int{}}, {2, 1}: {}})
+	old.Same = old.Records
+	checkReversed[keyBA](t, store(old))
+	checkReversed[renamed](t, store(old), convert(func(k keyAB) renamed { return renamed{k.B, k.A} }))
+}
+
+func checkReversed[K any](t *testing.T, old stored, conversions ...Conversion) {
+	t.Helper()
+	value, _, err := old.readAs(reflect.TypeFor[notedState[K]](), conversions...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := value.(notedState[K])
+	key, first, _ := s.Records.Range().First()
+	_, last, _ := s.Records.Range().Backward().First()
+	s.Records.Delete(key)
+	if first.Tags != nil || last.Tags == nil || last.Shared != s.Shared || s.Same.Len() != 1 || s.New == nil {
+		t.Errorf("got %#v and %#v in %+v", first, last, s)
+	}
+}
