@@ -147,8 +147,9 @@ const (
 // So equal keys are identical, before and after a snapshot.
 func (o *Order) at(key unsafe.Pointer, side Side) position {
 	for _, offset := range o.times {
-		if t := (*time.Time)(unsafe.Add(key, offset)); t.Location() != time.UTC { // a stored key may have other readers
-			*t = t.UTC()
+		t := (*time.Time)(unsafe.Add(key, offset))
+		if utc := t.UTC(); *t != utc { // a stored key is never written to
+			*t = utc
 		}
 	}
 	return position{key, int32(len(o.parts)), side}

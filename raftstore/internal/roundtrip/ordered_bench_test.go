@@ -47,6 +47,8 @@ func BenchmarkMillionRecords(b *testing.B) {
 	parts := func(i int) saleKey {
 		return saleKey{fmt.Sprint("customer-", i%10_000), time.Unix(1.8e9+int64(i), 0).UTC(), int64(i)}
 	}
+	number := func(i int) int { return i }
+	compareMaps(b, "integer", number, number, record)
 	compareMaps(b, "string", name, name, record)
 	compareMaps(b, "three-part", func(i int) textKey { return textKey(parts(i)) }, parts, record)
 	compareMaps(b, "map-in-record", name, name, labeled{sale: record})

@@ -200,7 +200,7 @@ func isTransparent(t reflect.Type) bool {
 	case reflect.Map:
 		return isReadableKey(t.Key())
 	case reflect.Pointer: // a target that is written as null would come back as a nil pointer
-		return t.Name() == "" && (t.Elem() == timeType || !isReference(t.Elem()) && !hasMethods(t.Elem()))
+		return t.Name() == "" && (t.Elem() == timeType || (!isReference(t.Elem()) && !hasMethods(t.Elem())))
 	case reflect.Struct:
 		_, ok := layoutOf(t)
 		return ok && !slices.ContainsFunc(fieldsOf(t), func(f field) bool { return !f.isTransparent(t.Field(f.index)) })

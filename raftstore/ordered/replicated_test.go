@@ -1,0 +1,88 @@
+package ordered_test
+
+import (
+	"maps"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+type (
+	scores = ordered.Map[name, int8]
+	league struct {
+		Scores  scores
+		ranking ordered.Map[ordered.Entry[int8, name], struct{}] `json:"-"`
+	}
+)
+
+func (l *league) rank() {
+	for player, score := range l.Scores.All() {
+		l.ranking.Set(ordered.Entry[int8, name]{Key: score, Value: player}, struct{}{})
+	}
+}
+
+// join adds players, and returns the best one.
+func (l *league) join(players scores) (best scores, _ error) {
+	for player, score := range players.All() {
+		l.Scores.Set(player, score)
+		l.ranking.Set(ordered.Entry[int8, name]{Key: score, Value: player}, struct{}{})
+	}
+	top, _, _ := l.ranking.Range().Backward().First()
+	best.Set(top.Value, top.Key)
+	return best, nil
+}
+
+func TestMapsAreReplicatedInBothDataFormats(t *testing.T) {
+	for _, format := range []uint32{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			opts := storetest.Options{RestartFromSnapshots: true, CheckCaches: true, CheckErrors: true}
+			opts.Tune = func(cfg *raftstore.Config) { cfg.DataFormat, cfg.Setup = format, raftstore.SetupWith((*league).rank) }
+			c := storetest.Replicate(t, (*league).join, opts)
+			for i, player := range []name{"bob", "alice", "carol"} {
+				var players scores
+				players.Set(player, int8(9-i))
+				best, err := c.Nodes[i].Inside().Do(c.Ctx(), players)
+				if got := maps.Collect(best.All()); err != nil || got["bob"] != 9 {
+					t.Fatalf("format %d: the best is %v, %v", format, got, err)
+				}
+				c.Nodes[(i+1)%3].Crash()
+				c.Nodes[(i+1)%3].Start()
+			}
+			c.Same()
+			if v, err := c.Leader().Store().Verify(c.Ctx()); err != nil || len(v.SkippedFields) > 0 {
+				t.Errorf("format %d: Verify skips %v, %v", format, v.SkippedFields, err)
+			}
+		})
+	}
+}
+
+func TestAGoMapBecomesAnOrderedMap(t *testing.T) {
+	type leagueV1 struct{ Scores map[name]int8 }
+	file := filepath.Join(t.TempDir(), "types.json")
+	storetest.CheckTypes(t, file, raftstore.Config{}, func(_ *leagueV1, s scores) (scores, error) { return s, nil })
+	sorting := raftstore.Convert(func(old map[name]int8) (m scores) {
+		for player, score := range old {
+			m.Set(player, score)
+		}
+		return m
+	})
+	rollback := storetest.CheckTypes(t, file, raftstore.Config{Conversions: []raftstore.Conversion{sorting}}, (*league).join)
+	if !strings.Contains(rollback.String(), "Scores") {
+		t.Errorf("the field does not prevent a rollback: %v", rollback)
+	}
+}
+
+func TestReplicateRefusesKeysWithoutAnOrder(t *testing.T) {
+	type state struct {
+		Cache ordered.Map[int, []ordered.Map[struct{ Price float64 }, int]] `json:"-"`
+	}
+	_, err := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*state, int) (int, error) { return 0, nil })
+	if err == nil || !strings.Contains(err.Error(), "cannot be the key of an ordered.Map: field Price") {
+		t.Errorf("got %v", err)
+	}
+}
