@@ -17,6 +17,9 @@ const (
 	reloadingNode = "n2"
 	// eventuallyLimit leaves room for several long backoffs.
 	eventuallyLimit = 10 * time.Minute
+	// nodesAdvice begins with the causes that a rehearsal cannot find.
+	nodesAdvice = "apply probably reads a global variable, or a field tagged `json:\"-\"` that Config.Setup doesn't rebuild " +
+		"after a restart; otherwise, look for map order, randomness or the clock"
 )
 
 // inspect returns the raftstore.Hooks.Inspect for one process.
@@ -24,7 +27,7 @@ func (s *simulated[S, C, R]) inspect(node string) func(any) {
 	era := s.era.Load()
 	in := &inspector{
 		node: node, history: &era.history, claim: era.check.claim, opts: &Options{}, reloads: node == reloadingNode,
-		advice: cacheAdvice + "; also, " + applyAdvice, fail: func(message string) { s.Failf("%s", message) },
+		advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
 	in.rehearse = func(e execution, call typed.Call) { s.rehearsal.check(in, e, call) }
 	in.invariant = func(state any) (err error) {

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,6 +104,17 @@ var mistakes = map[string]struct {
 		global++
 		return global
 	}), byChance + "variable"},
+	"global-of-another-command": {func(s *simulation) {
+		var last atomic.Int64
+		s.Apply = func(s *state, c command) (int, error) {
+			if c.N == 7 {
+				s.Value = int(last.Load())
+			} else {
+				last.Store(int64(c.N))
+			}
+			return 0, nil
+		}
+	}, byChance + "global variable"},
 	"cache": {onSeven(func(s *state) int {
 		s.cache++
 		return s.cache
