@@ -17,7 +17,7 @@ const (
 	reloadingNode = "n2"
 	// eventuallyLimit leaves room for several long backoffs.
 	eventuallyLimit = 10 * time.Minute
-	// nodesAdvice begins with the causes that a rehearsal cannot find.
+	// nodesAdvice begins with the causes that a rehearsal can miss.
 	nodesAdvice = "apply probably reads a global variable, or a field tagged `json:\"-\"` that Config.Setup doesn't rebuild " +
 		"after a restart; otherwise, look for map order, randomness or the clock"
 )
@@ -49,7 +49,7 @@ func (s *simulated[S, C, R]) apply(state *S, command C) (result R, err error) {
 			err = fmt.Errorf("apply panicked on the command %s: %v; that would stop every node, so return an error instead. "+
 				"If it needs a map or a cache, create that in Config.Setup%s", describeCommand(command), why, panicSite())
 		}
-		s.rehearsal.note(state, result, err)
+		s.rehearsal.note(attempt{state, result, err}, func() { _, _ = s.user.Apply(state, command) })
 		if why != nil {
 			s.rehearsal.afterward(func() { s.Failf("%v", err) })
 		}

@@ -34,7 +34,7 @@ type era struct {
 
 func newSimulated[S, C, R any](user Simulation[S, C, R], w *sim.World, calendar *sim.Calendar, outcomes *tally) sim.Program {
 	s := &simulated[S, C, R]{World: w, user: user, commands: w.Dice("commands"), outcomes: outcomes}
-	s.rehearsal = &rehearsal{calendar: calendar, dates: w.Dice("dates")}
+	s.rehearsal = &rehearsal{calendar: calendar, dice: w.Dice("rehearsals")}
 	s.tune, s.keyFile = w.AnySettings()
 	s.era.Store(new(era))
 	if user.Begin != nil {

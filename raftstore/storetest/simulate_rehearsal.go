@@ -27,12 +27,19 @@ const (
 type rehearsal struct {
 	calendar *sim.Calendar
 
-	busy  sync.Mutex // held during a check; guards dates
-	dates sim.Dice
+	busy    sync.Mutex // held during a check; guards dice and earlier
+	dice    sim.Dice
+	earlier [16]func() // see disturb
 
 	mu        sync.Mutex
-	attempts  map[any]attempt // by their states, since nodes call apply meanwhile; nil between attempts
+	attempts  map[any]trial // by their states, since nodes call apply meanwhile; nil between attempts
 	postponed []func()
+}
+
+// trial is an attempt on a copy of the state.
+type trial struct {
+	attempt
+	again func() // applies the command to that copy once more
 }
 
 // check must be called before the command is applied.
@@ -43,9 +50,13 @@ func (r *rehearsal) check(in *inspector, e execution, call typed.Call) {
 	r.busy.Lock()
 	defer r.busy.Unlock()
 	now := time.Now().UTC()
-	later := now.Add(time.Duration(r.dates.Int64N(int64(horizon))))
-	on := func(date time.Time) attempt { return r.try(in, e, call, date) }
-	first, second := on(now), on(later)
+	later := now.Add(time.Duration(r.dice.Int64N(int64(horizon))))
+	on := func(date time.Time) trial { return r.try(in, e, call, date) }
+	first := on(now)
+	slot := &r.earlier[r.dice.IntN(len(r.earlier))]
+	disturb(*slot)
+	*slot = first.again
+	second := on(later)
 	const layout = "Monday, 2006-01-02 15:04"
 	byDate := differenceOf(e, first, second, now.Format(layout), later.Format(layout))
 	if byDate == "" {
@@ -61,10 +72,19 @@ func (r *rehearsal) check(in *inspector, e execution, call typed.Call) {
 	in.blame(e, byDate, clockAdvice)
 }
 
+// disturb repeats an earlier command, if any, on a discarded state. That changes the global variables that it sets, which nodes
+// in one process would otherwise agree on.
+func disturb(again func()) {
+	defer func() { _ = recover() }() // no log has this repetition, so the program need not handle it
+	if again != nil {
+		again()
+	}
+}
+
 // try applies the command to a copy of the state.
-func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.Time) attempt {
+func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.Time) trial {
 	r.mu.Lock()
-	r.attempts = make(map[any]attempt)
+	r.attempts = make(map[any]trial)
 	r.mu.Unlock()
 	var state any
 	var err error
@@ -93,11 +113,11 @@ func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.T
 }
 
 // note must get the outcome of every call of apply.
-func (r *rehearsal) note(state, result any, err error) {
+func (r *rehearsal) note(a attempt, again func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.attempts != nil {
-		r.attempts[state] = attempt{state, result, err}
+		r.attempts[a.state] = trial{a, again}
 	}
 }
 
@@ -113,7 +133,7 @@ func (r *rehearsal) afterward(report func()) {
 }
 
 // differenceOf returns "" if two attempts agree, or if the state could not be copied for one of them.
-func differenceOf(e execution, a, b attempt, whereA, whereB string) string {
+func differenceOf(e execution, a, b trial, whereA, whereB string) string {
 	if a.state == nil || b.state == nil {
 		return ""
 	}
@@ -123,6 +143,6 @@ func differenceOf(e execution, a, b attempt, whereA, whereB string) string {
 		a.state, b.state = "equal", "equal"
 	}
 	var h history
-	h.compareAttempt(e.step, whereA, a, historySize)
-	return h.compareAttempt(e.step, whereB, b, historySize)
+	h.compareAttempt(e.step, whereA, a.attempt, historySize)
+	return h.compareAttempt(e.step, whereB, b.attempt, historySize)
 }

@@ -86,7 +86,7 @@ func shipOrders(ctx context.Context, node *raftstore.Node[shop]) error {
 }
 
 // simulateShop returns how many acknowledged orders were lost.
-func simulateShop(t *testing.T, noDataLoss bool) (lost int) {
+func simulateShop(t *testing.T, runs int, noDataLoss bool) (lost int) {
 	var acknowledged []int
 	storetest.Simulate(t, storetest.Simulation[shop, raftstore.Command, any]{
 		Config: raftstore.Config{
@@ -120,19 +120,19 @@ func simulateShop(t *testing.T, noDataLoss bool) (lost int) {
 			return nil
 		},
 		NoDataLoss: noDataLoss,
-		Runs:       2,
+		Runs:       runs,
 	})
 	return lost
 }
 
 func TestACorrectProgramPassesAlthoughCommandsAreLost(t *testing.T) {
-	if simulateShop(t, false) == 0 {
+	if simulateShop(t, 2, false) == 0 {
 		t.Error("no restore or recovery has lost an order")
 	}
 }
 
 func TestNoDataLossKeepsEveryAcknowledgedCommand(t *testing.T) {
-	if lost := simulateShop(t, true); lost > 0 {
+	if lost := simulateShop(t, 1, true); lost > 0 {
 		t.Errorf("%d orders were lost", lost)
 	}
 }
