@@ -13,7 +13,7 @@ import (
 var (
 	// ErrNotLeader: this node is not the leader, or is handing leadership over. Not
 	// executed. errors.As with *NotLeaderError gives a hint about who leads.
-	ErrNotLeader = errors.New("raftstore: this node is not the leader")
+	ErrNotLeader = errs.ErrNotLeader
 
 	// ErrNoLeader: there is no known leader, or it can't be reached. Not executed.
 	// An election takes well under a second; try again.
@@ -94,10 +94,10 @@ var (
 	// doesn't fit this release's type, or it set a timer too early; the text says which.
 	// ErrOutcomeUnknown is in the same chain, so that callers do not assume that the command
 	// was not executed.
-	ErrResultLost = errors.New("raftstore: the command was executed, but its result is lost")
+	ErrResultLost = errs.ErrResultLost
 
 	// ErrInvalidKey: an idempotency key is malformed, or was used for a different command. Not executed.
-	ErrInvalidKey = errors.New("raftstore: invalid idempotency key")
+	ErrInvalidKey = errs.ErrInvalidKey
 
 	// ErrTooFarBehind: the node no longer has the commands that Watch should yield next, or the index is
 	// from before a restore or a recovery. Read the state again with ReadWithIndex.

@@ -22,6 +22,7 @@ import (
 type Replicated[S, C, R any] struct {
 	*Store
 	inner *replicated
+	nodeHandle
 }
 
 // replicated is all of a Replicated that can do without type parameters, and so is compiled only once.
@@ -70,7 +71,7 @@ func Replicate[S, C, R any](ctx context.Context, cfg Config, apply func(*S, C) (
 	if err != nil {
 		return nil, err
 	}
-	return &Replicated[S, C, R]{Store: r.Store, inner: r}, nil
+	return &Replicated[S, C, R]{Store: r.Store, inner: r, nodeHandle: r.handle()}, nil
 }
 
 func replicate(ctx context.Context, cfg Config, program typed.Program, timers reflect.Type) (*replicated, error) {

@@ -39,6 +39,8 @@ func errorOf(a *typed.Answer) error {
 	switch {
 	case a.Forgotten:
 		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
+	case a.KeyForgotten:
+		return errs.ErrKeyForgotten
 	case a.Reused && a.Lost != "":
 		return fmt.Errorf("%w: it was used for a different command %s; if this is the same request, it was executed then, "+
 			"so don't send it with a new key", ErrInvalidKey, a.Lost)

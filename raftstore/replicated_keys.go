@@ -38,6 +38,11 @@ func (r *replicated) checkKey(ctx context.Context, key string) error {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
 		return fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
 	}
+	return r.awaitKeys(ctx)
+}
+
+// awaitKeys returns an error unless all members support keys.
+func (r *replicated) awaitKeys(ctx context.Context) error {
 	if !r.machine.InUse(typed.FeatureKeys) {
 		if err := r.linearize(ctx); err != nil { // this node may lag
 			return err

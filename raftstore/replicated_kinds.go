@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -36,7 +37,7 @@ func (k *Kinds[S]) Apply(state *S, c Command) (any, error) {
 }
 
 // Kind is a kind of command with arguments of type A and results of type R; see Register.
-type Kind[S, A, R any] struct{ kind *typed.Kind }
+type Kind[S, A, R any] struct{ kindHandle }
 
 // Register adds a kind of command. apply follows the rules of Replicate, and A may embed Timed or Dated. The name is
 // stored in the log, so it must never change, and later releases must keep registering it. It has 1 to 64 of
@@ -53,7 +54,7 @@ func Register[S, A, R any](kinds *Kinds[S], name string, apply func(*S, A) (R, e
 	kind := typed.KindOf(name, apply)
 	kind.SetTime, _ = useTimes(new(typed.Program), kind.Args) // Replicate reports the error
 	kinds.all = append(kinds.all, kind)
-	return Kind[S, A, R]{kind}
+	return Kind[S, A, R]{inside.Wrap(kind)}
 }
 
 // Do is Replicated.Do for a command of this kind. It also returns ErrTooOld until all members know the kind.
@@ -88,7 +89,7 @@ func (k Kind[S, A, R]) DoAll(ctx context.Context, node *Node[S], args []A) ([]Ou
 // Command returns a command of this kind, for Timers, Replicated.DoAll or a backend.Program. Its result has the type R.
 // If JSON would lose a part of args, or they are nested more than 1,000 levels deep, sending the command fails with
 // ErrDataLoss. In a timer, such a command keeps the state from being saved as a snapshot until it has fired.
-func (k Kind[S, A, R]) Command(args A) Command { return Command{k.kind.NewCommand(&args)} }
+func (k Kind[S, A, R]) Command(args A) Command { return Command{inside.Of(k).NewCommand(&args)} }
 
 // Command is a command of any kind; see Kind.Command. A state may hold such commands only in its Timers.
 type Command struct{ command }
@@ -113,6 +114,9 @@ func findKinds(p *typed.Program) error {
 	for _, k := range p.Kinds {
 		_, timeErr := useTimes(p, k.Args)
 		err = cmp.Or(err, timeErr)
+		if k.Outbox != nil {
+			p.Outboxes = append(p.Outboxes, k.Outbox)
+		}
 	}
 	return err
 }

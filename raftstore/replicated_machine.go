@@ -66,7 +66,7 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 		timersErr = fmt.Errorf("raftstore: the state has Timers, so %v must embed raftstore.Timed", p.Command)
 	}
 	_, conversionErr := conversionsFor(p, cfg.Conversions)
-	return p, cmp.Or(checkTypes(p), commandErr, timersErr, setupErr, checkCommandsIn(p), conversionErr)
+	return p, cmp.Or(checkTypes(p), commandErr, timersErr, setupErr, checkCommandsIn(p), checkOutboxes(p), conversionErr)
 }
 
 // replicatedMachine is the Machine of a Replicated.

@@ -1,11 +1,11 @@
 package raftstore
 
 import (
-	"cmp"
 	"fmt"
 	"reflect"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/stamps"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
@@ -65,19 +65,31 @@ func setTimes(command any, at typed.Times) {
 	if d, ok := command.(dated); ok {
 		d.setWallTime(at.Wall)
 	}
+	stamps.Set(command, at.Log, at.Wall)
 }
 
 // useTimes makes a program's leader add the times that commands of type t take. It returns the function that passes
 // them on, or nil if they take none.
 func useTimes(p *typed.Program, t reflect.Type) (set func(command any, at typed.Times), err error) {
-	logTime, logErr := takesTime(t, reflect.TypeFor[Timed](), reflect.TypeFor[timed](), "log time")
-	wallTime, wallErr := takesTime(t, reflect.TypeFor[Dated](), reflect.TypeFor[dated](), "wall-clock time")
-	p.LogTime = p.LogTime || logTime
-	p.WallTime = p.WallTime || wallTime
-	if err = cmp.Or(logErr, wallErr); err == nil && (logTime || wallTime) {
-		set = setTimes
+	for _, h := range []struct {
+		holder, setter reflect.Type
+		which          string
+		needed         *bool
+	}{
+		{reflect.TypeFor[Timed](), reflect.TypeFor[timed](), "log time", &p.LogTime},
+		{reflect.TypeFor[stamps.Timed](), reflect.TypeFor[stamps.HasTimed](), "log time", &p.LogTime},
+		{reflect.TypeFor[Dated](), reflect.TypeFor[dated](), "wall-clock time", &p.WallTime},
+		{reflect.TypeFor[stamps.Dated](), reflect.TypeFor[stamps.HasDated](), "wall-clock time", &p.WallTime},
+	} {
+		takes, err := takesTime(t, h.holder, h.setter, h.which)
+		if err != nil {
+			return nil, err
+		}
+		if takes {
+			*h.needed, set = true, setTimes
+		}
 	}
-	return set, err
+	return set, nil
 }
 
 // takesTime reports whether commands of type t embed holder, whose method is in the interface setter. It returns an

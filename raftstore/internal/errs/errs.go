@@ -28,8 +28,15 @@ var (
 	ErrDataLoss       = errors.New("raftstore: data would be lost")
 	ErrReplaced       = errors.New("raftstore: this node's cluster was replaced by a recovery")
 	ErrDataDirGone    = errors.New("raftstore: the data directory was changed under the running node")
+	ErrNotLeader      = errors.New("raftstore: this node is not the leader")
+	ErrResultLost     = errors.New("raftstore: the command was executed, but its result is lost")
+	ErrInvalidKey     = errors.New("raftstore: invalid idempotency key")
 	ErrUntrusted      = errors.New("raftstore: peer not trusted")
 )
+
+// ErrKeyForgotten is for a key with a mark; see typed.KeyMark.
+var ErrKeyForgotten = errors.New("the cluster may have forgotten this idempotency key, so it cannot tell whether an earlier " +
+	"attempt was executed; nothing was executed now, so read the state to find out")
 
 // ErrChecksum means that data does not match its checksum.
 var ErrChecksum = errors.New("wrong checksum")

@@ -22,6 +22,8 @@ type Answer struct {
 	Uncompared bool     `json:"uncompared,omitempty"` // the key may belong to another command; Lost says why
 	Deep       []byte   `json:"deep,omitempty"`       // see bookkeeping.store
 	Index      uint64   `json:"index,omitempty"`      // log index of the entry; not stored
+	// KeyForgotten means that nothing was executed, because the key may have been used and forgotten since its KeyMark.
+	KeyForgotten bool `json:"keyForgotten,omitempty"`
 	// Undescribed means that the command must be sent again, in a batch with its description. It is not stored.
 	Undescribed bool `json:"undescribed,omitempty"`
 
@@ -60,6 +62,9 @@ func DecodeAnswer(data []byte) (a Answer, err error) {
 func refusal(err error) Answer {
 	return Answer{Error: new(ValidText(err.Error())), Causes: causesOf(err, nil), refused: true}
 }
+
+// CausesOf returns the texts of the errors that err wraps.
+func CausesOf(err error) []string { return causesOf(err, nil) }
 
 // maxCauses is how many wrapped errors errors.Is can find.
 const maxCauses = 32

@@ -217,5 +217,7 @@ const unknownShape = "unknown"
 func (b *batch) alone(i int, shape string) []byte {
 	head := b.EntryHead
 	head.Number += uint64(i)
-	return b.appendTo(encodeAlone(head, b.commands[i], b.KeyLimits, roundtrip.Notes{Shape: shape}))
+	c := b.commands[i]
+	c.key, _ = cutMark(c.key)
+	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{Shape: shape}))
 }

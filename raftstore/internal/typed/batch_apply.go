@@ -92,9 +92,9 @@ func (m *Machine) takeTurn(run *batchRun) {
 	m.mu.Lock()
 	defer m.endTurn()
 	began := time.Now()
-	e := execution{index: run.index, now: m.begin(run.index, run.stamp), from: source{batch: run.batch}}
-	w := m.writerAt(run.Writer, run.index)
 	c := logEntry{EntryHead: run.EntryHead}
+	e := execution{index: run.index, now: m.begin(run.index, &c), from: source{batch: run.batch}}
+	w := m.writerAt(run.Writer, run.index)
 	for {
 		m.applyNext(run, w, &c, &e)
 		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
@@ -112,6 +112,9 @@ func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, e *execution)
 	run.next++
 	c.Command, c.Number = run.decoded[i], run.Number+uint64(i)
 	c.key, c.body = run.keyOf(i)
+	if c.key != nil {
+		c.key.Text, c.mark = cutMark(c.key.Text)
+	}
 	e.from.position = i
 	m.applyCommand(w, c, e)
 	own := run.Shape == m.types.commands.ID && e.answer.Shape == m.Commands.resultsOf(c.Command).types.ID

@@ -42,7 +42,7 @@ func (m *Machine) checkEmbedded(version uint32) error {
 func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
 	defer m.endTurn()
-	now := m.begin(index, c.stamp)
+	now := m.begin(index, &c)
 	m.use(featureEmbedded)
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
 	m.embeddedInUse.Store(m.EmbeddedVersion)

@@ -40,6 +40,8 @@ type logEntry struct {
 	fire     bool
 	embedded []byte
 	kinds    []string
+	nonce    string
+	mark     *KeyMark // of the key; only in a batch
 
 	// body has the entry's last members, the notes and the command, as appendBody writes them. It is only set with a key.
 	body []byte
@@ -57,6 +59,7 @@ type bookkeeping struct {
 	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
 	Fence string `json:"LOST,omitempty"`
 	keyTable
+	Mark         KeyMark                    `json:"keyMark,omitzero"`
 	HintsByShape map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
 	// EmbeddedVersion is the highest one of any entry.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`

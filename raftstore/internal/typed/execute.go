@@ -98,6 +98,9 @@ func (m *Machine) callApply(e *execution) (any, error) {
 	}()
 	result, err := m.program.apply(m.value, e.command)
 	returned = true
+	for _, o := range m.program.Outboxes {
+		o.Seal(m.value, m.origin, e.now.Log)
+	}
 	return result, err
 }
 

@@ -29,6 +29,7 @@ type envelope struct {
 	Entry    json.RawMessage `json:"entry"`
 	Embedded []byte          `json:"embedded"`
 	Kinds    []string        `json:"kinds"`
+	Nonce    string          `json:"nonce"` // only if the program has an outbox
 }
 
 func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }

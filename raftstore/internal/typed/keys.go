@@ -28,6 +28,12 @@ func (m *Machine) withKey(c *logEntry, execute func() Answer) Answer {
 	if used := m.findKey(c.key.Text); used != nil {
 		return m.repeat(used, c)
 	}
+	if c.mark != nil && !m.hasKeysSince(*c.mark) {
+		return Answer{KeyForgotten: true}
+	}
+	if m.described.Load() {
+		m.Mark.Added++
+	}
 	answer := execute()
 	m.addKey(&usedKey{
 		Text: c.key.Text, Command: c.key.Command, Shape: c.key.Shape, TimeMs: m.TimeMs,

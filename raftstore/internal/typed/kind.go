@@ -29,6 +29,8 @@ type Kind struct {
 	Args, Result reflect.Type
 	// SetTime passes the times to the arguments. It is nil if they take none.
 	SetTime func(args any, at Times)
+	// Outbox is nil unless the kind removes the messages of one.
+	Outbox *Outbox
 
 	codec roundtrip.Codec
 	apply func(state, args any) (result any, err error)

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,13 +34,15 @@ type Machine struct {
 
 	current   current // only used by the goroutine that applies the log
 	batch     batch   // likewise; its memory is used again
+	origin    Origin  // likewise
 	readers   readers
 	resultLog resultlog.Log
 	alarm     alarm
 	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
 
-	described     atomic.Bool   // the cluster has format 2
-	embeddedInUse atomic.Uint32 // bookkeeping.EmbeddedVersion
+	described     atomic.Bool             // the cluster has format 2
+	embeddedInUse atomic.Uint32           // bookkeeping.EmbeddedVersion
+	latestMark    atomic.Pointer[KeyMark] // bookkeeping.Mark
 }
 
 // Config has the settings of a machine.
@@ -180,6 +183,7 @@ func (m *Machine) parse(data []byte) (c logEntry, err error) {
 			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
 		}
 		c.stamp, c.key, c.fire = e.stamp, e.Key, e.Fire
+		c.nonce = e.Nonce
 		return c, err
 	}
 	return m.parseCommand(data, false)
@@ -239,7 +243,7 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
 	m.mu.Lock()
 	defer m.endTurn()
-	now := m.begin(index, c.stamp)
+	now := m.begin(index, &c)
 	switch {
 	case c.fire:
 		return Answer{}
@@ -266,7 +270,9 @@ func (m *Machine) endTurn() {
 }
 
 // begin fires the timers that are due before an entry, and returns the times for its commands.
-func (m *Machine) begin(index uint64, s stamp) Times {
+func (m *Machine) begin(index uint64, c *logEntry) Times {
+	m.origin = Origin{Writer: cmp.Or(c.Writer, c.nonce), Number: c.Number, Index: index}
+	s := c.stamp
 	now := Times{Log: m.advance(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
 	if s.Timers {
 		m.use(FeatureTimers)
@@ -293,6 +299,9 @@ func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte
 	case IsBatch(data):
 		s.put(data)
 	case len(data) >= len(`{"":0}`) && data[len(data)-1] == '}':
+		if len(m.program.Outboxes) > 0 {
+			data = withNonce(data)
+		}
 		data = s.appendTo(data)
 	}
 	return data

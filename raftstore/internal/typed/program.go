@@ -15,7 +15,8 @@ type Program struct {
 	SetTime  func(command any, at Times) // passes the times to a command; each of the Kinds has its own instead
 	Timers   func(state any) AnyTimers   // finds the timers in a state
 	Embedded embedded.Machine
-	Kinds    []*Kind // empty unless commands embed a Command
+	Kinds    []*Kind   // empty unless commands embed a Command
+	Outboxes []*Outbox // those of the Kinds
 
 	LogTime, WallTime bool // which times the leader adds to entries
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -113,6 +114,9 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	if err != nil {
 		return nil, err
 	}
+	if m.described.Load() {
+		stored.Mark.Era = rand.Uint64()
+	}
 	if sameCluster {
 		value, err := m.readState(stored.Value, stored.Notes)
 		if err != nil {
@@ -144,6 +148,9 @@ func (m *Machine) isOwnState(shape string) bool {
 
 // Recover implements raftstore.Recoverer.
 func (m *Machine) Recover(now time.Time) error {
+	if m.described.Load() {
+		m.Mark.Era++
+	}
 	if m.program.Embedded != nil {
 		m.program.Embedded.Recover(now)
 	}

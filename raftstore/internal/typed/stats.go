@@ -20,6 +20,7 @@ type Stats struct {
 const warnEvery = time.Minute
 
 func (m *Machine) countKeys() {
+	m.publishMark()
 	oldest := int64(0)
 	if len(m.Keys) > 0 {
 		oldest = m.Keys[0].TimeMs
