@@ -1,0 +1,124 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestAFailingMessageBlocksOnlyItsKey(t *testing.T) {
+	for name, fail := range map[string]func() (string, error){
+		"error":          func() (string, error) { return "", errors.New("refused") },
+		"panic":          func() (string, error) { panic("a bug") },
+		"invalid result": func() (string, error) { return "\xff", nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := start(t, 1, 0)
+				var mended atomic.Bool
+				f.run(outbox.Options{}, func(_ context.Context, m message) (string, error) {
+					if m.Body.Tags[0] != "as added" {
+						t.Errorf("the body was %s", m.Body.Tags[0])
+					}
+					m.Body.Tags[0] = "changed by a delivery"
+					if m.Body.Text == "a1" && !mended.Load() {
+						return fail()
+					}
+					return "!", nil
+				})
+				f.post("a1", "a2", "b1", "b2")
+				time.Sleep(10500 * time.Millisecond)
+				f.wantReplies("b1!", "b2!")
+				attempts := f.attempts()
+				failures := attempts[len(attempts)-1].Attempt
+				if failures < 6 || failures > 7 || len(attempts) != failures+2 {
+					t.Errorf("the last of %d attempts has the number %d, want 6 or 7 after the default backoff", len(attempts), failures)
+				}
+				f.wantMetrics(map[string]int{"messages": 2, "oldest_age_seconds": 10, "failing_keys": 1, "failures_total": failures})
+				mended.Store(true)
+				time.Sleep(15 * time.Second)
+				f.wantReplies("b1!", "b2!", "a1!", "a2!")
+				f.wantMetrics(map[string]int{"messages": 0, "oldest_age_seconds": 0, "failing_keys": 0, "delivered_total": 4})
+			})
+		})
+	}
+}
+
+func TestRetriesThatHangLeaveRoomForOtherKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.run(outbox.Options{Concurrency: 4, Timeout: 5 * time.Second}, func(ctx context.Context, m message) (string, error) {
+			if m.Key != "z" {
+				<-ctx.Done()
+			}
+			return "", ctx.Err()
+		})
+		f.post(strings.Split("abcdefgh", "")...)
+		time.Sleep(time.Second)
+		if running := len(f.attempts()); running != 4 {
+			t.Errorf("%d deliveries are running, want 4", running)
+		}
+		time.Sleep(11 * time.Second)
+		f.post("z1", "z2")
+		time.Sleep(100 * time.Millisecond)
+		f.wantReplies("z1", "z2")
+	})
+}
+
+func TestANewLeaderRepeatsOnlyTheMessageInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 3, 0)
+		old := f.Leader()
+		var once sync.Once
+		f.run(outbox.Options{}, func(_ context.Context, m message) (string, error) {
+			if m.Body.Text == "a2" {
+				once.Do(func() { f.Network.Isolate(old.Addr) })
+			}
+			return "", nil
+		})
+		f.post("a1", "a2", "a3")
+		time.Sleep(3 * time.Second)
+		f.Network.Heal()
+		f.Same()
+		f.wantReplies("a1", "a2", "a3")
+		if a := f.attempts(); len(a) != 4 || a[1].ID != a[2].ID {
+			t.Errorf("the deliveries are %v, want a2 twice with the same id", a)
+		}
+	})
+}
+
+func TestALargeBacklogFromSetupIsDelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count = 2500
+		fill := raftstore.SetupWith(func(o *office) {
+			for i := range count {
+				o.Mail.Add(fmt.Sprint(i/(count-1)), letter{Text: fmt.Sprint(i)})
+			}
+		})
+		f := &fixture{t: t}
+		f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t),
+			Tune: func(cfg *raftstore.Config) {
+				cfg.Version, cfg.Setup = 2, fill
+				cfg.Hooks = raftstore.Hooks{}
+			}})
+		f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
+			if m.Key == "0" {
+				<-ctx.Done()
+			}
+			return "", ctx.Err()
+		})
+		time.Sleep(2 * time.Second)
+		f.wantReplies(fmt.Sprint(count - 1))
+	})
+}

@@ -1,0 +1,147 @@
+package outbox_test
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+type letter struct {
+	Text string
+	Tags []string
+}
+
+type office struct {
+	Mail    outbox.Outbox[letter]
+	Replies []string
+	Timers  raftstore.Timers[raftstore.Command]
+}
+
+type posting struct {
+	raftstore.Timed
+	Key, Text string
+}
+
+type message = outbox.Message[letter]
+
+func mailOf(o *office) *outbox.Outbox[letter] { return &o.Mail }
+
+var (
+	kinds raftstore.Kinds[office]
+	post  = raftstore.Register(&kinds, "post", func(o *office, p posting) (int, error) {
+		tags := []string{"as added"}
+		o.Mail.Add(p.Key, letter{p.Text, tags})
+		tags[0] = "changed by apply"
+		return o.Mail.Len(), nil
+	})
+	postLater = raftstore.Register(&kinds, "post-later", func(o *office, p posting) (int, error) {
+		o.Timers.Set(p.Text, p.Now.Add(time.Second), post.Command(p))
+		return 0, nil
+	})
+	mail = outbox.RegisterWithResult(&kinds, "mail", mailOf, func(o *office, d outbox.Delivered[letter, string]) int {
+		o.Replies = append(o.Replies, d.Body.Text+d.Result)
+		return len(o.Replies)
+	})
+)
+
+type member = *storetest.Node[*raftstore.Node[office]]
+
+type fixture struct {
+	*storetest.Cluster[*raftstore.Node[office]]
+	t        *testing.T
+	registry *prometheus.Registry
+
+	mu   sync.Mutex
+	seen []message
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func start(t *testing.T, nodes int, format uint32) *fixture {
+	f := &fixture{t: t, registry: prometheus.NewRegistry()}
+	f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{
+		Nodes: nodes, Loopback: simnet.Loopback(t), RestartFromSnapshots: true, CheckErrors: true,
+		Tune: func(cfg *raftstore.Config) {
+			cfg.Version, cfg.DataFormat = 2, format
+			cfg.Registerer = f.registry
+		},
+	})
+	return f
+}
+
+// run delivers on all nodes, and notes each attempt.
+func (f *fixture) run(opts outbox.Options, deliver func(context.Context, message) (string, error)) {
+	for _, n := range f.Running() {
+		go mail.Run(f.t.Context(), n.Inside(), func(ctx context.Context, m message) (string, error) {
+			f.mu.Lock()
+			f.seen = append(f.seen, m)
+			f.mu.Unlock()
+			return deliver(ctx, m)
+		}, opts)
+	}
+}
+
+func (f *fixture) attempts() []message {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.seen)
+}
+
+// post uses the first letter of each text as its key.
+func (f *fixture) post(texts ...string) {
+	f.t.Helper()
+	var all []posting
+	for _, text := range texts {
+		all = append(all, posting{Key: text[:1], Text: text})
+	}
+	_, err := post.DoAll(f.Ctx(), f.Leader().Inside(), all)
+	must(f.t, err)
+}
+
+func (f *fixture) wantReplies(want ...string) {
+	f.t.Helper()
+	must(f.t, f.Leader().Inside().Read(f.Ctx(), func(o *office) {
+		if !slices.Equal(o.Replies, want) {
+			f.t.Errorf("the replies are %q, want %q", o.Replies, want)
+		}
+	}))
+}
+
+func (f *fixture) pending(n member) (all []message) {
+	f.t.Helper()
+	must(f.t, n.Inside().Read(f.Ctx(), func(o *office) { all = slices.Collect(o.Mail.All()) }))
+	return all
+}
+
+// wantMetrics takes the values of a single node, rounded down.
+func (f *fixture) wantMetrics(want map[string]int) {
+	f.t.Helper()
+	families, err := f.registry.Gather()
+	must(f.t, err)
+	got := map[string]int{}
+	for _, family := range families {
+		name := strings.TrimPrefix(family.GetName(), "ha_dispatcher_raftstore_outbox_")
+		if _, ok := want[name]; ok {
+			got[name] = int(family.Metric[0].GetGauge().GetValue() + family.Metric[0].GetCounter().GetValue())
+		}
+	}
+	if !maps.Equal(got, want) {
+		f.t.Errorf("the metrics are %v, want %v", got, want)
+	}
+}

@@ -1,0 +1,63 @@
+package outbox_test
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func TestAMessageKeepsItsIDAndNoOtherGetsIt(t *testing.T) {
+	for _, format := range []uint32{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			f := start(t, 1, format)
+			n := f.Nodes[0]
+			ids, texts := map[string]string{}, map[string]string{}
+			postAndCheck := func(name string, pending int) {
+				t.Helper()
+				f.post(name+" 1", name+" 2")
+				_, err := postLater.Do(f.Ctx(), n.Inside(), posting{Text: name + " by a timer"})
+				must(t, err)
+				time.Sleep(2 * time.Second)
+				messages := f.pending(n)
+				for _, m := range messages {
+					text := m.Body.Text
+					if cmp.Or(ids[text], m.ID) != m.ID || cmp.Or(texts[m.ID], text) != text {
+						t.Errorf("%q had the id %q, and now has %s, which belonged to %q", text, ids[text], m.ID, texts[m.ID])
+					}
+					ids[text], texts[m.ID] = m.ID, text
+				}
+				if len(messages) != pending {
+					t.Errorf("%s: %d messages are pending, want %d", name, len(messages), pending)
+				}
+			}
+			postAndCheck("first", 3)
+			n.Crash()
+			copied := t.TempDir()
+			must(t, os.CopyFS(copied, os.DirFS(n.Dir)))
+			n.Start()
+			postAndCheck("restarted", 6)
+
+			var backup bytes.Buffer
+			must(t, n.Store().SaveSnapshot(f.Ctx(), &backup))
+			postAndCheck("lost", 9)
+			must(t, n.Store().RestoreSnapshot(f.Ctx(), &backup))
+			postAndCheck("restored", 9)
+
+			n.Crash()
+			must(t, os.RemoveAll(n.Dir))
+			must(t, os.Rename(copied, n.Dir))
+			n.Start()
+			postAndCheck("the same indexes again", 6)
+
+			n.Crash()
+			must(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
+			n.Start()
+			postAndCheck("recovered", 9)
+		})
+	}
+}

@@ -1,0 +1,64 @@
+package outbox
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// scrapeLimit is how long a scrape waits for the state. After that, it reports the backlog that it saw last.
+const scrapeLimit = time.Second
+
+// metrics is the prometheus.Collector of a worker.
+type metrics struct {
+	worker                    *worker
+	messages, oldest, failing prometheus.Gauge
+	delivered, failures       prometheus.Counter
+}
+
+func newMetrics(w *worker) *metrics {
+	name := func(name, help string) prometheus.Opts {
+		labels := prometheus.Labels{"node": w.node.ID, "outbox": w.kind.Name}
+		return prometheus.Opts{Name: "ha_dispatcher_raftstore_outbox_" + name, Help: help, ConstLabels: labels}
+	}
+	gauge := func(n, help string) prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts(name(n, help))) }
+	counter := func(n, help string) prometheus.Counter {
+		return prometheus.NewCounter(prometheus.CounterOpts(name(n, help)))
+	}
+	return &metrics{
+		worker:    w,
+		messages:  gauge("messages", "Messages that have yet to be delivered."),
+		oldest:    gauge("oldest_age_seconds", "Log time since the oldest of them was added; 0 without messages."),
+		failing:   gauge("failing_keys", "Keys that are blocked by a message whose delivery has failed; 0 unless this node leads."),
+		delivered: counter("delivered_total", "Deliveries that this node has made and committed."),
+		failures:  counter("failures_total", "Deliveries that have failed on this node."),
+	}
+}
+
+func (m *metrics) all() []prometheus.Metric {
+	return []prometheus.Metric{m.messages, m.oldest, m.failing, m.delivered, m.failures}
+}
+
+func (m *metrics) Describe(to chan<- *prometheus.Desc) {
+	for _, metric := range m.all() {
+		to <- metric.Desc()
+	}
+}
+
+func (m *metrics) Collect(to chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeLimit)
+	defer cancel()
+	_ = m.worker.peek(ctx, func(v view) { // see scrapeLimit
+		count, oldest := v.backlog()
+		age := 0.0
+		if count > 0 {
+			age = max(0, m.worker.now().Sub(oldest).Seconds())
+		}
+		m.messages.Set(float64(count))
+		m.oldest.Set(age)
+	})
+	for _, metric := range m.all() {
+		to <- metric
+	}
+}

@@ -1,0 +1,60 @@
+package outbox_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+)
+
+func wantText(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want an error with %q", err, text)
+	}
+}
+
+// startWith registers these outboxes, and returns why a node doesn't start.
+func startWith[S any](t *testing.T, fields ...func(*S) *outbox.Outbox[letter]) error {
+	var kinds raftstore.Kinds[S]
+	raftstore.Register(&kinds, "nothing", func(*S, int) (int, error) { return 0, nil })
+	for i, field := range fields {
+		outbox.Register(&kinds, fmt.Sprint("box", i), field)
+	}
+	_, err := raftstore.Replicate(t.Context(), raftstore.Config{Version: 2}, kinds.Apply)
+	return err
+}
+
+func TestAnOutboxThatCouldNotWorkIsRefused(t *testing.T) {
+	type perUser struct {
+		Boxes map[string]outbox.Outbox[letter]
+	}
+	type cached struct {
+		Box outbox.Outbox[letter] `json:"-"`
+	}
+	wantText(t, startWith[office](t), "state.Mail would never be delivered")
+	wantText(t, startWith(t, mailOf, mailOf), `"box1" must be a stored field`)
+	wantText(t, startWith(t, func(o *office) *outbox.Outbox[letter] { return new(o.Mail) }), `"box0" must be a stored field`)
+	wantText(t, startWith(t, func(c *cached) *outbox.Outbox[letter] { return &c.Box }), `"box0" must be a stored field`)
+	wantText(t, startWith[perUser](t), "state.Boxes has an outbox in a collection")
+}
+
+func TestRunRefusesMistakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		node := f.Leader().Inside()
+		deliver := func(context.Context, message) (string, error) { return "", nil }
+		wantText(t, mail.Run(f.Ctx(), node, nil, outbox.Options{}), "needs a function")
+		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Concurrency: -1}), "must not be negative")
+		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: 2, MaxBackoff: 1}), "must not exceed")
+		foreign := outbox.Register(new(raftstore.Kinds[office]), "mail", mailOf)
+		wantText(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}), "not registered")
+		f.run(outbox.Options{}, deliver)
+		synctest.Wait()
+		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")
+	})
+}

@@ -1,0 +1,141 @@
+// Package outbox lets apply ask for effects in the outside world, such as an email or a payment. Apply adds a message to an Outbox
+// in the state, and a function of the program delivers it on the leader:
+//
+//	var mail = outbox.Register(&kinds, "mail", func(s *shop) *outbox.Outbox[receipt] { return &s.Mail })
+//
+//	s.Mail.Add(order.Customer, receipt{Order: order.ID}) // in apply
+//	err := mail.Run(ctx, node, send, outbox.Options{})   // on every node
+//
+// docs/outbox.md in the repository is the manual.
+package outbox
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"iter"
+	"reflect"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+)
+
+// Outbox holds messages with bodies of type M until they are delivered. Make it an exported field of the state, and Register it.
+// The zero value is empty.
+type Outbox[M any] struct {
+	_ typed.OutboxTag `json:"-"`
+	stored[M]
+}
+
+// stored is plain data, so that it is saved, converted and compared like the rest of the state.
+// Its fields are exported only for encoding/json.
+type stored[M any] struct {
+	StoredMessages ordered.Map[uint64, record[M]] `json:"messages"`         // by number
+	StoredQueues   map[string][]uint64            `json:"queues,omitempty"` // the numbers for each key
+	StoredLast     uint64                         `json:"last,omitempty"`   // the highest number so far
+	StoredNew      []record[M]                    `json:"new,omitempty"`    // until the command ends; see seal
+}
+
+type record[M any] struct {
+	ID      string `json:"id"`
+	Key     string `json:"key"`
+	AddedMs int64  `json:"added"`
+	Body    M      `json:"body"`
+}
+
+// Message is a message that has yet to be delivered.
+type Message[M any] struct {
+	// ID is a UUID by which the receiver can recognize a repetition. It never changes, and no other message gets it, even after
+	// a restore or a recovery.
+	ID   string
+	Key  string
+	Body M
+	// Added is the log time of the command that added the message.
+	Added time.Time
+	// Attempt counts the deliveries by the current leader, starting at 1. It is 0 in Outbox.All.
+	Attempt int
+}
+
+func (r record[M]) message() Message[M] {
+	return Message[M]{ID: r.ID, Key: r.Key, Body: r.Body, Added: time.UnixMilli(r.AddedMs).UTC()}
+}
+
+// Add adds a message with a copy of body. Messages with the same key are delivered one at a time, in the order in which they
+// were added. Only apply may call it.
+func (o *Outbox[M]) Add(key string, body M) {
+	if copied, err := copyOf(body); err == nil { // otherwise, each delivery fails with that error
+		body = copied
+	}
+	o.StoredNew = append(o.StoredNew, record[M]{Key: key, Body: body})
+}
+
+func copyOf[M any](body M) (M, error) {
+	copied, err := roundtrip.CodecFor(reflect.TypeFor[M]()).Copy(&body)
+	if err != nil {
+		return body, fmt.Errorf("%w: in the message, %w", raftstore.ErrDataLoss, err)
+	}
+	return *copied.(*M), nil
+}
+
+// Len returns the number of messages whose delivery has not been committed.
+func (o *Outbox[M]) Len() int { return o.StoredMessages.Len() + len(o.StoredNew) }
+
+// All yields those messages, oldest first. Don't change their bodies. A message gets its ID and time when its command ends.
+func (o *Outbox[M]) All() iter.Seq[Message[M]] {
+	return func(yield func(Message[M]) bool) {
+		for _, r := range o.StoredMessages.All() {
+			if !yield(r.message()) {
+				return
+			}
+		}
+		for _, r := range o.StoredNew {
+			if !yield(Message[M]{Key: r.Key, Body: r.Body}) {
+				return
+			}
+		}
+	}
+}
+
+// seal queues the new messages. A number alone would be no id, because a restore turns the numbers back.
+func (o *stored[M]) seal(name string, origin typed.Origin, now time.Time) {
+	for _, r := range o.StoredNew {
+		o.StoredLast++
+		r.ID, r.AddedMs = idOf(name, origin, o.StoredLast), now.UnixMilli()
+		o.StoredMessages.Set(o.StoredLast, r)
+		if o.StoredQueues == nil {
+			o.StoredQueues = map[string][]uint64{}
+		}
+		o.StoredQueues[r.Key] = append(o.StoredQueues[r.Key], o.StoredLast)
+	}
+	o.StoredNew = nil
+}
+
+// idOf must never change, because a replay has to give each message the id that it had.
+func idOf(name string, origin typed.Origin, number uint64) string {
+	const customVersion = 8
+	text := fmt.Appendf(nil, "%s %s %d %d %d", name, origin.Writer, origin.Number, origin.Index, number)
+	return uuid.NewHash(sha256.New(), uuid.Nil, text, customVersion).String()
+}
+
+// remove removes a message if it is the first of its key.
+func (o *stored[M]) remove(number uint64, id string) (r record[M], ok bool) {
+	r, ok = o.StoredMessages.Get(number)
+	queue := o.StoredQueues[r.Key]
+	if !ok || r.ID != id || queue[0] != number {
+		return r, false
+	}
+	o.StoredMessages.Delete(number)
+	if len(queue) > 1 {
+		o.StoredQueues[r.Key] = queue[1:]
+	} else {
+		delete(o.StoredQueues, r.Key)
+	}
+	if len(o.StoredQueues) == 0 { // a map never shrinks
+		o.StoredQueues = nil
+	}
+	return r, true
+}

@@ -1,0 +1,119 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+// Sender delivers the messages of an outbox; see Register.
+type Sender[S, M any] struct{ inner ResultSender[S, M, struct{}] }
+
+// ResultSender is a Sender whose deliveries have results of type R; see RegisterWithResult.
+type ResultSender[S, M, R any] struct {
+	kind    *typed.Kind
+	field   func(*S) *Outbox[M]
+	command func(receipt[R]) raftstore.Command
+}
+
+// Delivered is a message and the result of its delivery.
+type Delivered[M, R any] struct {
+	raftstore.Timed
+	raftstore.Dated
+	ID, Key string
+	Body    M
+	Result  R
+}
+
+// receipt has the arguments of the command that removes a message.
+type receipt[R any] struct {
+	raftstore.Timed
+	raftstore.Dated
+	Number uint64 `json:"number"`
+	ID     string `json:"id"`
+	Result R      `json:"result"`
+}
+
+var errNotPending = errors.New("outbox: the message is no longer waiting for its delivery")
+
+// Register declares the outbox that field returns. It adds a kind of command with this name, which removes a delivered message.
+// The rules of raftstore.Register apply to the name.
+func Register[S, M any](kinds *raftstore.Kinds[S], name string, field func(*S) *Outbox[M]) Sender[S, M] {
+	return Sender[S, M]{RegisterWithResult(kinds, name, field, func(*S, Delivered[M, struct{}]) struct{} { return struct{}{} })}
+}
+
+// RegisterWithResult is like Register, but the command that removes a message also passes the result of its delivery to apply.
+// That happens once for each message, however often it was delivered. apply follows the rules of raftstore.Replicate.
+// It cannot refuse the result, because the effect has happened. What it returns is the command's result, which watchers see.
+func RegisterWithResult[S, M, R, T any](
+	kinds *raftstore.Kinds[S], name string, field func(*S) *Outbox[M], apply func(*S, Delivered[M, R]) T,
+) ResultSender[S, M, R] {
+	if field == nil || apply == nil {
+		panic(fmt.Sprintf("outbox: a function for %q is nil", name))
+	}
+	kind := raftstore.Register(kinds, name, func(s *S, r receipt[R]) (result T, err error) {
+		m, ok := field(s).remove(r.Number, r.ID)
+		if !ok {
+			return result, errNotPending
+		}
+		return apply(s, Delivered[M, R]{Timed: r.Timed, Dated: r.Dated, ID: m.ID, Key: m.Key, Body: m.Body, Result: r.Result}), nil
+	})
+	inside.Of(kind).Outbox = &typed.Outbox{
+		In:   func(state any) any { return field(state.(*S)) },
+		Seal: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
+	}
+	return ResultSender[S, M, R]{kind: inside.Of(kind), field: field, command: kind.Command}
+}
+
+// Options tunes the deliveries. The zero value has the defaults.
+type Options struct {
+	// Concurrency is the most deliveries at a time. Retries take up at most half of them. The default is 16.
+	Concurrency int
+	// Timeout ends the context of a delivery. The default is 30 seconds.
+	Timeout time.Duration
+	// The pause after a failure starts at MinBackoff, and doubles up to MaxBackoff. Each is shortened by up to half, at random.
+	// The defaults are 200 milliseconds and a minute.
+	MinBackoff, MaxBackoff time.Duration
+}
+
+// Run calls deliver for each message whenever this node leads. Call it once on every node.
+//
+// If deliver returns an error or panics, it is called again after a pause, and later messages with that key wait. To give up on a
+// message, return nil. A message may also be repeated after a change of leader. deliver must return soon after its context ends.
+//
+// Run returns the ctx error or raftstore.ErrClosed, after all deliveries have returned. If it cannot start, it also logs why.
+func (s Sender[S, M]) Run(
+	ctx context.Context, node *raftstore.Node[S], deliver func(context.Context, Message[M]) error, opts Options,
+) error {
+	if deliver == nil {
+		return s.inner.Run(ctx, node, nil, opts)
+	}
+	return s.inner.Run(ctx, node, func(ctx context.Context, m Message[M]) (struct{}, error) { return struct{}{}, deliver(ctx, m) }, opts)
+}
+
+// Run is like Sender.Run, and commits the result of each delivery that succeeds. So a refusal that is final, such as a declined
+// payment, belongs in the result, not in the error. A result that doesn't fit into a command counts as a failure.
+func (s ResultSender[S, M, R]) Run(
+	ctx context.Context, node *raftstore.Node[S], deliver func(context.Context, Message[M]) (R, error), opts Options,
+) error {
+	w := worker{Options: opts, store: node.Store, node: inside.Of(node), kind: s.kind}
+	if deliver == nil {
+		return w.refuse(errors.New("it needs a function that delivers the messages"))
+	}
+	viewOf := func(state *S) view { return typedView[M, R]{&s.field(state).stored, deliver, s.command} }
+	w.wait = func(ctx context.Context, done func(view) bool) error {
+		return node.Wait(ctx, func(state *S) bool { return done(viewOf(state)) })
+	}
+	w.peek = func(ctx context.Context, read func(view)) error {
+		_, err := node.ReadStale(ctx, func(state *S) { read(viewOf(state)) })
+		return err
+	}
+	w.do, w.now = node.Do, node.Now
+	w.emptyReceipt = func() raftstore.Command { return s.command(receipt[R]{}) }
+	return w.run(ctx)
+}
