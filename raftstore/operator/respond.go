@@ -1,13 +1,12 @@
 package operator
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
 
 // HTTPStatus returns the status code for an error of Do, DoWithKey, Read, Wait or Watch.
@@ -27,9 +26,9 @@ func HTTPStatus(err error) int {
 
 // What a failure says about its command.
 const (
-	executed    = "executed"
-	notExecuted = "not executed"
-	unknown     = "unknown"
+	executed    = httpwire.Executed
+	notExecuted = httpwire.NotExecuted
+	unknown     = httpwire.Unknown
 )
 
 func classify(err error) (status int, outcome string) {
@@ -38,20 +37,9 @@ func classify(err error) (status int, outcome string) {
 		return http.StatusOK, executed
 	case errors.As(err, new(*raftstore.CommandError)): // first, because it matches other errors by their text
 		return http.StatusUnprocessableEntity, executed
-	case errors.Is(err, raftstore.ErrResultLost):
-		return http.StatusInternalServerError, executed
-	case errors.Is(err, raftstore.ErrOutcomeUnknown):
-		return http.StatusGatewayTimeout, unknown
-	case nodeadmin.IsUnavailable(err), nodeadmin.IsAny(err, raftstore.ErrTooOld, context.DeadlineExceeded, context.Canceled):
-		return http.StatusServiceUnavailable, notExecuted
-	case nodeadmin.IsAny(err, raftstore.ErrInvalidKey, raftstore.ErrDataLoss):
-		return http.StatusBadRequest, notExecuted
-	case errors.Is(err, raftstore.ErrTooLarge):
-		return http.StatusRequestEntityTooLarge, notExecuted
-	case errors.Is(err, raftstore.ErrTooFarBehind):
-		return http.StatusGone, notExecuted
 	}
-	return http.StatusInternalServerError, unknown
+	class := httpwire.ClassOf(err)
+	return class.Status, class.Outcome
 }
 
 // Respond writes a result as JSON. If err is not nil, it writes the HTTPStatus of that instead, with a body such as

@@ -1,0 +1,200 @@
+package httpapi_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+)
+
+func TestACommandRunsOnceThroughFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 3)
+		s.faults <- loseResponse(s.Leader().Crash)
+		s.faults <- respond(http.StatusBadGateway)
+		s.faults <- loseResponse(func() { time.Sleep(40 * time.Second) })
+		s.faults <- respond(http.StatusNotFound)
+		must(t, s.add())
+		s.wantSum("a", 1)
+	})
+}
+
+func TestErrorsSayWhatHappened(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		do := func(a addArgs) error { return errOf(addRoute.Do(s.Ctx(), s.client, a)) }
+		wantOnly(t, do(addArgs{Name: remote.ErrNotExecuted.Error(), N: -1}), remote.ErrRejected, errNegative)
+		wantOnly(t, do(addArgs{Name: "private"}), remote.ErrNotExecuted, remote.ErrDenied, errPrivate)
+		wantOnly(t, do(addArgs{Name: "invalid"}), remote.ErrNotExecuted, remote.ErrInvalidRequest)
+		wantOnly(t, do(addArgs{Name: "\xff"}), remote.ErrNotExecuted, remote.ErrInvalidRequest)
+		wantOnly(t, do(addArgs{Name: strings.Repeat("x", 1<<20)}), remote.ErrNotExecuted, remote.ErrTooLarge)
+		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, "a\nb", one)), remote.ErrNotExecuted, remote.ErrInvalidKey)
+		for _, name := range []remote.Kind[addArgs, int]{"hidden", "sum", "../add"} {
+			wantOnly(t, errOf(name.Do(s.Ctx(), s.client, one)), remote.ErrNotExecuted, remote.ErrInvalidRequest)
+		}
+		s.faults <- respond(http.StatusUnauthorized)
+		wantOnly(t, s.add(), remote.ErrNotExecuted, remote.ErrDenied)
+		s.faults <- respond(http.StatusOK)
+		wantOnly(t, s.add(), remote.ErrOutcomeUnknown)
+		s.wantSum("a", 0)
+		wantOnly(t, errOf(remote.Kind[addArgs, string]("add").Do(s.Ctx(), s.client, one)), remote.ErrOutcomeUnknown, remote.ErrResultLost)
+		wantOnly(t, errOf(sumRoute.Read(s.Ctx(), s.client, "negative")), remote.ErrRejected, errNegative)
+	})
+}
+
+func TestARefusalAfterALostResponseStaysUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		s.faults <- loseResponse(func() { s.revoked.Store(true) })
+		err := s.add()
+		wantOnly(t, err, remote.ErrOutcomeUnknown)
+		s.revoked.Store(false)
+		must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor("ann"), err.(*remote.Error).Key, one)))
+		s.wantSum("a", 1)
+	})
+}
+
+func TestWithoutAMajorityNothingIsExecuted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 3)
+		must(t, s.add())
+		for i := 1; i < 3; i++ {
+			s.Nodes[i].Crash()
+			s.servers[i].Close()
+		}
+		time.Sleep(2 * time.Second)
+		short, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		wantOnly(t, errOf(addRoute.Do(short, s.client, one)), remote.ErrNotExecuted, remote.ErrUnavailable, context.DeadlineExceeded)
+		began := time.Now()
+		wantOnly(t, s.add(), remote.ErrNotExecuted, remote.ErrUnavailable, context.DeadlineExceeded)
+		if took := time.Since(began); took != 30*time.Second {
+			t.Errorf("the client gave up after %v, want 30s", took)
+		}
+		s.Nodes[1].Start()
+		s.wantSum("a", 1)
+	})
+}
+
+func TestEachCallerHasItsOwnKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		for range 2 {
+			for _, user := range []string{"ann", "ben", ""} {
+				must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor(user), "1", addArgs{Name: "mine", N: 1})))
+				s.wantSum(user, 1)
+			}
+		}
+		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, "1", one)), remote.ErrNotExecuted, remote.ErrInvalidKey)
+	})
+}
+
+const fewKeys = 3
+
+func withFewKeys(cfg *raftstore.Config) { cfg.MaxKeys, cfg.KeyRetention = fewKeys, 10*time.Second }
+
+func (s *service) useKeys(count int) {
+	for range count {
+		must(s.t, errOf(add.DoWithKey(s.Ctx(), s.Leader().Inside(), rand.Text(), addArgs{})))
+	}
+}
+
+func TestARetryWhoseKeyMayBeForgottenIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1, withFewKeys)
+		s.faults <- loseResponse(func() { s.useKeys(fewKeys - 1) })
+		must(t, s.add())
+		s.faults <- loseResponse(func() { s.useKeys(fewKeys) })
+		wantOnly(t, s.add(), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
+		s.wantSum("a", 2)
+
+		s.faults <- loseResponse(s.backUp())
+		wantOnly(t, s.add(), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
+		s.wantSum("a", 2)
+
+		s.useKeys(2 * fewKeys) // the client's mark is outdated, but this is a first attempt
+		must(t, s.add())
+		s.wantSum("a", 3)
+	})
+}
+
+func TestAFirstAttemptThatArrivesAfterItsKeyIsForgottenDoesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1, withFewKeys)
+		late := make(chan func(), 1)
+		s.faults <- func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+			body, _ := io.ReadAll(r.Body)
+			r = r.Clone(t.Context())
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			late <- func() { next.ServeHTTP(httptest.NewRecorder(), r) }
+			w.WriteHeader(http.StatusGatewayTimeout)
+		}
+		must(t, s.add())
+		s.useKeys(fewKeys)
+		(<-late)()
+		s.wantSum("a", 1)
+	})
+}
+
+func TestANewKeyNeverExecutesTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1, withFewKeys)
+		s.useKeys(2 * fewKeys)
+		key, err := addRoute.NewKey(s.Ctx(), s.client)
+		must(t, err)
+		for range 2 {
+			s.backUp() // takes a snapshot
+			s.Nodes[0].Crash()
+			s.Nodes[0].Start()
+			must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
+		}
+		time.Sleep(11 * time.Second)
+		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
+		s.wantSum("a", 1)
+
+		other := serve(t, 1)
+		other.useKeys(2 * fewKeys)
+		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), other.client, key, one)), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
+	})
+}
+
+func TestTheClientNeedsDataFormat2(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		format := uint32(1)
+		s := serve(t, 1, func(cfg *raftstore.Config) { cfg.DataFormat = format })
+		err := s.add()
+		wantOnly(t, err, remote.ErrNotExecuted)
+		wantText(t, err, "set Config.DataFormat to 2")
+		wantText(t, s.curl("POST /add", "k;since=X.0.0", "{}"), "501 ")
+		wantText(t, s.curl("POST /add", "k", `{"Name": "a", "N": 1}`), "200 1")
+		format = 2
+		s.Nodes[0].Stop()
+		s.Nodes[0].Start()
+		s.Until("the switch", func() bool { return s.Nodes[0].Store().Status().DataFormat == 2 })
+		must(t, s.add())
+		s.wantSum("a", 2)
+	})
+}
+
+func TestNewClientRefusesMistakes(t *testing.T) {
+	servers := []string{"https://n1:8301/api/"}
+	for want, cfg := range map[string]remote.Config{
+		"at least one node":   {},
+		"Servers[0] must":     {Servers: []string{"n1:8301"}},
+		"Servers[1] must":     {Servers: []string{"http://n1", "http://n2/,http://n3"}},
+		"trim the line break": {Servers: servers, Header: http.Header{"Authorization": {"Bearer x\n"}}},
+		"no certificate":      {Servers: servers, CAFile: "doc.go"},
+		"has no effect":       {Servers: servers, CAFile: "ca.pem", HTTPClient: http.DefaultClient},
+	} {
+		wantText(t, errOf(remote.NewClient(cfg)), want)
+	}
+}

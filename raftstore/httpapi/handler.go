@@ -1,0 +1,131 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"reflect"
+	"runtime/debug"
+	"sync"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+// Options has the settings of a handler.
+type Options struct {
+	// Caller returns the name of whoever has sent a request, or an error to refuse it with status 401. It may authenticate the
+	// request itself, or return what your middleware has found. It must not read the body. Each caller has its own idempotency keys.
+	// Caller is required; to serve everyone, use Anyone.
+	Caller func(*http.Request) (string, error)
+	// MaxBodyBytes limits the size of a request's body. The default is 1 MiB.
+	MaxBodyBytes int64
+}
+
+// Anyone is an Options.Caller that accepts every request. All clients then share their idempotency keys.
+func Anyone(*http.Request) (string, error) { return "", nil }
+
+// Check decides whether a caller may use a route with these arguments, and may change them. It must do so alike for every retry.
+// An error refuses the request with status 403. For 400 or 503, wrap remote.ErrInvalidRequest or remote.ErrUnavailable.
+// Those also work in Options.Caller.
+type Check[A any] = func(ctx context.Context, caller string, args *A) error
+
+// Route is something to serve; see Kind, Query and Watch.
+type Route struct {
+	name, typ string
+	types     []reflect.Type // of its arguments, and of its results or events
+	checks    func(ctx context.Context, caller string, args any) error
+	validate  func(*handler) error
+	serve     func(*exchange) error
+}
+
+func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
+	return Route{
+		name: name, typ: typ, types: []reflect.Type{reflect.TypeFor[A](), reflect.TypeFor[R]()},
+		checks: func(ctx context.Context, caller string, args any) error {
+			for _, check := range checks {
+				if err := check(ctx, caller, args.(*A)); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+type change = raftstore.Change[raftstore.Command, any]
+
+type handler struct {
+	Options
+	node   *inside.Node
+	state  reflect.Type
+	read   func(ctx context.Context, read func(state any)) (index uint64, err error)
+	watch  func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
+	routes map[string]*Route
+
+	shutdowns sync.Map // see untilShutdown
+}
+
+// NewHandler returns a handler that serves these routes, and nothing else. It returns an error if one of them could not work,
+// such as a Kind on a node whose Config.Version is too low for idempotency keys.
+func NewHandler[S any](node *raftstore.Node[S], opts Options, routes ...Route) (http.Handler, error) {
+	h := &handler{Options: opts, node: inside.Of(node), state: reflect.TypeFor[S](), watch: node.WatchWithLeader}
+	h.read = func(ctx context.Context, read func(state any)) (uint64, error) {
+		return node.ReadWithIndex(ctx, func(s *S) { read(s) })
+	}
+	if err := h.configure(routes); err != nil {
+		return nil, fmt.Errorf("httpapi: %w", err)
+	}
+	return h, nil
+}
+
+func (h *handler) configure(routes []Route) error {
+	switch {
+	case h.Caller == nil:
+		return errors.New("Options.Caller must say who has sent a request; to serve everyone, set it to httpapi.Anyone")
+	case h.MaxBodyBytes < 0:
+		return errors.New("Options.MaxBodyBytes must not be negative")
+	}
+	h.MaxBodyBytes = cmp.Or(h.MaxBodyBytes, 1<<20)
+	h.routes = map[string]*Route{}
+	for _, r := range routes {
+		if err := httpwire.CheckName(r.name); err != nil {
+			return err
+		}
+		if err := h.add(&r); err != nil {
+			return fmt.Errorf("cannot serve %q: %w", r.name, err)
+		}
+	}
+	return nil
+}
+
+func (h *handler) add(r *Route) error {
+	if h.routes[r.name] != nil {
+		return errors.New("another route has that name")
+	}
+	for _, t := range r.types {
+		if field := roundtrip.Unexported(t); field != "" {
+			return fmt.Errorf(`JSON would leave out the field %s of %v; export it, or tag it json:"-"`, field, t)
+		}
+	}
+	h.routes[r.name] = r
+	return r.validate(h)
+}
+
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	x := &exchange{handler: h, w: w, r: r}
+	defer func() {
+		if cause := recover(); cause != nil { // a broken connection would make the client try again and again
+			h.node.Logger.Error("httpapi: a request panicked", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
+			x.fail(httpwire.Internal.Errorf("the request panicked; see the log of node %s", h.node.ID))
+		}
+	}()
+	if err := x.run(); err != nil {
+		x.fail(err)
+	}
+}

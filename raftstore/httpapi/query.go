@@ -1,0 +1,51 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+)
+
+// Query serves a function that reads the state, under the rules of raftstore.Replicated.Read. Its result may share memory with
+// the state, because it is encoded before commands continue. So keep the result small, for example with pages.
+func Query[S, A, R any](name remote.Query[A, R], query func(*S, A) (R, error), checks ...Check[A]) Route {
+	r := newRoute[A, R](string(name), httpwire.Query, checks)
+	r.validate = func(h *handler) error {
+		if query == nil || h.state != reflect.TypeFor[S]() {
+			return fmt.Errorf("it needs a function that takes a *%v", h.state)
+		}
+		return nil
+	}
+	r.serve = func(x *exchange) error {
+		return x.query(func(state any) (any, error) {
+			result, err := query(state.(*S), *x.args.(*A))
+			return &result, err
+		})
+	}
+	return r
+}
+
+func (x *exchange) query(query func(state any) (any, error)) error {
+	ctx, cancel := x.limited()
+	defer cancel()
+	var data []byte
+	var failure error
+	index, err := x.read(ctx, func(state any) {
+		result, err := query(state)
+		if err != nil {
+			failure = ownFailure(httpwire.Rejected, err)
+		} else if data, err = json.Marshal(result); err != nil {
+			failure = httpwire.Internal.Errorf("the result cannot be written as JSON: %v", err)
+		}
+	})
+	if err := cmp.Or(err, failure); err != nil {
+		return err
+	}
+	x.w.Header().Set(httpwire.CursorHeader, x.formatCursor(cursor{after: index}))
+	x.succeed(data)
+	return nil
+}

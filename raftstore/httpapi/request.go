@@ -1,0 +1,187 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+)
+
+const (
+	// defaultWait and maxWait limit how long a request waits for the cluster.
+	defaultWait = 10 * time.Second
+	maxWait     = time.Minute
+	// transferLimit is how long a client may take to send its body, or to accept a line of a watch.
+	transferLimit = 30 * time.Second
+)
+
+// exchange is a request and its response.
+type exchange struct {
+	*handler
+	w http.ResponseWriter
+	r *http.Request
+
+	deadline time.Time
+	route    *Route
+	caller   string
+	body     []byte // nil until it has been read
+	args     any    // a pointer
+	cursor   string // of the latest line, once a watch has written one
+}
+
+func (x *exchange) run() (err error) {
+	// Even after a refusal, net/http reads some of the body. A ResponseWriter of middleware may have no deadlines.
+	if server := serverOf(x.r.Context()); x.r.ContentLength != 0 && (server == nil || server.ReadTimeout <= 0) {
+		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(transferLimit))
+	}
+	if err := x.setDeadline(); err != nil {
+		return err
+	}
+	if x.caller, err = x.identify(); err != nil {
+		return err
+	}
+	if err := x.findRoute(); err != nil {
+		return err
+	}
+	if x.route.typ == httpwire.Kind && x.r.Method == http.MethodGet && x.r.URL.Query().Has(httpwire.NewKeyParameter) {
+		return x.newKey()
+	}
+	if err := x.checkForm(); err != nil {
+		return err
+	}
+	if err := x.readBody(); err != nil {
+		return err
+	}
+	if x.args, err = x.checkedArgs(); err != nil {
+		return err
+	}
+	return x.route.serve(x)
+}
+
+// serverOf may return nil.
+func serverOf(ctx context.Context) *http.Server {
+	server, _ := ctx.Value(http.ServerContextKey).(*http.Server)
+	return server
+}
+
+func (x *exchange) setDeadline() error {
+	wait, err := time.ParseDuration(cmp.Or(x.r.Header.Get(httpwire.TimeoutHeader), defaultWait.String()))
+	if err != nil || wait <= 0 {
+		return httpwire.InvalidRequest.Errorf("the header %s must be a duration, such as 5s", httpwire.TimeoutHeader)
+	}
+	x.deadline = time.Now().Add(min(wait, maxWait))
+	return nil
+}
+
+// limited returns the context in which to wait for the cluster.
+func (x *exchange) limited() (context.Context, context.CancelFunc) {
+	return context.WithDeadline(x.r.Context(), x.deadline)
+}
+
+func (x *exchange) identify() (string, error) {
+	caller, err := x.Caller(x.r)
+	if err != nil {
+		return "", refusal(httpwire.Unauthenticated, err)
+	}
+	return caller, nil
+}
+
+func (x *exchange) findRoute() error {
+	name := strings.TrimPrefix(x.r.URL.Path, "/")
+	x.route = x.routes[name]
+	switch expected := x.r.Header.Get(httpwire.RouteHeader); {
+	case x.route == nil || x.r.URL.RawPath != "": // middleware may not have recognized an escaped name
+		return httpwire.NotFound.Errorf("there is no route %.200q", x.r.URL.EscapedPath())
+	case expected != "" && expected != x.route.typ:
+		return httpwire.InvalidRequest.Errorf("%q is a %s, not a %.20s", name, x.route.typ, expected)
+	}
+	return nil
+}
+
+func (x *exchange) checkForm() error {
+	if x.r.Method != http.MethodPost {
+		x.w.Header().Set("Allow", http.MethodPost)
+		return httpwire.WrongMethod.Errorf("use POST, with the arguments as JSON in the body")
+	}
+	parameters, err := url.ParseQuery(x.r.URL.RawQuery)
+	if err != nil {
+		return httpwire.InvalidRequest.Errorf("the URL is not valid: %.200s", err)
+	}
+	for name := range parameters {
+		if x.route.typ != httpwire.Watch || name != httpwire.AfterParameter {
+			return httpwire.InvalidRequest.Errorf("there is no parameter %.200q; send the arguments as JSON in the body", name)
+		}
+	}
+	return nil
+}
+
+func (x *exchange) readBody() error {
+	tooLarge := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
+	if x.r.ContentLength > x.MaxBodyBytes {
+		return tooLarge(x.MaxBodyBytes)
+	}
+	began := time.Now()
+	body, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, x.MaxBodyBytes))
+	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return tooLarge(e.Limit)
+	}
+	if err != nil {
+		return httpwire.Incomplete.Errorf("the body did not arrive: %v", err)
+	}
+	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) // it would end a watch
+	x.deadline = x.deadline.Add(time.Since(began))
+	x.body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
+	if len(x.body) == 0 {
+		x.body = []byte("{}")
+	}
+	return nil
+}
+
+// checkedArgs decodes the arguments, and passes them to the route's checks.
+func (x *exchange) checkedArgs() (any, error) {
+	args, err := x.route.decode(x.body)
+	if err != nil {
+		return nil, httpwire.InvalidRequest.Errorf("the body is not valid for %q: %.500s", x.route.name, err)
+	}
+	if err := x.route.checks(x.r.Context(), x.caller, args); err != nil {
+		return nil, refusal(httpwire.Denied, err)
+	}
+	return args, nil
+}
+
+// decode refuses what encoding/json would drop or change: unknown or repeated fields, invalid UTF-8, and a second value.
+func (r *Route) decode(body []byte) (any, error) {
+	t := r.types[0]
+	value, err := jsontext.NewDecoder(bytes.NewBuffer(body)).ReadValue()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(value) < len(body):
+		return nil, errors.New("it must have only one JSON value")
+	case string(body) == "null" && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct):
+		return nil, errors.New("it must not be null")
+	}
+	args := reflect.New(t).Interface()
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields()
+	if r.typ != httpwire.Kind {
+		return args, decoder.Decode(args)
+	}
+	decoder.UseNumber() // so that the copy fails if it rounds a number in an interface
+	if err := decoder.Decode(args); err != nil {
+		return nil, err
+	}
+	return roundtrip.CodecFor(t).Copy(args)
+}

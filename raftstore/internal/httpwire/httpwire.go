@@ -1,0 +1,79 @@
+// Package httpwire has what the packages httpapi and remote agree on. docs/http-api.md describes the protocol.
+package httpwire
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+)
+
+// The headers.
+const (
+	KeyHeader     = "Idempotency-Key"
+	TimeoutHeader = "Raftstore-Timeout" // how long the node may wait for the cluster
+	RouteHeader   = "Raftstore-Route"   // the kind of route that the client expects
+	OutcomeHeader = "Raftstore-Outcome" // in every response, which tells it from that of a proxy or middleware
+	CursorHeader  = "Raftstore-Cursor"
+	MarkHeader    = "Raftstore-Mark"
+)
+
+// The values of RouteHeader.
+const (
+	Kind  = "kind"
+	Query = "query"
+	Watch = "watch"
+)
+
+// The query parameters.
+const (
+	AfterParameter  = "after"
+	NewKeyParameter = "new-key"
+)
+
+// MarkSeparator stands between a key and its mark.
+const MarkSeparator = ";since="
+
+// Heartbeat is the longest time between two lines of a watch.
+const Heartbeat = 2 * time.Second
+
+// Line is a line in the response to a watch. One with only a cursor is a heartbeat.
+type Line struct {
+	Cursor string          `json:"cursor"`
+	Event  json.RawMessage `json:"event,omitempty"`
+	*Failure
+}
+
+const maxKeyBytes = 256
+
+// SplitKey returns the parts of the KeyHeader. The mark is empty if there is none.
+func SplitKey(header string) (key, mark string, err error) {
+	key, mark, marked := strings.Cut(header, MarkSeparator)
+	fitsHeader := utf8.ValidString(header) && !strings.ContainsFunc(header, unicode.IsControl) && header == strings.Trim(header, " ")
+	switch {
+	case key == "" || len(key) > maxKeyBytes || !fitsHeader:
+		err = fmt.Errorf("%w: the header %s must have 1 to %d bytes of UTF-8, without control characters or spaces around them",
+			errs.ErrInvalidKey, KeyHeader, maxKeyBytes)
+	case marked && mark == "":
+		err = ErrInvalidMark
+	}
+	return key, mark, err
+}
+
+// ErrInvalidMark is for a key whose mark no node has made.
+var ErrInvalidMark = fmt.Errorf("%w: what follows %q is not from a node; pass such a key on unchanged", errs.ErrInvalidKey, MarkSeparator)
+
+var routeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*(/[A-Za-z0-9][A-Za-z0-9._-]*)*$`)
+
+// CheckName returns an error unless a name can be the path of a route.
+func CheckName(name string) error {
+	if !routeName.MatchString(name) {
+		return fmt.Errorf("the name %q must consist of [A-Za-z0-9._/-], with a letter or digit at the start and after each slash", name)
+	}
+	return nil
+}

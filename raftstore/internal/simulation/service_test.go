@@ -1,0 +1,237 @@
+package simulation_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// This file simulates a whole service: clients call it over HTTP, and it delivers a message for each order.
+
+type shop struct {
+	Orders ordered.Map[int64, order] // by request
+	Latest [3]int64                  // the latest request of each customer
+	Mail   outbox.Outbox[order]
+	Twice  int64 // a request that was executed twice
+}
+
+type order struct {
+	Request, Previous int64
+	Number, Receipts  int
+}
+
+func (s *shop) place(request int64) (order, error) {
+	if _, ok := s.Orders.Get(request); ok {
+		s.Twice = request
+	}
+	customer := request % int64(len(s.Latest))
+	o := order{Request: request, Previous: s.Latest[customer], Number: s.Orders.Len() + 1}
+	s.Latest[customer] = request
+	s.Orders.Set(request, o)
+	s.Mail.Add(fmt.Sprint(customer), o)
+	return o, nil
+}
+
+func (s *shop) confirm(d outbox.Delivered[order, int64]) int {
+	o, _ := s.Orders.Get(d.Result)
+	o.Receipts++
+	s.Orders.Set(d.Result, o)
+	return o.Receipts
+}
+
+const (
+	placeRoute  remote.Kind[int64, order]     = "orders"
+	countRoute  remote.Query[struct{}, order] = "count"
+	placedRoute remote.Watch[struct{}, order] = "placed"
+)
+
+var (
+	kinds raftstore.Kinds[shop]
+	place = raftstore.Register(&kinds, "place", (*shop).place)
+	mail  = outbox.RegisterWithResult(&kinds, "mail", func(s *shop) *outbox.Outbox[order] { return &s.Mail }, (*shop).confirm)
+)
+
+// outside is all that surrounds the service in one run.
+type outside struct {
+	lossless bool
+	requests atomic.Int64
+	ending   atomic.Bool
+
+	mu        sync.Mutex
+	dice      *rand.Rand
+	handlers  []http.Handler
+	outcomes  map[int64]error
+	messages  map[string]order // by id
+	delivered map[int64]string // ids by request
+	events    int
+	broken    error
+}
+
+func (o *outside) roll(n int) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.dice.IntN(n)
+}
+
+// RoundTrip is a bad load balancer. It delays responses and cuts them off.
+func (o *outside) RoundTrip(r *http.Request) (*http.Response, error) {
+	o.mu.Lock()
+	handler := http.NotFoundHandler()
+	if len(o.handlers) > 0 {
+		handler = o.handlers[o.dice.IntN(len(o.handlers))]
+	}
+	o.mu.Unlock()
+	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+	defer cancel()
+	w := httptest.NewRecorder()
+	handler.ServeHTTP(w, r.WithContext(ctx))
+	if o.roll(4) == 0 {
+		retry.Sleep(r.Context(), time.Duration(o.roll(3000))*time.Millisecond)
+		w.Body.Truncate(o.roll(w.Body.Len()))
+	}
+	return w.Result(), r.Context().Err()
+}
+
+func (o *outside) work(ctx context.Context, node *raftstore.Node[shop]) error {
+	count := func(s *shop, _ struct{}) (order, error) { return order{Number: s.Orders.Len()}, nil }
+	handler, handlerErr := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
+		httpapi.Kind(placeRoute, place), httpapi.Query(countRoute, count), httpapi.Watch(placedRoute, nil, httpapi.Results))
+	client, err := remote.NewClient(remote.Config{Servers: []string{"http://balancer"}, HTTPClient: &http.Client{Transport: o}})
+	if err := errors.Join(handlerErr, err); err != nil {
+		return err
+	}
+	o.mu.Lock()
+	o.handlers = append(o.handlers, handler)
+	o.mu.Unlock()
+	context.AfterFunc(ctx, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.handlers = slices.DeleteFunc(o.handlers, func(h http.Handler) bool { return h == handler })
+	})
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	clients.Go(func() { o.order(ctx, client) })
+	clients.Go(func() { o.watch(ctx, client) })
+	return mail.Run(ctx, node, o.deliver, outbox.Options{})
+}
+
+func (o *outside) order(ctx context.Context, client *remote.Client) {
+	for retry.Sleep(ctx, time.Duration(o.roll(1000))*time.Millisecond) && !o.ending.Load() {
+		request := o.requests.Add(1)
+		limited, cancel := context.WithTimeout(ctx, time.Duration(o.roll(6000))*time.Millisecond)
+		_, err := placeRoute.Do(limited, client, request)
+		cancel()
+		o.mu.Lock()
+		o.outcomes[request] = err
+		o.mu.Unlock()
+	}
+}
+
+func (o *outside) watch(ctx context.Context, client *remote.Client) {
+	for retry.Sleep(ctx, time.Second) {
+		last, cursor, err := countRoute.ReadWithCursor(ctx, client, struct{}{})
+		if err != nil {
+			continue
+		}
+		for event, err := range placedRoute.Watch(ctx, client, cursor, struct{}{}) {
+			if err != nil {
+				break
+			}
+			o.mu.Lock()
+			o.events++
+			if event.Value.Number != last.Number+1 {
+				o.broken = fmt.Errorf("a watcher got order %d after %d", event.Value.Number, last.Number)
+			}
+			o.mu.Unlock()
+			last = event.Value
+		}
+	}
+}
+
+func (o *outside) deliver(ctx context.Context, m outbox.Message[order]) (int64, error) {
+	if !retry.Sleep(ctx, time.Duration(o.roll(300))*time.Millisecond) || o.roll(5) == 0 {
+		return 0, errors.New("the receiver is busy")
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case cmp.Or(o.messages[m.ID], m.Body) != m.Body:
+		o.broken = fmt.Errorf("%v and %v have the same id", o.messages[m.ID], m.Body)
+	case m.Body.Previous != 0 && o.delivered[m.Body.Previous] == "":
+		o.broken = fmt.Errorf("%v has overtaken the previous message of its key", m.Body)
+	case o.lossless && cmp.Or(o.delivered[m.Body.Request], m.ID) != m.ID:
+		o.broken = fmt.Errorf("%v has changed its id", m.Body)
+	}
+	o.messages[m.ID], o.delivered[m.Body.Request] = m.Body, m.ID
+	return m.Body.Request, nil
+}
+
+func (o *outside) invariant(s *shop) error {
+	if s.Twice != 0 {
+		return fmt.Errorf("request %d was executed twice", s.Twice)
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.broken
+}
+
+func (o *outside) settled(s *shop) error {
+	o.ending.Store(true)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for request, placed := range s.Orders.All() {
+		if placed.Receipts != 1 || o.delivered[request] == "" || errors.Is(o.outcomes[request], remote.ErrNotExecuted) {
+			return fmt.Errorf("%+v was delivered as %q, and its client got %w", placed, o.delivered[request], o.outcomes[request])
+		}
+	}
+	for request, err := range o.outcomes {
+		if _, kept := s.Orders.Get(request); o.lossless && err == nil && !kept {
+			return fmt.Errorf("request %d is lost", request)
+		}
+	}
+	if o.events == 0 || !slices.Contains(slices.Collect(maps.Values(o.outcomes)), nil) {
+		return errors.New("the clients have achieved nothing")
+	}
+	return o.broken
+}
+
+var serviceRuns = flag.Int("service.runs", 1, "runs of the service's simulation, with and without the loss of data")
+
+func TestAServiceKeepsItsPromises(t *testing.T) {
+	slow.Require(t)
+	for i, lossless := range []bool{true, false} {
+		o := new(outside)
+		storetest.Simulate(t, storetest.Simulation[shop, raftstore.Command, any]{
+			Config: raftstore.Config{Version: 2, MaxKeys: 3}, Apply: kinds.Apply, NoDataLoss: lossless,
+			Runs: *serviceRuns, Seed: uint64(1 + 1000*i),
+			Begin: func() {
+				*o = outside{
+					lossless: lossless, dice: rand.New(rand.NewPCG(1, 2)),
+					outcomes: map[int64]error{}, messages: map[string]order{}, delivered: map[int64]string{},
+				}
+			},
+			Generate: func(*rand.Rand, *shop) raftstore.Command { return place.Command(o.requests.Add(1)) },
+			Worker:   o.work, Invariant: o.invariant, Eventually: o.settled,
+		})
+	}
+}

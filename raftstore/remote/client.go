@@ -1,0 +1,119 @@
+package remote
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+)
+
+// Config has the settings of a Client. Only Servers is required.
+type Config struct {
+	// Servers has the URLs at which the nodes of one cluster serve their handler, such as "https://n1:8301".
+	Servers []string
+	// Header is sent with every request, for example to authenticate it.
+	Header http.Header
+	// CAFile is a PEM file with the CA of the nodes' certificates. By default, the system's CAs are trusted.
+	CAFile string
+	// HTTPClient sends the requests, and excludes CAFile. It must not repeat them by itself. Clients may share one.
+	HTTPClient *http.Client
+	// AttemptTimeout is how long a node may take before the next one is tried. It grows if all nodes fail. The default is 3 seconds.
+	AttemptTimeout time.Duration
+}
+
+// Client sends requests to the nodes of a cluster. It stays with one node until that fails. It is safe for concurrent use.
+type Client struct {
+	servers        []string
+	header         http.Header
+	http           http.Client
+	ownsTransport  bool
+	attemptTimeout time.Duration
+
+	current atomic.Int64 // an index of servers
+	mark    atomic.Pointer[receivedMark]
+}
+
+// NewClient checks the settings. It contacts no node.
+func NewClient(cfg Config) (*Client, error) {
+	switch {
+	case len(cfg.Servers) == 0:
+		return nil, errors.New("remote: Config.Servers needs the URL of at least one node")
+	case cfg.AttemptTimeout < 0:
+		return nil, errors.New("remote: Config.AttemptTimeout must not be negative")
+	case cfg.HTTPClient != nil && cfg.CAFile != "":
+		return nil, errors.New("remote: Config.CAFile has no effect on Config.HTTPClient; set the CA in its transport instead")
+	}
+	c := &Client{header: http.Header{}, ownsTransport: cfg.HTTPClient == nil, attemptTimeout: cmp.Or(cfg.AttemptTimeout, 3*time.Second)}
+	for name, values := range cfg.Header {
+		if strings.ContainsAny(name, ": ") || strings.ContainsAny(name+strings.Join(values, ""), "\r\n\x00") {
+			return nil, fmt.Errorf("remote: the header %q is not valid; if its value is from a file, trim the line break", name)
+		}
+		c.header[http.CanonicalHeaderKey(name)] = slices.Clone(values)
+	}
+	for i, server := range cfg.Servers {
+		server = strings.TrimRight(strings.TrimSpace(server), "/")
+		if !isBaseURL(server) { // which may contain a password
+			return nil, fmt.Errorf("remote: Config.Servers[%d] must look like https://host:port, and may only be followed by a path", i)
+		}
+		c.servers = append(c.servers, server)
+	}
+	if c.ownsTransport {
+		transport, err := newTransport(cfg.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("remote: Config.CAFile: %w", err)
+		}
+		c.http.Transport = transport
+	} else {
+		c.http = *cfg.HTTPClient
+	}
+	c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return c, nil
+}
+
+func isBaseURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil && !strings.ContainsAny(text, "?#,")
+}
+
+// newTransport uses HTTP/1, where an attempt that times out takes its dead connection with it.
+func newTransport(caFile string) (*http.Transport, error) {
+	t := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: defaultTimeout}).DialContext,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: defaultTimeout,
+		MaxIdleConnsPerHost: 1024, IdleConnTimeout: 90 * time.Second,
+	}
+	if caFile == "" {
+		return t, nil
+	}
+	pem, err := textfile.Read(caFile)
+	if err != nil {
+		return nil, err
+	}
+	t.TLSClientConfig.RootCAs = x509.NewCertPool()
+	if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%s contains no certificate in PEM format", caFile)
+	}
+	return t, nil
+}
+
+// Close closes the idle connections, unless they belong to Config.HTTPClient. To end a running call, cancel its context.
+func (c *Client) Close() {
+	if c.ownsTransport {
+		c.http.CloseIdleConnections()
+	}
+}
+
+// leave makes later calls start after a server that has failed.
+func (c *Client) leave(server int) {
+	c.current.CompareAndSwap(int64(server), int64((server+1)%len(c.servers)))
+}

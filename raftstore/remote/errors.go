@@ -1,0 +1,87 @@
+package remote
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+)
+
+// Every error of a Kind is exactly one of these three, for errors.Is.
+var (
+	// ErrRejected: the service's own function has run, and returned this error. A Query may return it too.
+	ErrRejected = errors.New("remote: the service returned an error")
+	// ErrNotExecuted: this call has not executed the command, and never will.
+	ErrNotExecuted = errors.New("remote: not executed")
+	// ErrOutcomeUnknown: the command may have been executed, or still may be. It equals raftstore.ErrOutcomeUnknown.
+	ErrOutcomeUnknown = errs.ErrOutcomeUnknown
+)
+
+// These come with ErrOutcomeUnknown, and mean that another retry would not help.
+var (
+	// ErrResultLost: the command was executed, but its result is gone, or doesn't fit the client's type.
+	ErrResultLost = errs.ErrResultLost
+	// ErrKeyForgotten: the cluster can no longer tell whether an earlier attempt was executed.
+	ErrKeyForgotten = errs.ErrKeyForgotten
+)
+
+// These say why a request was not executed.
+var (
+	// ErrUnavailable: no node could serve it in time.
+	ErrUnavailable = errors.New("remote: the service is unavailable")
+	// ErrDenied: the caller is unknown, or may not make it.
+	ErrDenied = errors.New("remote: access denied")
+	// ErrInvalidRequest: the service has no such route, or cannot accept the arguments.
+	ErrInvalidRequest = errors.New("remote: invalid request")
+	// ErrInvalidKey: the idempotency key is malformed, or was used for a different command.
+	ErrInvalidKey = errs.ErrInvalidKey
+	// ErrTooLarge: it exceeds the service's limit.
+	ErrTooLarge = errs.ErrTooLarge
+	// ErrTooFarBehind: a watch cannot continue from its cursor. Get a new one from ReadWithCursor.
+	ErrTooFarBehind = feed.ErrTooFarBehind
+)
+
+var sentinels = map[string]error{
+	httpwire.Rejected.Code: ErrRejected, httpwire.OutcomeUnknown.Code: ErrOutcomeUnknown,
+	httpwire.ResultLost.Code: ErrResultLost, httpwire.KeyForgotten.Code: ErrKeyForgotten,
+	httpwire.Unavailable.Code: ErrUnavailable, httpwire.Denied.Code: ErrDenied, httpwire.InvalidRequest.Code: ErrInvalidRequest,
+	httpwire.InvalidKey.Code: ErrInvalidKey, httpwire.TooLarge.Code: ErrTooLarge, httpwire.TooFarBehind.Code: ErrTooFarBehind,
+}
+
+// Error is the type of all errors of a Kind, a Query or a Watch. errors.Is matches the errors of this package, and that of a
+// context that has ended. It also matches the service's own errors, by their texts.
+type Error struct {
+	Text string
+	// Key is set with ErrOutcomeUnknown. To learn the outcome later, pass it to DoWithKey with the same arguments.
+	Key string
+
+	wrapped []error
+	causes  []string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// Unwrap returns the errors of this package that apply, and that of the context.
+func (e *Error) Unwrap() []error { return e.wrapped }
+
+// Is reports whether target has the text of the service's error, or of one that it wrapped.
+func (e *Error) Is(target error) bool {
+	// The service's error may repeat a user's text, which must not pass for an outcome.
+	isOwn := target == ErrNotExecuted || slices.Contains(slices.Collect(maps.Values(sentinels)), target)
+	return !isOwn && slices.Contains(e.causes, string([]rune(target.Error())))
+}
+
+// errorOf converts a failure. ended is the error of a context, or nil.
+func errorOf(f *httpwire.Failure, ended error) *Error {
+	e := &Error{Text: f.Text, causes: append(slices.Clip(f.Causes), f.Text)}
+	if sentinel := sentinels[f.Code]; sentinel != nil {
+		e.wrapped = append(e.wrapped, sentinel)
+	}
+	if ended != nil {
+		e.wrapped = append(e.wrapped, ended)
+	}
+	return e
+}

@@ -1,0 +1,55 @@
+package remote
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+)
+
+// Query is the name of a route that reads the state, with arguments of type A and a result of type R.
+type Query[A, R any] string
+
+// Read returns a result that reflects every command that was acknowledged before the call. It keeps trying as Kind.Do does.
+func (q Query[A, R]) Read(ctx context.Context, c *Client, args A) (R, error) {
+	result, _, err := q.ReadWithCursor(ctx, c, args)
+	return result, err
+}
+
+// ReadWithCursor is like Read, and also returns the cursor from which a Watch sees all later changes.
+func (q Query[A, R]) ReadWithCursor(ctx context.Context, c *Client, args A) (R, Cursor, error) {
+	var result, zero R
+	cursor, err := c.read(ctx, string(q), &args, &result)
+	if err != nil {
+		return zero, "", err
+	}
+	return result, cursor, nil
+}
+
+func (c *Client) read(ctx context.Context, name string, args, result any) (Cursor, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	query := call{Client: c, route: httpwire.Query, name: name}
+	if f := query.prepare(args); f != nil {
+		return "", errorOf(f, nil)
+	}
+	var header http.Header
+	var data []byte
+	f := query.retry(ctx, func(a attempt) (f *httpwire.Failure) {
+		header, data, f = a.fetch(ctx, request{method: http.MethodPost})
+		return f
+	})
+	if f != nil {
+		return "", errorOf(f, query.ended)
+	}
+	if err := json.Unmarshal(data, result); err != nil {
+		return "", misfit(name, err)
+	}
+	return Cursor(header.Get(httpwire.CursorHeader)), nil
+}
+
+func misfit(name string, err error) error {
+	return &Error{Text: fmt.Sprintf("remote: the response to %q doesn't fit the client's type: %v", name, err)}
+}

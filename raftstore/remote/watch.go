@@ -1,0 +1,131 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"iter"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+)
+
+// Watch is the name of a route that streams events of type E, which arguments of type A select.
+type Watch[A, E any] string
+
+// Cursor is a position in the history of one cluster. You can store it, and use it with any of that cluster's nodes.
+// One from an Event belongs to that watch and its arguments.
+type Cursor string
+
+// Event is an event, and the cursor with which to continue after it.
+type Event[E any] struct {
+	Value  E
+	Cursor Cursor
+}
+
+// Watch yields the events after a cursor, each once and in order. With an empty cursor, it starts when it reaches a node.
+// If that node fails or is cut off, it continues on another. It waits for one until ctx ends.
+//
+// Unless the caller stops it, the sequence ends with an error, such as ErrTooFarBehind. The Event that comes with
+// the error has the latest cursor.
+func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A) iter.Seq2[Event[E], error] {
+	return func(yield func(Event[E], error) bool) {
+		s := stream{call: call{Client: c, route: httpwire.Watch, name: string(w)}, cursor: after}
+		defer s.disconnect()
+		if f := s.prepare(&args); f != nil {
+			yield(Event[E]{Cursor: after}, errorOf(f, nil))
+			return
+		}
+		for {
+			var value E
+			if err := s.next(ctx, &value); err != nil {
+				yield(Event[E]{Cursor: s.cursor}, err)
+				return
+			}
+			if !yield(Event[E]{Value: value, Cursor: s.cursor}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// reconnectPause spreads out the watchers that have lost their node.
+const reconnectPause = 100 * time.Millisecond
+
+// stream is a call of a Watch.
+type stream struct {
+	call
+	cursor Cursor
+
+	in     *response // nil unless it is connected
+	lines  *json.Decoder
+	server int
+}
+
+// next decodes the next event.
+func (s *stream) next(ctx context.Context, into any) error {
+	for {
+		line, f := s.nextLine(ctx)
+		if f != nil {
+			return errorOf(f, s.ended)
+		}
+		if line.Event != nil {
+			if err := json.Unmarshal(line.Event, into); err != nil {
+				return misfit(s.name, err)
+			}
+		}
+		s.cursor = Cursor(line.Cursor)
+		if line.Event != nil {
+			return nil
+		}
+	}
+}
+
+// nextLine connects again after any failure. If that is permanent, it comes back before the first line.
+func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.Failure) {
+	if s.in != nil && ctx.Err() == nil {
+		if line, f = s.readLine(); f == nil {
+			return line, nil
+		}
+		if retry.Sleep(ctx, rand.N(reconnectPause)) {
+			s.leave(s.server)
+		}
+	}
+	f = s.retry(ctx, func(a attempt) (f *httpwire.Failure) {
+		query := url.Values{}
+		if s.cursor != "" {
+			query.Set(httpwire.AfterParameter, string(s.cursor))
+		}
+		if s.in, f = a.open(ctx, request{method: http.MethodPost, query: query.Encode()}); f != nil {
+			return f
+		}
+		s.in.timeout = s.attemptTimeout + httpwire.Heartbeat
+		s.lines, s.server = json.NewDecoder(s.in), a.server
+		line, f = s.readLine()
+		return f
+	})
+	return line, f
+}
+
+func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
+	err := s.lines.Decode(&line)
+	if f = line.Failure; err != nil || line.Cursor == "" {
+		f = httpwire.Unavailable.Errorf("the stream has broken off: %v", cmp.Or(err, io.ErrUnexpectedEOF))
+	}
+	if f != nil {
+		s.disconnect()
+	}
+	return line, f
+}
+
+func (s *stream) disconnect() {
+	if s.in != nil {
+		s.in.close()
+		s.in = nil
+	}
+}
