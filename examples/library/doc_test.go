@@ -9,7 +9,7 @@ import (
 func TestTheManualShowsTheseExamples(t *testing.T) {
 	for name, manual := range map[string]string{
 		"jobqueue/queue.go": "library.md", "jobqueue/queue_test.go": "library.md", "embedded/main.go": "library.md",
-		"ledger/ledger.go": "library.md", "ledger/main.go": "services.md",
+		"ledger/ledger.go": "library.md", "ledger/main.go": "services.md", "ledger/api/api.go": "http-api.md",
 		"batch/main.go": "frameworks.md", "batch/main_test.go": "frameworks.md",
 	} {
 		page, err := os.ReadFile("../../docs/" + manual)

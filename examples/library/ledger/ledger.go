@@ -5,26 +5,21 @@ import (
 	"fmt"
 	"time"
 
+	"example.com/library/ledger/api"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
 
 // ledger is the replicated state.
 type ledger struct {
-	Accounts map[string]account
-	Holds    map[int64]hold
+	Accounts map[string]api.Account
+	Holds    map[int64]api.Hold
 	LastHold int64
 	Timers   raftstore.Timers[raftstore.Command]
-}
-
-type account struct {
-	Available, Held int64  // in cents
-	LastBooking     string // a date in UTC
-}
-
-// hold reserves money for a payment until it is settled, or times out.
-type hold struct {
-	From, To string
-	Cents    int64
+	Bookings ordered.Map[api.BookingKey, api.Change]
+	Webhooks outbox.Outbox[api.Booking]
 }
 
 var (
@@ -34,6 +29,8 @@ var (
 	settle  = raftstore.Register(&kinds, "settle", (*ledger).settle)
 )
 
+var webhooks = outbox.Register(&kinds, "webhook", func(l *ledger) *outbox.Outbox[api.Booking] { return &l.Webhooks })
+
 // maxCents keeps balances far from an overflow.
 const maxCents = 1e12
 
@@ -41,57 +38,38 @@ var errAmount = errors.New("an amount must be positive, and a balance at most 1,
 
 func (l *ledger) init() {
 	if l.Accounts == nil {
-		l.Accounts, l.Holds = map[string]account{}, map[int64]hold{}
+		l.Accounts, l.Holds = map[string]api.Account{}, map[int64]api.Hold{}
 	}
 }
 
-type depositArgs struct {
-	raftstore.Dated // adds WallTime, the leader's clock
-	Account         string
-	Cents           int64
-}
-
-func (l *ledger) deposit(d depositArgs) (account, error) {
+func (l *ledger) deposit(d api.DepositArgs) (api.Account, error) {
 	if d.Cents < 1 || d.Cents > maxCents-l.Accounts[d.Account].Available {
-		return account{}, errAmount
+		return api.Account{}, errAmount
 	}
 	return l.book(d.Account, d.Cents, 0, d.WallTime), nil
 }
 
-type reserveArgs struct {
-	raftstore.Timed // adds Now, the log time
-	raftstore.Dated
-	hold
-	Seconds uint16 // until the hold times out
-}
-
 // reserve returns the number of a new hold.
-func (l *ledger) reserve(r reserveArgs) (int64, error) {
+func (l *ledger) reserve(r api.ReserveArgs) (int64, error) {
 	switch {
 	case r.Cents < 1:
 		return 0, errAmount
 	case r.Cents > l.Accounts[r.From].Available:
-		return 0, errors.New("insufficient funds")
+		return 0, api.ErrFunds
 	}
 	l.LastHold++
-	l.Holds[l.LastHold] = r.hold
+	l.Holds[l.LastHold] = r.Hold
 	l.book(r.From, -r.Cents, r.Cents, r.WallTime)
 	timeout := r.Now.Add(time.Duration(r.Seconds) * time.Second)
-	l.Timers.Set(fmt.Sprint(l.LastHold), timeout, settle.Command(settleArgs{Hold: l.LastHold}))
+	l.Timers.Set(fmt.Sprint(l.LastHold), timeout, settle.Command(api.SettleArgs{Hold: l.LastHold}))
 	return l.LastHold, nil
 }
 
-type settleArgs struct {
-	raftstore.Dated
-	Hold int64
-	Pay  bool // otherwise, the money goes back
-}
-
 // settle ends a hold, and returns the account that has got the money.
-func (l *ledger) settle(s settleArgs) (account, error) {
+func (l *ledger) settle(s api.SettleArgs) (api.Account, error) {
 	h, open := l.Holds[s.Hold]
 	if !open {
-		return account{}, errors.New("there is no such hold; it may have timed out")
+		return api.Account{}, errors.New("there is no such hold; it may have timed out")
 	}
 	delete(l.Holds, s.Hold)
 	l.Timers.Cancel(fmt.Sprint(s.Hold))
@@ -102,8 +80,23 @@ func (l *ledger) settle(s settleArgs) (account, error) {
 	return l.book(h.From, h.Cents, 0, s.WallTime), nil
 }
 
-func (l *ledger) book(name string, available, held int64, at time.Time) account {
+func (l *ledger) book(name string, available, held int64, at time.Time) api.Account {
+	key := api.BookingKey{Account: name, At: at, Number: l.Bookings.Len() + 1}
+	change := api.Change{Available: available, Held: held}
+	l.Bookings.Set(key, change)
+	l.Webhooks.Add(name, api.Booking{Key: key, Value: change})
 	a := l.Accounts[name]
-	l.Accounts[name] = account{a.Available + available, a.Held + held, at.Format(time.DateOnly)}
+	l.Accounts[name] = api.Account{Available: a.Available + available, Held: a.Held + held, LastBooking: at.Format(time.DateOnly)}
 	return l.Accounts[name]
+}
+
+const pageSize = 100
+
+func (l *ledger) statement(s api.StatementArgs) (api.Page, error) {
+	bookings := l.Bookings.Prefix(s.Account).AtLeast(api.BookingKey{Account: s.Account, At: s.From})
+	if !s.Until.IsZero() {
+		bookings = bookings.Below(api.BookingKey{Account: s.Account, At: s.Until})
+	}
+	page, next := bookings.Page(s.After, pageSize)
+	return api.Page{Bookings: page, Next: next}, nil
 }

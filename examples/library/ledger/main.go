@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,11 +11,17 @@ import (
 	"net/http"
 	"os"
 
+	"example.com/library/ledger/api"
+
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
 
 var base = raftstore.Config{MachineName: "ledger", Version: 2, BackgroundSnapshots: true, Setup: raftstore.SetupWith((*ledger).init)}
+
+var webhook = flag.String("webhook", "", "`URL` that receives each booking; without it, they wait in the outbox")
 
 func main() {
 	ctx := context.Background()
@@ -24,36 +31,48 @@ func main() {
 	flags := operator.NewFlags(flag.CommandLine).WithBackups().WithDataFormat()
 	flag.Parse()
 	cfg, err := flags.Config(base)
-	if err != nil {
-		log.Fatal(err)
-	}
+	exitOn(err)
 	node, err := raftstore.Replicate(ctx, cfg, kinds.Apply)
-	if err != nil {
-		log.Fatal(err)
-	}
-	api := http.NewServeMux()
-	api.Handle("POST /deposits", execute(node, deposit))
-	api.Handle("POST /holds", execute(node, reserve))
-	api.Handle("POST /settlements", execute(node, settle))
-	api.HandleFunc("GET /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
-		var a account
+	exitOn(err)
+	routes, err := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
+		httpapi.Kind(api.Deposit, deposit), httpapi.Kind(api.Reserve, reserve), httpapi.Kind(api.Settle, settle),
+		httpapi.Query(api.Statement, (*ledger).statement),
+		httpapi.Watch(api.Incoming, func(account string) []string { return []string{account} }, httpapi.Results))
+	exitOn(err)
+	mux := http.NewServeMux()
+	mux.Handle("/", routes)
+	mux.HandleFunc("GET /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
+		var a api.Account
 		err := node.Read(r.Context(), func(l *ledger) { a = l.Accounts[r.PathValue("name")] })
 		operator.Respond(w, a, err)
 	})
-	if err := errors.Join(flags.Serve(ctx, node.Store, api), node.Close(ctx)); err != nil {
-		log.Fatal(err)
+	if *webhook != "" {
+		go webhooks.Run(ctx, node, post, outbox.Options{})
 	}
+	exitOn(errors.Join(flags.Serve(ctx, node.Store, mux), node.Close(ctx)))
 }
 
-// execute runs the body of a request as a command. A client may repeat the request, through any node.
-func execute[A, R any](node *raftstore.Node[ledger], kind raftstore.Kind[ledger, A, R]) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		var args A
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&args); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		result, err := kind.DoWithKey(r.Context(), node, r.Header.Get("Idempotency-Key"), args)
-		operator.Respond(w, result, err)
+// post delivers a booking. It follows no redirect, which could turn the request into a GET.
+func post(ctx context.Context, m outbox.Message[api.Booking]) error {
+	body, _ := json.Marshal(m.Body) // the outbox has checked it
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, *webhook, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	request.Header = http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {m.ID}}
+	response, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusMultipleChoices {
+		return errors.New(response.Status)
+	}
+	return nil
+}
+
+func exitOn(err error) {
+	if err != nil {
+		log.Fatal(err)
 	}
 }

@@ -27,6 +27,7 @@ type deployment struct {
 	program string // the release that starts next, and whose command line is used
 	nodes   map[string]*process
 	client  *http.Client
+	webhook *receiver
 }
 
 type process struct {
@@ -60,7 +61,7 @@ func build(t *testing.T, replacements ...string) string {
 }
 
 func deploy(t *testing.T, program string, ids ...string) *deployment {
-	d := &deployment{t: t, dir: t.TempDir(), program: program, nodes: map[string]*process{}}
+	d := &deployment{t: t, dir: t.TempDir(), program: program, nodes: map[string]*process{}, webhook: newReceiver(t)}
 	must(t, os.WriteFile(filepath.Join(d.dir, "tokens"), []byte("admin:0123456789abcdef\n"), 0o600))
 	must(t, os.WriteFile(filepath.Join(d.dir, "keys"), []byte(strings.Repeat("A", 43)+"=\n"), 0o600))
 	for _, id := range ids {
@@ -96,7 +97,7 @@ func (d *deployment) start(id string, flags ...string) {
 	p, certs := d.nodes[id], filepath.Join("certs", id)
 	cmd := exec.Command(d.program, append(flags,
 		"-node-id", id, "-data-dir", id, "-raft-addr", p.raft, "-http-addr", p.http, "-token-file", "tokens", "-encryption-key-file", "keys",
-		"-tls-cert", certs+"/node.pem", "-tls-key", certs+"/node.key", "-tls-ca", certs+"/ca.pem")...)
+		"-tls-cert", certs+"/node.pem", "-tls-key", certs+"/node.key", "-tls-ca", certs+"/ca.pem", "-webhook", d.webhook.URL)...)
 	var log bytes.Buffer
 	cmd.Dir, cmd.Stderr = d.dir, &log
 	must(d.t, cmd.Start())
@@ -198,7 +199,7 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	second := build(t, "Version: 2", "Version: 3",
 		"func main() {", `var count = raftstore.Register(&kinds, "count", func(l *ledger, _ any) (int, error) { return len(l.Accounts), nil })
 			func main() {`,
-		"api := http.NewServeMux()", `api := http.NewServeMux(); api.Handle("POST /count", execute(node, count))`)
+		"httpapi.Query(", `httpapi.Kind("count", count), httpapi.Query(`)
 	d := deploy(t, first, "n1", "n2", "n3", "n4")
 
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", d.nodes["n1"].raft, d.nodes["n2"].raft, d.nodes["n3"].raft)
@@ -224,6 +225,10 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	t.Log("replace the leader, whose machine is lost")
 	d.operate("n3", "transfer", "n3")
 	d.stop("n3", syscall.SIGKILL)
+	d.deposit(d.servers("n1", "n3", "n4"), "carol", 5)
+	d.request("n2", "POST /statements", "", `{"Account": "carol"}`, `"Value":{"Available":5,"Held":0}}],"Next":null`)
+	d.webhook.want("alice", 700, -300, -100, 0, 100)
+	d.webhook.want("carol", 5)
 	must(t, os.RemoveAll(filepath.Join(d.dir, "n3")))
 	d.operate("n2", "remove", "n3")
 	d.nodes["n3"] = &process{raft: reserveAddress(t), http: reserveAddress(t)}
@@ -234,6 +239,7 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	t.Log("back up and restore")
 	d.operate("n4", "backup", "ledger.backup")
 	d.request("n2", "POST /settlements", "5", `{"Hold": 1, "Pay": true}`, `"Available":300`)
+	d.webhook.want("bob", 300)
 	d.operate("n2", "restore", "-yes", "ledger.backup")
 	d.request("n3", "GET /accounts/bob", "", "", `"Available":0`)
 
@@ -247,7 +253,7 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 		d.start(id)
 		d.wantMembers(id, "n2 n3 n4")
 	}
-	d.request("n2", "POST /count", "6", "{}", "200 OK 1")
+	d.request("n2", "POST /count", "6", "{}", "200 OK 2")
 	d.request("n4", "POST /deposits", "1", `{"Account": "alice", "Cents": 1}`, "400 Bad Request")
 	d.request("n4", "POST /settlements", "7", `{"Hold": 1, "Pay": true}`, `"Available":300`)
 	d.operate("n3", "verify")
@@ -272,6 +278,8 @@ func TestAnOperatorNeedsOnlyTheCommandLine(t *testing.T) {
 	d.request("n4", "GET /accounts/bob", "", "", `"Available":300`)
 	d.request("n4", "GET /metrics", "", "", `ha_dispatcher_backup_interval_seconds{node="n4"} 3600`)
 	d.request("n4", "POST /settlements", "7", `{"Hold": 1, "Pay": true}`, `"Available":300`)
+
+	d.webhook.want("bob", 300, 300) // the restore has undone the first
 
 	t.Log("read a stopped node")
 	must(t, d.stop("n4", syscall.SIGTERM))

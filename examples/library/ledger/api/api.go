@@ -1,0 +1,85 @@
+// Package api has the ledger's routes and their types. Clients import it, so it doesn't import raftstore.
+package api
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+)
+
+// The routes.
+const (
+	Deposit   remote.Kind[DepositArgs, Account] = "deposits"
+	Reserve   remote.Kind[ReserveArgs, int64]   = "holds"
+	Settle    remote.Kind[SettleArgs, Account]  = "settlements"
+	Statement remote.Query[StatementArgs, Page] = "statements"
+	Incoming  remote.Watch[string, Account]     = "incoming"
+)
+
+// ErrFunds refuses a hold.
+var ErrFunds = errors.New("insufficient funds")
+
+// Account has a customer's money.
+type Account struct {
+	Available, Held int64  // in cents
+	LastBooking     string // a date in UTC
+}
+
+// DepositArgs adds money to an account.
+type DepositArgs struct {
+	remote.Dated // adds WallTime, the leader's clock
+	Account      string
+	Cents        int64
+}
+
+// WatchTopics lets Incoming select the deposits to one account.
+func (d DepositArgs) WatchTopics() []string { return []string{d.Account} }
+
+// Hold reserves money for a payment until it is settled, or times out.
+type Hold struct {
+	From, To string
+	Cents    int64
+}
+
+// ReserveArgs creates a hold.
+type ReserveArgs struct {
+	remote.Timed // adds Now, the log time
+	remote.Dated
+	Hold
+	Seconds uint16 // until the hold times out
+}
+
+// SettleArgs ends a hold.
+type SettleArgs struct {
+	remote.Dated
+	Hold int64
+	Pay  bool // otherwise, the money goes back
+}
+
+// BookingKey sorts each account's bookings by date.
+type BookingKey struct {
+	Account string
+	At      time.Time
+	Number  int
+}
+
+// Change is what a booking has added to an account, in cents.
+type Change struct{ Available, Held int64 }
+
+// Booking is a line of a statement, and the body of a webhook.
+type Booking = ordered.Entry[BookingKey, Change]
+
+// StatementArgs selects an account's bookings.
+type StatementArgs struct {
+	Account     string
+	From, Until time.Time   // both optional; Until is not included
+	After       *BookingKey // the previous page's Next
+}
+
+// Page is a part of a statement.
+type Page struct {
+	Bookings []Booking
+	Next     *BookingKey // nil on the last page
+}
