@@ -38,7 +38,8 @@ type Simulation[S, C, R any] struct {
 	// while the node is still a running member, the test fails. It runs concurrently with everything else.
 	Worker func(ctx context.Context, node *raftstore.Replicated[S, C, R]) error
 	// Eventually must return nil within 10 minutes of virtual time after the faults and the generated commands have ended.
-	// It gets the latest state.
+	// It gets the latest state. If timers are still pending then, the nodes' clocks jump ahead to fire them, and it gets
+	// 10 more minutes.
 	Eventually func(*S) error
 
 	// NoDataLoss leaves out restores and recoveries, which lose acknowledged commands by design.
@@ -71,7 +72,10 @@ func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
 	var outcomes tally
 	for i := range uint64(cmp.Or(s.Runs, defaultRuns)) {
 		seed := cmp.Or(s.Seed, 1) + i
-		plan := sim.Plan{Seed: seed, Rounds: roundsPerRun, Finale: []string{"blackout", "recovery", "restore"}, NoDataLoss: s.NoDataLoss}
+		plan := sim.Plan{
+			Seed: seed, Start: firstDate.AddDate(0, 6, 0), NoDataLoss: s.NoDataLoss,
+			Rounds: roundsPerRun, Finale: []string{"blackout", "recovery", "restore"},
+		}
 		failure := failureOf(t, plan, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
 		if failure != "" {
 			t.Fatalf("%s\nTo repeat these faults, set Seed: %d and Runs: 1 in the Simulation. Timing varies, so you may need go test -count=10. "+

@@ -1,12 +1,9 @@
 package storetest
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
@@ -15,8 +12,6 @@ import (
 const (
 	// reloadingNode restarts from a snapshot after each command.
 	reloadingNode = "n2"
-	// eventuallyLimit leaves room for several long backoffs.
-	eventuallyLimit = 10 * time.Minute
 	// nodesAdvice begins with the causes that a rehearsal can miss.
 	nodesAdvice = "apply probably reads a global variable, or a field tagged `json:\"-\"` that Config.Setup doesn't rebuild " +
 		"after a restart; otherwise, look for map order, randomness or the clock"
@@ -29,7 +24,10 @@ func (s *simulated[S, C, R]) inspect(node string) func(any) {
 		node: node, history: &era.history, claim: era.check.claim, opts: &Options{}, reloads: node == reloadingNode,
 		advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
-	in.rehearse = func(e execution, call typed.Call) { s.rehearsal.check(in, e, call) }
+	in.rehearse = func(e execution, call typed.Call) {
+		s.executed.Add(1)
+		s.rehearsal.check(in, e, call)
+	}
 	in.invariant = func(state any) (err error) {
 		s.inTurn("Invariant", func() { err = s.user.Invariant(state.(*S)) })
 		return err
@@ -55,32 +53,6 @@ func (s *simulated[S, C, R]) apply(state *S, command C) (result R, err error) {
 		}
 	}()
 	return s.user.Apply(state, command)
-}
-
-// Finish waits for Simulation.Eventually.
-func (s *simulated[S, C, R]) Finish() {
-	if s.user.Eventually == nil {
-		return
-	}
-	began := time.Now()
-	for {
-		err := s.Call(s.LeadingHost(), "Read", sim.ServeLimit, s.eventually)
-		if err == nil || !s.Sleep(max(50*time.Millisecond, time.Since(began)/100)) {
-			return
-		}
-		s.Notef("Eventually: %v", err)
-		if time.Since(began) > eventuallyLimit {
-			s.Failf("Eventually still fails %v after the last fault and command: %v", eventuallyLimit, err)
-		}
-	}
-}
-
-func (s *simulated[S, C, R]) eventually(ctx context.Context, p *sim.Process) error {
-	var unmet error
-	err := s.nodeOf(p).Read(ctx, func(state *S) {
-		s.inTurn("Eventually", func() { unmet = s.user.Eventually(state) })
-	})
-	return errors.Join(err, unmet)
 }
 
 // failOnPanic must be deferred.

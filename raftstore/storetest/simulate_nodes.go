@@ -20,6 +20,8 @@ type simulated[S, C, R any] struct {
 	keyFile   string
 	rehearsal *rehearsal
 	era       atomic.Pointer[era]
+	executed  atomic.Int64 // how many commands the cluster has executed
+	skipped   atomic.Int64 // the time.Duration by which the nodes' clocks have jumped
 
 	turn     longlock.Mutex // held during the user's callbacks; guards the rest
 	commands sim.Dice
@@ -74,6 +76,7 @@ func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.N
 	}
 	cfg := onHost(s.user.Config, host)
 	s.tune(&cfg)
+	cfg.Clock = s.withJumps(cfg.Clock)
 	cfg.Hooks.Inspect = s.inspect(cfg.NodeID)
 	node, err := raftstore.Replicate(p.Ctx, cfg, s.apply)
 	if err != nil {

@@ -17,13 +17,16 @@ const (
 	chanceAdvice = "the state, the command and the time were the same, so apply depends on map order, randomness or a global variable: " +
 		"sort the keys, put random values in the command, and keep all else in the state"
 
-	// horizon is how far ahead the date of a rehearsal can be. Virtual time begins in 2000.
+	// horizon is how far ahead the date of a rehearsal can be.
 	horizon = 100 * 365 * 24 * time.Hour
 	// repetitions is how often an outcome must recur before the date gets the blame.
 	repetitions = 10
 )
 
-// rehearsal applies commands to copies of the state, now and on another date, and compares the outcomes.
+// firstDate is when virtual time begins. Runs start later, so that it precedes their deadlines even if a node's clock is behind.
+var firstDate = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// rehearsal applies commands to copies of the state, on a past and a future date, and compares the outcomes.
 type rehearsal struct {
 	calendar *sim.Calendar
 
@@ -49,21 +52,22 @@ func (r *rehearsal) check(in *inspector, e execution, call typed.Call) {
 	}
 	r.busy.Lock()
 	defer r.busy.Unlock()
-	now := time.Now().UTC()
-	later := now.Add(time.Duration(r.dice.Int64N(int64(horizon))))
+	later := time.Now().UTC().Add(time.Duration(r.dice.Int64N(int64(horizon))))
 	on := func(date time.Time) trial { return r.try(in, e, call, date) }
-	first := on(now)
+	first := on(firstDate)
 	slot := &r.earlier[r.dice.IntN(len(r.earlier))]
 	disturb(*slot)
 	*slot = first.again
 	second := on(later)
 	const layout = "Monday, 2006-01-02 15:04"
-	byDate := differenceOf(e, first, second, now.Format(layout), later.Format(layout))
+	byDate := differenceOf(e, first, second, firstDate.Format(layout), later.Format(layout))
 	if byDate == "" {
 		return
 	}
 	for range repetitions {
-		byChance := cmp.Or(differenceOf(e, first, on(now), "one call", "another"), differenceOf(e, second, on(later), "one call", "another"))
+		byChance := cmp.Or(
+			differenceOf(e, first, on(firstDate), "one call", "another"),
+			differenceOf(e, second, on(later), "one call", "another"))
 		if byChance != "" {
 			in.blame(e, byChance, chanceAdvice)
 			return

@@ -56,9 +56,10 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 // Plan describes one campaign.
 type Plan struct {
 	Seed       uint64
-	Rounds     int      // of random faults
-	Finale     []string // the names of faults that follow those, each in a round of its own
-	NoDataLoss bool     // leave out the faults that lose acknowledged commands
+	Start      time.Time // in virtual time; optional
+	Rounds     int       // of random faults
+	Finale     []string  // the names of faults that follow those, each in a round of its own
+	NoDataLoss bool      // leave out the faults that lose acknowledged commands
 	// Report gets the failure, which then neither fails the test nor prints the trace. Optional.
 	Report func(failure string)
 }

@@ -89,6 +89,7 @@ func (p Plan) run(t *testing.T, setup Setup, program func(*World) Program, scrip
 	trace := &trace{seed: p.Seed}
 	defer trace.watchForHangs()()
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(p.Start))
 		w := &World{T: t, Net: simnet.New(p.Seed, setup.Latency), plan: p, setup: setup, dir: t.TempDir(), trace: trace}
 		w.traps, w.elections = make(map[*trap]bool), newElections()
 		w.ctx, w.cancel = context.WithCancel(context.Background())

@@ -18,23 +18,28 @@ import (
 )
 
 type state struct {
-	Count int
-	Value int
-	Ratio float64
-	cache int `json:"-"`
+	Count  int
+	Value  int
+	Ratio  float64
+	Timers raftstore.Timers[command]
+	cache  int `json:"-"`
 }
 
-type command struct{ N int }
+type command struct {
+	raftstore.Timed
+	N int
+}
 
 type simulation = storetest.Simulation[state, command, int]
 
 func counter() simulation {
 	return simulation{
+		Config: raftstore.Config{Version: 2},
 		Apply: func(s *state, _ command) (int, error) {
 			s.Count++
 			return 0, nil
 		},
-		Generate:  func(r *rand.Rand, _ *state) command { return command{r.IntN(10)} },
+		Generate:  func(r *rand.Rand, _ *state) command { return command{N: r.IntN(10)} },
 		Invariant: func(*state) error { return nil },
 		Runs:      1,
 	}
@@ -98,8 +103,21 @@ var mistakes = map[string]struct {
 	"weekday": {storing(func() int { return int(time.Now().Weekday()) }), seven + "state.Value" + byDate},
 	"month":   {onSeven(func(*state) int { return int(time.Now().Month()) }), seven + "result" + byDate},
 	"year":    {onSeven(func(*state) int { return time.Now().Year() }), seven + "result" + byDate},
-	"map":     {storing(anyKey), byChance + "map order"},
-	"random":  {storing(rand.Int), byChance + "randomness"},
+	"deadline": {func(s *simulation) {
+		s.Seed = 2 // the first leader's clock is behind
+		s.Apply = func(_ *state, c command) (int, error) { return 1 + time.Now().Compare(c.Now.Add(time.Minute)), nil }
+	}, "after the command .* result" + differs + "reads the clock"},
+	"distant-timer": {func(s *simulation) {
+		s.Apply = func(s *state, c command) (int, error) {
+			if c.N < 0 {
+				return time.Now().Year(), nil
+			}
+			s.Timers.Set("expiry", c.Now.AddDate(0, 1, 0), command{N: -1})
+			return 0, nil
+		}
+	}, `after the command {"N":-1} at log index \d+, result` + byDate},
+	"map":    {storing(anyKey), byChance + "map order"},
+	"random": {storing(rand.Int), byChance + "randomness"},
 	"global": {storing(func() int {
 		global++
 		return global
@@ -134,9 +152,9 @@ var mistakes = map[string]struct {
 		s.Seed = 42
 		s.Invariant = failIf(func(s *state) bool { return s.Count == 5 })
 	}, `after the command .* the invariant is broken: wrong.*\n.*Seed: 42 `},
-	"panic": {storing(func() int { panic("oops") }), `apply panicked on the command {"N":7}: oops.*\n.*mistakes_test.go`},
+	"panic": {storing(func() int { panic("oops") }), `apply panicked on the command {"logTime":.*,"N":7}: oops.*\n.*mistakes_test.go`},
 	"generator-panic": {func(s *simulation) {
-		s.Generate = func(r *rand.Rand, s *state) command { return command{r.IntN(s.Count)} }
+		s.Generate = func(r *rand.Rand, s *state) command { return command{N: r.IntN(s.Count)} }
 	}, "Generate panicked: invalid argument"},
 	"setup-panic": {func(s *simulation) {
 		s.Config.Setup = raftstore.SetupWith(func(s *state) { s.cache = 1 / (s.Count - 3) })

@@ -1,0 +1,114 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+)
+
+const (
+	// eventuallyLimit leaves room for several long backoffs.
+	eventuallyLimit = 10 * time.Minute
+	// longestJump makes the jumps, which double, add up to just over a year.
+	longestJump = time.Second << 24
+	// busyJump is how many commands end the jumps. A timer with a fixed rate would otherwise fire millions of times.
+	busyJump = 500
+)
+
+// Finish waits for Simulation.Eventually, and fires the remaining timers. Those come second, because an expiry can
+// remove what Eventually looks for.
+func (s *simulated[S, C, R]) Finish() {
+	unmet := s.awaitEventually()
+	for length := time.Second; length <= longestJump && s.hasTimers(); length *= 2 {
+		commands := s.jump(length)
+		if unmet != nil {
+			unmet = s.eventually()
+		}
+		if commands > busyJump {
+			break
+		}
+	}
+	if unmet != nil && s.skipped.Load() > 0 {
+		unmet = s.awaitEventually()
+	}
+	if unmet != nil {
+		s.Failf("Eventually still fails %v after the last fault and command: %v", eventuallyLimit, unmet)
+	}
+}
+
+func (s *simulated[S, C, R]) awaitEventually() error {
+	if s.user.Eventually == nil {
+		return nil
+	}
+	began := time.Now()
+	for {
+		err := s.eventually()
+		waited := time.Since(began)
+		if err == nil || waited > eventuallyLimit || !s.Sleep(max(50*time.Millisecond, waited/100)) {
+			return err
+		}
+		s.Notef("Eventually: %v", err)
+	}
+}
+
+func (s *simulated[S, C, R]) eventually() error {
+	var unmet error
+	err := s.read(func(state *S) {
+		s.inTurn("Eventually", func() { unmet = s.user.Eventually(state) })
+	})
+	return errors.Join(err, unmet)
+}
+
+func (s *simulated[S, C, R]) read(visit func(*S)) error {
+	return s.Call(s.LeadingHost(), "Read", sim.ServeLimit, func(ctx context.Context, p *sim.Process) error {
+		return s.nodeOf(p).Read(ctx, visit)
+	})
+}
+
+func (s *simulated[S, C, R]) hasTimers() (pending bool) {
+	s.Until(time.Minute, "a read of the timers", func() error {
+		return s.read(func(state *S) { pending = countTimers[C](reflect.ValueOf(state).Elem()) > 0 })
+	})
+	return pending && !s.Failed()
+}
+
+func countTimers[C any](state reflect.Value) (count int) {
+	if state.Kind() != reflect.Struct {
+		return 0
+	}
+	for field, value := range state.Fields() {
+		if field.IsExported() && field.Type == reflect.TypeFor[raftstore.Timers[C]]() {
+			count += len(value.Addr().Interface().(*raftstore.Timers[C]).Pending)
+		}
+	}
+	return count
+}
+
+// jump moves all nodes' clocks ahead, and returns how many commands have followed.
+func (s *simulated[S, C, R]) jump(length time.Duration) int64 {
+	s.Logf("the clocks jump by %v", length)
+	before := s.executed.Load()
+	s.skipped.Add(int64(length))
+	s.Until(time.Minute, "the timers to fire", func() error { return s.Call(s.LeadingHost(), "Propose", sim.ServeLimit, fireTimers) })
+	s.Sleep(time.Second) // for the followers and Worker
+	return s.executed.Load() - before
+}
+
+// fireTimers spares the minute that a leader can take to notice a jump.
+func fireTimers(ctx context.Context, p *sim.Process) error {
+	_, err := p.Store.ProposeLocal(ctx, []byte(typed.FireEntry))
+	return err
+}
+
+// withJumps makes a node's Config.Clock follow the jumps.
+func (s *simulated[S, C, R]) withJumps(clock func() time.Time) func() time.Time {
+	if clock == nil {
+		clock = time.Now
+	}
+	return func() time.Time { return clock().Add(time.Duration(s.skipped.Load())) }
+}
