@@ -111,7 +111,7 @@ func checkTypes(p typed.Program) error {
 		if field := roundtrip.Unexported(t); field != "" {
 			return unexportedError(t, field)
 		}
-		if err := checkOrderedKeys(t); err != nil {
+		if err := checkOrderedMaps(t); err != nil {
 			return err
 		}
 	}

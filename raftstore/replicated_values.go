@@ -24,11 +24,11 @@ func unexportedError(t reflect.Type, field string) error {
 		"export the field, or tag it `json:\"-\"` if it is only a cache", field)
 }
 
-// checkOrderedKeys returns an error for an ordered map within t whose keys have no order, even if it is only a cache.
-func checkOrderedKeys(t reflect.Type) error {
+// checkOrderedMaps returns an error for an ordered map within t that cannot be used, even if it is only a cache.
+func checkOrderedMaps(t reflect.Type) error {
 	var err error
 	isUnusable := func(part reflect.Type) bool {
-		err = anymap.CheckKey(part)
+		err = anymap.Check(part)
 		return err != nil
 	}
 	if containsType(t, isUnusable, map[reflect.Type]bool{}) {

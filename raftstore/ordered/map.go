@@ -22,6 +22,8 @@ import (
 //
 // Like a Go map, a Map refers to its entries, so its copies share them. The zero value has nothing to share yet: after you change
 // a copy, store it back. Any number of goroutines may read a Map, as long as none changes it.
+//
+// Don't embed a Map in a struct: raftstore.Replicate refuses that.
 type Map[K, V any] struct {
 	// Package anymap relies on the order of these fields, and of those of Entry.
 	_    [0][]Entry[K, V]

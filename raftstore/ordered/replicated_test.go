@@ -1,11 +1,13 @@
 package ordered_test
 
 import (
+	"io"
 	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
@@ -85,4 +87,47 @@ func TestReplicateRefusesKeysWithoutAnOrder(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "cannot be the key of an ordered.Map: field Price") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestReplicateRefusesAnEmbeddedMap(t *testing.T) {
+	type team struct {
+		scores
+		Coach string
+	}
+	_, inState := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*[]team, int) (int, error) { return 0, nil })
+	_, inCommand := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*int, struct{ *scores }) (int, error) { return 0, nil })
+	for _, err := range []error{inState, inCommand} {
+		if err == nil || !strings.Contains(err.Error(), "embeds an ordered.Map") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestEveryTimeInACommandCanBeStoredAsAKey(t *testing.T) {
+	type calendar struct{ Days ordered.Map[time.Time, bool] }
+	add := func(c *calendar, at time.Time) (last time.Time, _ error) {
+		c.Days.Set(at, true)
+		last, _, _ = c.Days.Range().Backward().First()
+		return last, nil
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.Replicate(t, add, storetest.Options{RestartFromSnapshots: true})
+		for _, text := range []string{
+			"0000-01-01T00:00:00+23:59", "0000-01-01T00:00:00+00:01", "9999-12-31T19:00:00-05:00", "9999-12-31T23:59:59.999999999-23:59",
+		} {
+			at, err := time.Parse(time.RFC3339, text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if last, err := c.Nodes[0].Inside().Do(c.Ctx(), at); err != nil || !last.Equal(at) {
+				t.Errorf("%s: got %v, %v", text, last, err)
+			}
+		}
+		if err := c.Leader().Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes[1].Crash()
+		c.Nodes[1].Start()
+		c.Same()
+	})
 }

@@ -6,6 +6,7 @@
 package anymap
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"sync"
@@ -90,6 +91,24 @@ func JSONType(t reflect.Type) reflect.Type {
 func CheckKey(t reflect.Type) error {
 	if o := orderedTypeOf(t); o != nil {
 		return keytree.CheckKey(o.key)
+	}
+	return nil
+}
+
+// Check is like CheckKey, but also refuses a struct that embeds an ordered map. With the map's JSON methods, it would lose its
+// other fields, and hide the entries from checksums and conversions.
+func Check(t reflect.Type) error {
+	if Kind(t) != reflect.Struct {
+		return CheckKey(t)
+	}
+	for f := range t.Fields() {
+		inner := f.Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		if f.Anonymous && IsOrdered(inner) {
+			return fmt.Errorf("%v embeds an ordered.Map, whose JSON methods would stand for the whole struct: give the field a name", t)
+		}
 	}
 	return nil
 }

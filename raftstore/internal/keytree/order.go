@@ -143,13 +143,12 @@ const (
 	After  Side = 1
 )
 
-// at returns a position at a key. It changes the key's times to UTC, which also drops their monotonic readings.
-// So equal keys are identical, before and after a snapshot.
+// at returns a position at a key. It makes the key's times canonical, so equal keys are identical, before and after a snapshot.
 func (o *Order) at(key unsafe.Pointer, side Side) position {
 	for _, offset := range o.times {
 		t := (*time.Time)(unsafe.Add(key, offset))
-		if utc := t.UTC(); *t != utc { // a stored key is never written to
-			*t = utc
+		if c := canonical(*t); *t != c { // a stored key is never written to
+			*t = c
 		}
 	}
 	return position{key, int32(len(o.parts)), side}

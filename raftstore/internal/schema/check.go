@@ -100,9 +100,8 @@ func (k *checker) pair(p *pair, path string, inOld bool) {
 		k.choice(p.elem, path)
 		return
 	}
-	// Any key of a Go map is text.
-	if p.key != nil && (p.own.Kind == kindOrdered || p.key.best().own.label != "string" || p.key.best().conversion != nil) {
-		k.choice(p.key, path+"[key]")
+	if p.key != nil {
+		k.key(p, path+"[key]")
 	}
 	k.choice(p.elem, path+"[*]")
 	remedy := "keep that name in the field's JSON tag, add a raftstore.Convert from the old struct, or declare the field as raftstore.Dropped"
@@ -127,6 +126,32 @@ func (k *checker) pair(p *pair, path string, inOld bool) {
 			k.choice(m.choice, path+"."+m.stored.Name)
 		}
 	}
+}
+
+func (k *checker) key(p *pair, path string) {
+	ordered := p.own.Kind == kindOrdered
+	if ordered || p.key.best().own.label != "string" || p.key.best().conversion != nil { // any key of a Go map is text
+		k.choice(p.key, path)
+	}
+	if ordered && p.key.best().reordersFields() {
+		k.add(Finding{
+			Path: path, Problem: "has its fields in another order, which changes the order of the entries and what Prefix matches",
+			Remedy: "keep their order, or rename the map's field and add a raftstore.Convert from the old struct around it", Always: true,
+		})
+	}
+}
+
+// reordersFields reports whether any two fields within a type have changed places.
+func (p *pair) reordersFields() (reorders bool) {
+	p.walk(nil, func(_ *choice, inner *pair) {
+		for _, a := range inner.members {
+			overtakes := func(b memberPair) bool {
+				return b.stored.position > a.stored.position && b.own.position < a.own.position
+			}
+			reorders = reorders || slices.ContainsFunc(inner.members, overtakes)
+		}
+	})
+	return reorders
 }
 
 // isSuspect adds the finding for a member that is.

@@ -164,8 +164,6 @@ func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer
 			if leadsToMembers(f.Type, map[reflect.Type]bool{}) || holdsArgumentOf(f.Type, from) {
 				m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
 			}
-		case embeds && !m.tagged && anymap.IsOrdered(inner): // only its promoted methods store it
-			m.Type, t.Hidden = d.describe(f.Type), append(t.Hidden, &m)
 		case !embeds || m.tagged:
 			m.Type, t.Members = d.describe(f.Type), append(t.Members, &m)
 			m.Quoted = slices.Contains(strings.Split(options, ","), "string") && canBeQuoted(inner)

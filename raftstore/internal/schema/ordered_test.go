@@ -24,12 +24,11 @@ func sorted[K comparable, V any](entries map[K]V) (m ordered.Map[K, V]) {
 
 func TestOrderedMapsAreConverted(t *testing.T) {
 	for name, c := range map[string]struct{ old, want any }{
-		"values":         {sorted(map[int]productV1{1: {}}), sorted(map[int]product{1: onSale})},
-		"keys":           {sorted(map[dollars]int{1: 1}), sorted(map[cents]int{100: 1})},
-		"parts of keys":  {sorted(map[holder[dollars]]int{{1}: 1}), sorted(map[holder[cents]]int{{100}: 1})},
-		"struct keys":    {sorted(map[productV1]int{{}: 1, {Hidden: true}: 2}), sorted(map[product]int{onSale: 1, {}: 2})},
-		"reordered keys": {sorted(map[keyAB]int{{1, 2}: 1, {2, 1}: 2}), sorted(map[keyBA]int{{2, 1}: 1, {1, 2}: 2})},
-		"from a Go map":  {in(map[string]dollars{"a": 1}), in(sorted(map[string]cents{"a": 100}))},
+		"values":        {sorted(map[int]productV1{1: {}}), sorted(map[int]product{1: onSale})},
+		"keys":          {sorted(map[dollars]int{1: 1}), sorted(map[cents]int{100: 1})},
+		"parts of keys": {sorted(map[holder[dollars]]int{{1}: 1}), sorted(map[holder[cents]]int{{100}: 1})},
+		"struct keys":   {sorted(map[productV1]int{{}: 1, {Hidden: true}: 2}), sorted(map[product]int{onSale: 1, {}: 2})},
+		"from a Go map": {in(map[string]dollars{"a": 1}), in(sorted(map[string]cents{"a": 100}))},
 		"nested": {
 			map[int]ordered.Map[int, dollars]{1: sorted(map[int]dollars{1: 1}), 2: {}},
 			map[int]ordered.Map[int, cents]{1: sorted(map[int]cents{1: 100}), 2: {}},
@@ -45,8 +44,6 @@ func TestOrderedMapsAreConverted(t *testing.T) {
 
 func TestHarmfulChangesOfOrderedMapsAreRefused(t *testing.T) {
 	type onlyA struct{ A int }
-	type oldWrapper struct{ ordered.Map[int, dollars] }
-	type wrapper struct{ ordered.Map[int, cents] }
 	halving := convert(func(d dollars) cents { return cents(d / 2) })
 	for _, c := range []struct {
 		old, reader  any
@@ -58,7 +55,6 @@ func TestHarmfulChangesOfOrderedMapsAreRefused(t *testing.T) {
 		{sorted(map[int]int{0: 0}), ordered.Map[string, int]{}, "does not fit", "[key]"},
 		{sorted(map[int]int{300: 0}), ordered.Map[int8, int]{}, "does not fit", "[key]"},
 		{in(map[int]int{1: 1}), in(ordered.Map[int, int]{}), "V has a value", ".V"},
-		{oldWrapper{sorted(map[int]dollars{1: 1})}, wrapper{}, "cannot reach inside", "cannot reach inside"},
 	} {
 		_, findings, err := store(c.old).readAs(reflect.TypeOf(c.reader), halving)
 		if !strings.Contains(fmt.Sprint(err), c.err) || !strings.Contains(fmt.Sprint(findings), c.finding) {
@@ -100,5 +96,26 @@ func checkReversed[K any](t *testing.T, old stored, conversions ...Conversion) {
 	s.Records.Delete(key)
 	if first.Tags != nil || last.Tags == nil || last.Shared != s.Shared || s.Same.Len() != 1 || s.New == nil {
 		t.Errorf("got %#v and %#v in %+v", first, last, s)
+	}
+}
+
+func TestReorderedKeyFieldsAreReported(t *testing.T) {
+	type resorted struct{ ByB ordered.Map[keyBA, int] }
+	resorting := convert(func(holder[ordered.Map[keyAB, int]]) resorted { return resorted{} })
+	old := sorted(map[keyAB]int{{1, 2}: 1})
+	for _, c := range []struct {
+		old, reader any
+		want        int
+	}{
+		{old, ordered.Map[keyBA, int]{}, 1},
+		{ordered.Map[holder[[1]keyAB], int]{}, ordered.Map[holder[[1]keyBA], int]{}, 1},
+		{old, ordered.Map[struct{ New, A, B int }, int]{}, 0},
+		{ordered.Map[int, keyAB]{}, ordered.Map[int, keyBA]{}, 0},
+		{in(old), resorted{}, 0},
+	} {
+		_, findings, err := store(c.old).readAs(reflect.TypeOf(c.reader), resorting)
+		if err != nil || len(findings) != c.want || strings.Count(fmt.Sprint(findings), "another order") != c.want {
+			t.Errorf("%T: got %v, %v", c.reader, findings, err)
+		}
 	}
 }
