@@ -38,7 +38,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 	out, err := a.newRequest(ctx, r, body)
 	if err != nil {
 		cancel(nil)
-		return nil, httpwire.InvalidRequest.Errorf("%v", err)
+		return nil, httpwire.InvalidRequest.Of(err)
 	}
 	watchdog := time.AfterFunc(a.timeout, func() { cancel(errSilent) })
 	in, err := a.http.Do(out) //nolint:bodyclose // the response closes it
@@ -112,11 +112,11 @@ func (a attempt) transportFailure(err error, sent bool) *httpwire.Failure {
 	}
 	switch {
 	case sent:
-		return httpwire.OutcomeUnknown.Errorf("%v", err)
+		return httpwire.OutcomeUnknown.Of(err)
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, http.ErrSchemeMismatch):
 		return httpwire.Unsupported.Errorf("%s: %v; check Config.Servers and Config.CAFile", a.servers[a.server], err)
 	}
-	return httpwire.Unavailable.Errorf("%v", err)
+	return httpwire.Unavailable.Of(err)
 }
 
 // foreignClass interprets the response of middleware or a proxy. Unless that has refused the request, it may have passed it on.

@@ -3,9 +3,9 @@ package remote
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -87,13 +87,13 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 	}
 	<-ctx.Done() // callers may loop until it has ended
 	c.ended = ctx.Err()
-	text := fmt.Sprintf("no node has served %q: %v", c.name, c.ended)
+	reasons := []string{c.ended.Error()}
 	for server, f := range failures {
 		if f != nil {
-			text += fmt.Sprintf("; %s: %s", c.servers[server], f.Text)
+			reasons = append(reasons, c.servers[server]+": "+f.Text)
 		}
 	}
-	return httpwire.Unavailable.Errorf("%s", text)
+	return httpwire.Unavailable.Errorf("no node has served %q: %s", c.name, strings.Join(reasons, "; "))
 }
 
 // isFinal reports whether every node would answer the same.

@@ -89,7 +89,7 @@ func (c *Client) do(ctx context.Context, name, key string, args, result any) (er
 	defer cancel()
 	cmd := command{call: call{Client: c, route: httpwire.Kind, name: name}}
 	if cmd.key, cmd.since, err = httpwire.SplitKey(key); err != nil {
-		return cmd.explain(httpwire.InvalidKey.Errorf("%v", err))
+		return cmd.explain(httpwire.InvalidKey.Of(err))
 	}
 	if f := cmd.prepare(args); f != nil {
 		return cmd.explain(f)

@@ -85,3 +85,6 @@ func (f *Failure) Error() string { return f.Text }
 func (c Class) Errorf(format string, args ...any) *Failure {
 	return &Failure{Text: fmt.Sprintf(format, args...), Class: c}
 }
+
+// Of returns a failure of this class with the text of err.
+func (c Class) Of(err error) *Failure { return &Failure{Text: err.Error(), Class: c} }
