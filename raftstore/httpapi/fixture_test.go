@@ -32,10 +32,15 @@ type addArgs struct {
 
 func (a addArgs) WatchTopics() []string { return []string{a.Name} }
 
+type owned struct{ Owner string }
+
+func (o owned) WatchTopics() []string { return []string{o.Owner} }
+
 const (
-	addRoute   remote.Kind[addArgs, int] = "add"
-	sumRoute   remote.Query[string, int] = "sum"
-	watchRoute remote.Watch[string, int] = "sums/watch"
+	addRoute   remote.Kind[addArgs, int]    = "add"
+	sumRoute   remote.Query[string, int]    = "sum"
+	watchRoute remote.Watch[string, int]    = "sums/watch"
+	ownedRoute remote.Watch[string, *owned] = "owned"
 )
 
 var (
@@ -57,10 +62,13 @@ var (
 	})
 	_ = raftstore.Register(&kinds, "hidden", func(*counters, addArgs) (int, error) { return 0, nil })
 
+	own = raftstore.Register(&kinds, "own", func(_ *counters, a addArgs) (*owned, error) { return &owned{a.Note.(string)}, nil })
+
 	routes = []httpapi.Route{
 		httpapi.Kind(addRoute, add, func(ctx context.Context, caller string, a *addArgs) error { return checkName(ctx, caller, &a.Name) }),
+		httpapi.WatchResults(ownedRoute, strings.Fields),
 		httpapi.Query(sumRoute, (*counters).sum, checkName),
-		httpapi.Watch(watchRoute, strings.Fields, httpapi.Results, checkName),
+		httpapi.Watch(watchRoute, strings.Fields, func(_ string, e httpapi.Executed) []int { return []int{e.Result.(int)} }, checkName),
 	}
 )
 

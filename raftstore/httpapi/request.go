@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -176,12 +178,24 @@ func (r *Route) decode(body []byte) (any, error) {
 	args := reflect.New(t).Interface()
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
-	if r.typ != httpwire.Kind {
-		return args, decoder.Decode(args)
+	if r.typ == httpwire.Kind {
+		decoder.UseNumber() // so that the copy fails if it rounds a number in an interface
 	}
-	decoder.UseNumber() // so that the copy fails if it rounds a number in an interface
 	if err := decoder.Decode(args); err != nil {
-		return nil, err
+		return nil, withField(err, body, t)
 	}
-	return roundtrip.CodecFor(t).Copy(args)
+	if r.typ == httpwire.Kind {
+		return roundtrip.CodecFor(t).Copy(args)
+	}
+	return args, nil
+}
+
+// withField adds where the error is, which encoding/json doesn't say for a type with its own methods, such as a time.
+func withField(err error, body []byte, t reflect.Type) error {
+	located := jsonv2.Unmarshal(body, reflect.New(t).Interface(),
+		jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+	if e, ok := errors.AsType[*jsonv2.SemanticError](located); ok && e.JSONPointer != "" && e.Err != nil {
+		return e
+	}
+	return err
 }

@@ -44,7 +44,8 @@ func TestPlainRequests(t *testing.T) {
 			{"POST /add", "1", "\ufeff{\"n\":2,\"name\":\"a\"}\r\n", "200", " 2\n"},
 			{"POST /add", "1", `{"Name": "a", "N": 3}`, "400", `"outcome":"not executed","code":"invalid-key"`},
 			{"POST /add", "2", `{"Name": "a", "N": -1}`, "422", `{"error":"a: negative","outcome":"executed","code":"rejected"`},
-			{"POST /add", "", `{}`, "400", "Idempotency-Key"},
+			{"POST /add", "", `{}`, "400", "Idempotency-Key is missing"},
+			{"POST /add", "3", `{"logTime": "today"}`, "400", "/logTime"},
 			{"POST /add", strings.Repeat("k", 257), `{}`, "400", "1 to 256 bytes"},
 			{"POST /add", "3;since=yesterday", `{}`, "400", "not from a node"},
 			{"POST /add", "3", `{"Nmae": "a"}`, "400", "Nmae"},
@@ -110,7 +111,9 @@ func TestNewHandlerRefusesMistakes(t *testing.T) {
 			"must consist of":                  httpapi.Query("/sum", (*counters).sum),
 			"takes a *httpapi_test.counters":   httpapi.Query("other", func(*int, int) (int, error) { return 0, nil }),
 			"hidden":                           httpapi.Query("other", func(*counters, int) (secret, error) { return secret{hidden: 1}, nil }),
-			"httpapi.Results":                  httpapi.Watch(watchRoute, nil, nil),
+			"no kind has the result type":      httpapi.WatchResults[string, owned]("other", nil),
+			"needs a method WatchTopics":       httpapi.WatchResults(watchRoute, strings.Fields),
+			"httpapi.WatchResults":             httpapi.Watch(watchRoute, nil, nil),
 		} {
 			wantText(t, errOf(httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone}, routes[1], route)), want)
 		}

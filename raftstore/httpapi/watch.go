@@ -1,29 +1,34 @@
 package httpapi
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
-	"net/http"
+	"fmt"
 	"reflect"
-	"sync"
-	"time"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
-// Watch serves a stream of events. topics returns the topics of the commands that a watcher is interested in; see
-// raftstore.Watchable. If topics is nil, every watcher looks at all commands. events returns the events for one of those
-// commands, such as its Results. It only gets commands that have succeeded, and must return the same events on every node.
+const maxTopics = 1000
+
+// Executed is a command and its result.
+type Executed = raftstore.Executed[raftstore.Command, any]
+
+// Watch serves a stream of events. topics returns the 1 to 1,000 topics that a watcher is interested in; see raftstore.Watchable.
+// If that function is nil, every watcher looks at all commands.
+//
+// events returns what the watcher may see of a command with one of its topics. It only gets commands that have succeeded, and
+// must return the same events on every node.
 //
 // Options.Caller and the checks are called again every 30 seconds. The stream ends if their answer has changed.
 func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events func(A, Executed) []E, checks ...Check[A]) Route {
 	r := newRoute[A, E](string(name), httpwire.Watch, checks)
 	r.validate = func(h *handler) error {
 		if events == nil {
-			return errors.New("it needs a function that returns its events, such as httpapi.Results")
+			return errors.New("it needs a function that returns its events; or use httpapi.WatchResults")
 		}
 		if topics != nil && !h.node.HasTopics {
 			return errors.New("no command has topics; give the arguments or results of your kinds a WatchTopics method")
@@ -48,178 +53,31 @@ func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events fu
 	return r
 }
 
-// Executed is a command and its result.
-type Executed = raftstore.Executed[raftstore.Command, any]
-
-// Results is a function for Watch. Its event is the command's result, if that has the type E.
-func Results[A, E any](_ A, e Executed) []E {
-	if result, ok := e.Result.(E); ok {
+// WatchResults is a Watch whose events are all results of type E, from any kind. Unless topics is nil, E must be
+// raftstore.Watchable. Only a result's own topics decide who sees it, not those of its command.
+func WatchResults[A, E any](name remote.Watch[A, E], topics func(A) []string, checks ...Check[A]) Route {
+	r := Watch(name, topics, func(args A, e Executed) []E {
+		result, ok := e.Result.(E)
+		if !ok || (topics != nil && !hasTopic(&result, topics(args))) {
+			return nil
+		}
 		return []E{result}
+	}, checks...)
+	r.validate = func(h *handler) error { return h.validateResults(reflect.TypeFor[E](), topics != nil) }
+	return r
+}
+
+func hasTopic(result any, topics []string) bool {
+	return slices.ContainsFunc(typed.TopicsOf(result), func(topic string) bool { return slices.Contains(topics, topic) })
+}
+
+func (h *handler) validateResults(t reflect.Type, needsTopics bool) error {
+	watchable := reflect.TypeFor[raftstore.Watchable]()
+	switch {
+	case !slices.ContainsFunc(h.node.Kinds, func(k *typed.Kind) bool { return k.Result == t }):
+		return fmt.Errorf("no kind has the result type %v, so there would be no events", t)
+	case needsTopics && !t.Implements(watchable) && !reflect.PointerTo(t).Implements(watchable):
+		return fmt.Errorf("%v needs a method WatchTopics() []string, which says who may see it", t)
 	}
 	return nil
-}
-
-const (
-	maxTopics    = 1000
-	recheckEvery = 30 * time.Second
-	// firstHeartbeat leaves time to refuse a cursor with a status.
-	firstHeartbeat = 20 * time.Millisecond
-)
-
-// cursor follows all events up to a log index, and the first few of the entry with the next index.
-type cursor struct{ after, events uint64 }
-
-func (h *handler) formatCursor(c cursor) string {
-	return position{h.node.Cluster(), c.after, c.events}.String()
-}
-
-// stream is the response to a watch.
-type stream struct {
-	*exchange
-	topics       []string
-	appendEvents func([]any, Executed) []any
-	at           cursor
-}
-
-func (s *stream) run() error {
-	if !canFlush(s.w) {
-		return httpwire.Unsupported.Errorf("the service's middleware cannot stream; give its ResponseWriter an Unwrap or Flush method")
-	}
-	if err := s.findStart(); err != nil {
-		return err
-	}
-	ctx, cancel := s.untilShutdown(s.r.Context())
-	defer cancel()
-	checked := time.Now()
-	for period := firstHeartbeat; ; period = httpwire.Heartbeat {
-		if err := s.follow(ctx, period); err != nil {
-			return err
-		}
-		if time.Since(checked) >= recheckEvery {
-			if err := s.recheck(); err != nil {
-				return err
-			}
-			checked = time.Now()
-		}
-	}
-}
-
-func (s *stream) findStart() (err error) {
-	parameters := s.r.URL.Query()
-	given, ok := parsePosition(parameters.Get(httpwire.AfterParameter))
-	if !ok && parameters.Has(httpwire.AfterParameter) {
-		return httpwire.InvalidRequest.Errorf("the cursor is not valid; use one from a watch, or a query's header %s", httpwire.CursorHeader)
-	}
-	ctx, cancel := s.limited()
-	defer cancel()
-	if s.at.after, err = s.read(ctx, func(any) {}); err != nil || !ok {
-		return err
-	}
-	if given.cluster != s.node.Cluster() {
-		return httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s", given.cluster, s.node.Cluster(), readAgain)
-	}
-	s.at = cursor{given.major, given.minor}
-	return nil
-}
-
-const readAgain = "read the state again, and watch from the cursor that comes with it"
-
-// follow sends the events of one period, and then a heartbeat. Without its cursor, a watcher of a quiet topic would fall behind.
-func (s *stream) follow(ctx context.Context, period time.Duration) error {
-	limited, cancel := context.WithTimeout(ctx, period)
-	defer cancel()
-	for c, err := range s.watch(limited, s.at.after, s.topics...) {
-		switch {
-		case err == nil:
-			err = s.send(c)
-		case errors.Is(err, raftstore.ErrTooFarBehind):
-			err = httpwire.TooFarBehind.Errorf("the node no longer has the events after the cursor; %s", readAgain)
-		case ctx.Err() != nil:
-			err = context.Cause(ctx)
-		case errors.Is(err, context.DeadlineExceeded):
-			err = s.heartbeat(c.Index)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *stream) heartbeat(index uint64) error {
-	if index > s.at.after {
-		s.at = cursor{after: index}
-	}
-	if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(s.at)}); err != nil {
-		return err
-	}
-	return http.NewResponseController(s.w).Flush()
-}
-
-func (s *stream) send(c change) error {
-	var events []any
-	for _, e := range c.Commands {
-		if e.Err == nil {
-			events = s.appendEvents(events, e)
-		} else if errors.Is(e.Err, raftstore.ErrResultLost) && !errors.As(e.Err, new(*raftstore.CommandError)) {
-			return httpwire.TooFarBehind.Errorf("the result of a command after the cursor is lost; %s", readAgain)
-		}
-	}
-	var seen uint64
-	if c.Index == s.at.after+1 {
-		seen = s.at.events
-	}
-	s.at = cursor{after: c.Index}
-	count := uint64(len(events))
-	if seen >= count {
-		return nil
-	}
-	for i := seen; i < count; i++ {
-		data, err := json.Marshal(events[i])
-		if err != nil {
-			return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
-		}
-		next := s.at
-		if i+1 < count {
-			next = cursor{after: c.Index - 1, events: i + 1}
-		}
-		if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(next), Event: data}); err != nil {
-			return err
-		}
-	}
-	return http.NewResponseController(s.w).Flush()
-}
-
-// recheck keeps a stream from outliving its caller's rights.
-func (s *stream) recheck() error {
-	caller, err := s.identify()
-	if err != nil {
-		return err
-	}
-	args, err := s.checkedArgs()
-	if err == nil && (caller != s.caller || !reflect.DeepEqual(args, s.args)) {
-		return httpwire.Unavailable.Errorf("the caller's rights have changed; continue from the cursor")
-	}
-	return err
-}
-
-// untilShutdown returns a context that also ends when the request's server shuts down, which would otherwise wait for the stream.
-func (h *handler) untilShutdown(ctx context.Context) (context.Context, func()) {
-	server := serverOf(ctx)
-	if server == nil {
-		return ctx, func() {}
-	}
-	running, _ := h.shutdowns.LoadOrStore(server, sync.OnceValue(func() context.Context {
-		running, stop := context.WithCancel(context.Background())
-		server.RegisterOnShutdown(stop)
-		return running
-	}))
-	ctx, cancel := context.WithCancelCause(ctx)
-	forget := context.AfterFunc(running.(func() context.Context)(), func() {
-		cancel(httpwire.Unavailable.Errorf("the node is shutting down; continue from the cursor on another"))
-	})
-	return ctx, func() {
-		forget()
-		cancel(nil)
-	}
 }

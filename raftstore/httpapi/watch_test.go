@@ -135,3 +135,24 @@ func TestAWatchEndsWhenItCannotBeTrusted(t *testing.T) {
 		wantOnly(t, w.end(), remote.ErrDenied)
 	})
 }
+
+func TestOnlyAResultsOwnTopicsDecideWhoSeesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "a")
+		must(t, err)
+		s.addDirectly("ben", 1)
+		must(t, errOf(own.DoAll(s.Ctx(), s.Leader().Inside(), []addArgs{{Name: "ben", Note: "ann"}, {Name: "ann", Note: "ben"}})))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var owners []string
+		for event, err := range ownedRoute.Watch(ctx, s.client, cursor, "ben") {
+			if err != nil {
+				wantOnly(t, err, context.DeadlineExceeded)
+				break
+			}
+			owners = append(owners, event.Value.Owner)
+		}
+		wantText(t, owners, "[ben]")
+	})
+}

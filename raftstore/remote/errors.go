@@ -22,7 +22,7 @@ var (
 
 // These come with ErrOutcomeUnknown, and mean that another retry would not help.
 var (
-	// ErrResultLost: the command was executed, but its result is gone, or doesn't fit the client's type.
+	// ErrResultLost: the command was executed, but its result is gone, or encoding/json cannot decode it into the client's type.
 	ErrResultLost = errs.ErrResultLost
 	// ErrKeyForgotten: the cluster can no longer tell whether an earlier attempt was executed.
 	ErrKeyForgotten = errs.ErrKeyForgotten

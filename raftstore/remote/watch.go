@@ -96,6 +96,9 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 			s.leave(s.server)
 		}
 	}
+	if s.ended = ctx.Err(); s.ended != nil { // no node is to blame
+		return line, &httpwire.Failure{Text: s.ended.Error()}
+	}
 	f = s.retry(ctx, func(a attempt) (f *httpwire.Failure) {
 		query := url.Values{}
 		if s.cursor != "" {

@@ -86,7 +86,7 @@ func (l *ledger) book(name string, available, held int64, at time.Time) api.Acco
 	l.Bookings.Set(key, change)
 	l.Webhooks.Add(name, api.Booking{Key: key, Value: change})
 	a := l.Accounts[name]
-	l.Accounts[name] = api.Account{Available: a.Available + available, Held: a.Held + held, LastBooking: at.Format(time.DateOnly)}
+	l.Accounts[name] = api.Account{Name: name, Available: a.Available + available, Held: a.Held + held, LastBooking: at.Format(time.DateOnly)}
 	return l.Accounts[name]
 }
 

@@ -37,7 +37,7 @@ func main() {
 	routes, err := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
 		httpapi.Kind(api.Deposit, deposit), httpapi.Kind(api.Reserve, reserve), httpapi.Kind(api.Settle, settle),
 		httpapi.Query(api.Statement, (*ledger).statement),
-		httpapi.Watch(api.Incoming, func(account string) []string { return []string{account} }, httpapi.Results))
+		httpapi.WatchResults(api.Incoming, func(account string) []string { return []string{account} }))
 	exitOn(err)
 	mux := http.NewServeMux()
 	mux.Handle("/", routes)

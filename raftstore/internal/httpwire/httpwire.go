@@ -56,6 +56,8 @@ func SplitKey(header string) (key, mark string, err error) {
 	key, mark, marked := strings.Cut(header, MarkSeparator)
 	fitsHeader := utf8.ValidString(header) && !strings.ContainsFunc(header, unicode.IsControl) && header == strings.Trim(header, " ")
 	switch {
+	case header == "":
+		err = fmt.Errorf("%w: the header %s is missing or empty; give each command a unique key", errs.ErrInvalidKey, KeyHeader)
 	case key == "" || len(key) > maxKeyBytes || !fitsHeader:
 		err = fmt.Errorf("%w: the header %s must have 1 to %d bytes of UTF-8, without control characters or spaces around them",
 			errs.ErrInvalidKey, KeyHeader, maxKeyBytes)

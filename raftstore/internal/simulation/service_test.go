@@ -115,7 +115,7 @@ func (o *outside) RoundTrip(r *http.Request) (*http.Response, error) {
 func (o *outside) work(ctx context.Context, node *raftstore.Node[shop]) error {
 	count := func(s *shop, _ struct{}) (order, error) { return order{Number: s.Orders.Len()}, nil }
 	handler, handlerErr := httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone},
-		httpapi.Kind(placeRoute, place), httpapi.Query(countRoute, count), httpapi.Watch(placedRoute, nil, httpapi.Results))
+		httpapi.Kind(placeRoute, place), httpapi.Query(countRoute, count), httpapi.WatchResults(placedRoute, nil))
 	client, err := remote.NewClient(remote.Config{Servers: []string{"http://balancer"}, HTTPClient: &http.Client{Transport: o}})
 	if err := errors.Join(handlerErr, err); err != nil {
 		return err

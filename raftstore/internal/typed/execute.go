@@ -45,7 +45,7 @@ func (m *Machine) run(e *execution) (result any, err error) {
 		m.program.Timers(m.value).remove(e.timer.name)
 	}
 	m.program.setTime(e.command, e.now)
-	topics := topicsOf(m.Commands.argument(e.command))
+	topics := TopicsOf(m.Commands.argument(e.command))
 	dropped := false
 	if apply := func() { result, err = m.callApply(e) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
 		apply()
@@ -60,7 +60,7 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
-		m.publish(e, append(topics, topicsOf(value)...))
+		m.publish(e, append(topics, TopicsOf(value)...))
 	}
 	return result, err
 }
@@ -169,8 +169,8 @@ func (m *Machine) CommandOf(c feed.Command) (command any, err error) {
 // Watchable is raftstore.Watchable.
 type Watchable interface{ WatchTopics() []string }
 
-// topicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
-func topicsOf(v any) []string {
+// TopicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
+func TopicsOf(v any) []string {
 	if v == nil {
 		return nil
 	}

@@ -25,7 +25,11 @@ var ErrFunds = errors.New("insufficient funds")
 type Account struct {
 	Available, Held int64  // in cents
 	LastBooking     string // a date in UTC
+	Name            string `json:",omitempty"`
 }
+
+// WatchTopics lets Incoming select one account.
+func (a Account) WatchTopics() []string { return []string{a.Name} }
 
 // DepositArgs adds money to an account.
 type DepositArgs struct {
@@ -33,9 +37,6 @@ type DepositArgs struct {
 	Account      string
 	Cents        int64
 }
-
-// WatchTopics lets Incoming select the deposits to one account.
-func (d DepositArgs) WatchTopics() []string { return []string{d.Account} }
 
 // Hold reserves money for a payment until it is settled, or times out.
 type Hold struct {
