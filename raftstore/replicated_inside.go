@@ -22,6 +22,7 @@ func (r *replicated) handle() nodeHandle {
 			}
 			return ""
 		},
+		Offset: func() uint64 { return r.applier.metadata.Load().Offset().Add },
 		Do: func(ctx context.Context, key string, command any) (any, error) {
 			if err := r.awaitKeys(ctx); err != nil {
 				return nil, err

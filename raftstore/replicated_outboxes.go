@@ -31,7 +31,10 @@ func checkOutboxes(p typed.Program) error {
 		return fmt.Errorf("raftstore: the messages in %s would never be delivered; pass it and the program's Kinds to outbox.Register",
 			strings.Join(slices.Sorted(maps.Values(paths)), " and "))
 	}
-	return nil
+	if len(p.Outboxes) > 0 && p.Init != nil {
+		p.Init(state.Interface())
+	}
+	return p.CheckNoNewMessages(state.Interface())
 }
 
 // findOutboxes adds the outboxes within v to paths, by their addresses.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,7 +49,9 @@ func TestErrorsSayWhatHappened(t *testing.T) {
 		wantOnly(t, s.add(), remote.ErrOutcomeUnknown)
 		s.wantSum("a", 0)
 		wantOnly(t, errOf(remote.Kind[addArgs, string]("add").Do(s.Ctx(), s.client, one)), remote.ErrOutcomeUnknown, remote.ErrResultLost)
-		wantOnly(t, errOf(sumRoute.Read(s.Ctx(), s.client, "negative")), remote.ErrRejected, errNegative)
+		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "negative")
+		wantOnly(t, err, remote.ErrRejected, errNegative)
+		wantText(t, cursor, s.Leader().Store().Status().Cluster)
 	})
 }
 
@@ -56,6 +60,8 @@ func TestARefusalAfterALostResponseStaysUnknown(t *testing.T) {
 		s := serve(t, 1)
 		s.faults <- loseResponse(func() { s.revoked.Store(true) })
 		err := s.add()
+		wantOnly(t, err, remote.ErrOutcomeUnknown)
+		err = errOf(addRoute.DoWithKey(s.Ctx(), s.client, err.(*remote.Error).Key, one))
 		wantOnly(t, err, remote.ErrOutcomeUnknown)
 		s.revoked.Store(false)
 		must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor("ann"), err.(*remote.Error).Key, one)))
@@ -196,5 +202,48 @@ func TestNewClientRefusesMistakes(t *testing.T) {
 		"has no effect":       {Servers: servers, CAFile: "ca.pem", HTTPClient: http.DefaultClient},
 	} {
 		wantText(t, errOf(remote.NewClient(cfg)), want)
+	}
+}
+
+func TestTheClientObeysARateLimiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		s.faults <- func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			w.Header().Set("Retry-After", "7")
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+		began := time.Now()
+		must(t, s.add())
+		wantText(t, time.Since(began).Round(time.Second), "7s")
+	})
+}
+
+func TestARecoveryFromTheSameCopiesDoesNotMakeAKeyNew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 2)
+		must(t, s.add())
+		s.Applied()
+		copies := t.TempDir()
+		for _, n := range s.Nodes {
+			n.Crash()
+			must(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
+			must(t, os.CopyFS(filepath.Join(copies, n.ID), os.DirFS(n.Dir)))
+		}
+		s.each(member.Start)
+		key, err := addRoute.NewKey(s.Ctx(), s.client)
+		must(t, err)
+		must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
+		for _, n := range s.Nodes {
+			n.Crash()
+			n.Dir = filepath.Join(copies, n.ID)
+		}
+		s.each(member.Start)
+		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
+	})
+}
+
+func (s *service) each(do func(member)) {
+	for _, n := range s.Nodes {
+		do(n)
 	}
 }

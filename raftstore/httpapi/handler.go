@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
 // Options has the settings of a handler.
@@ -113,8 +115,24 @@ func (h *handler) add(r *Route) error {
 			return fmt.Errorf(`JSON would leave out the field %s of %v; export it, or tag it json:"-"`, field, t)
 		}
 	}
+	if r.typ != httpwire.Kind && takesTime(r.types[0]) {
+		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
+	}
 	h.routes[r.name] = r
 	return r.validate(h)
+}
+
+func takesTime(args reflect.Type) bool {
+	if args.Kind() == reflect.Pointer {
+		args = args.Elem()
+	}
+	return args.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(args), func(f reflect.StructField) bool {
+		switch reflect.Zero(f.Type).Interface().(type) {
+		case raftstore.Timed, raftstore.Dated, remote.Timed, remote.Dated:
+			return true
+		}
+		return false
+	})
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

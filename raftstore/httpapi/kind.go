@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -21,12 +22,15 @@ import (
 //
 // Clients choose the arguments, so the kind's function must cope with any: a panic in it stops every node.
 func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], checks ...Check[A]) Route {
-	r := newRoute[A, R](string(name), httpwire.Kind, checks)
+	clearTimes := func(_ context.Context, _ string, args *A) error { // only the leader sets them
+		if setTime := inside.Of(kind).SetTime; setTime != nil {
+			setTime(args, typed.Times{})
+		}
+		return nil
+	}
+	r := newRoute[A, R](string(name), httpwire.Kind, append([]Check[A]{clearTimes}, checks...))
 	r.validate = func(h *handler) error { return h.validateKind(inside.Of(kind)) }
 	r.serve = func(x *exchange) error {
-		if setTime := inside.Of(kind).SetTime; setTime != nil { // a client's times must not make its retry a different command
-			setTime(x.args, typed.Times{})
-		}
 		untyped, err := x.execute(kind.Command(*x.args.(*A)))
 		if err != nil {
 			return err
@@ -80,12 +84,12 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	if !ok {
 		return "", httpwire.ErrInvalidMark
 	}
-	if _, ok := x.node.LatestMark(); !ok || at.cluster != x.node.Cluster() {
+	if _, ok := x.node.LatestMark(); !ok || at.cluster != x.lineage() {
 		if err := x.awaitMarks(ctx); err != nil {
 			return "", err
 		}
 	}
-	if at.cluster != x.node.Cluster() {
+	if at.cluster != x.lineage() {
 		return typed.ForeignMark.AppendTo(key), nil
 	}
 	return typed.KeyMark{Era: at.major, Added: at.minor}.AppendTo(key), nil
@@ -93,6 +97,11 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 
 // scopePrefix starts the keys of callers with a name. No header can contain it, so an anonymous caller cannot reach them.
 const scopePrefix = "\n"
+
+// lineage stands for the cluster in a mark. Two recoveries from the same copies have the same id, but different offsets.
+func (h *handler) lineage() string {
+	return h.node.Cluster() + "-" + strconv.FormatUint(h.node.Offset(), 36)
+}
 
 // awaitMarks brings the node up to date, and returns an error if it has no marks even then.
 func (h *handler) awaitMarks(ctx context.Context) error {
@@ -108,7 +117,7 @@ func (h *handler) awaitMarks(ctx context.Context) error {
 // sendMark gives the client a mark for its next key.
 func (x *exchange) sendMark() {
 	if mark, ok := x.node.LatestMark(); ok {
-		x.w.Header().Set(httpwire.MarkHeader, position{x.node.Cluster(), mark.Era, mark.Added}.String())
+		x.w.Header().Set(httpwire.MarkHeader, position{x.lineage(), mark.Era, mark.Added}.String())
 	}
 }
 

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -42,10 +41,12 @@ func (x *exchange) query(query func(state any) (any, error)) error {
 			failure = httpwire.Internal.Errorf("the result cannot be written as JSON: %v", err)
 		}
 	})
-	if err := cmp.Or(err, failure); err != nil {
+	if err != nil {
 		return err
 	}
 	x.w.Header().Set(httpwire.CursorHeader, x.formatCursor(cursor{after: index}))
-	x.succeed(data)
-	return nil
+	if failure == nil {
+		x.succeed(data)
+	}
+	return failure
 }

@@ -4,21 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"net/url"
-	"reflect"
 	"strings"
 	"time"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
 const (
@@ -161,41 +154,4 @@ func (x *exchange) checkedArgs() (any, error) {
 		return nil, refusal(httpwire.Denied, err)
 	}
 	return args, nil
-}
-
-// decode refuses what encoding/json would drop or change: unknown or repeated fields, invalid UTF-8, and a second value.
-func (r *Route) decode(body []byte) (any, error) {
-	t := r.types[0]
-	value, err := jsontext.NewDecoder(bytes.NewBuffer(body)).ReadValue()
-	switch {
-	case err != nil:
-		return nil, err
-	case len(value) < len(body):
-		return nil, errors.New("it must have only one JSON value")
-	case string(body) == "null" && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct):
-		return nil, errors.New("it must not be null")
-	}
-	args := reflect.New(t).Interface()
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields()
-	if r.typ == httpwire.Kind {
-		decoder.UseNumber() // so that the copy fails if it rounds a number in an interface
-	}
-	if err := decoder.Decode(args); err != nil {
-		return nil, withField(err, body, t)
-	}
-	if r.typ == httpwire.Kind {
-		return roundtrip.CodecFor(t).Copy(args)
-	}
-	return args, nil
-}
-
-// withField adds where the error is, which encoding/json doesn't say for a type with its own methods, such as a time.
-func withField(err error, body []byte, t reflect.Type) error {
-	located := jsonv2.Unmarshal(body, reflect.New(t).Interface(),
-		jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
-	if e, ok := errors.AsType[*jsonv2.SemanticError](located); ok && e.JSONPointer != "" && e.Err != nil {
-		return e
-	}
-	return err
 }

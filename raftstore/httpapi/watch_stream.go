@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -88,7 +89,7 @@ func (s *stream) follow(ctx context.Context, period time.Duration) error {
 		case errors.Is(err, raftstore.ErrTooFarBehind):
 			err = httpwire.TooFarBehind.Errorf("the node no longer has the events after the cursor; %s", readAgain)
 		case ctx.Err() != nil:
-			err = context.Cause(ctx)
+			err = cmp.Or(s.heartbeat(c.Index), context.Cause(ctx))
 		case errors.Is(err, context.DeadlineExceeded):
 			err = s.heartbeat(c.Index)
 		}

@@ -156,3 +156,19 @@ func TestOnlyAResultsOwnTopicsDecideWhoSeesIt(t *testing.T) {
 		wantText(t, owners, "[ben]")
 	})
 }
+
+func TestAWatchOutlivesRestartsOfAnIdleCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		w := s.watch("")
+		s.addDirectly("a", 1)
+		for range 3 {
+			time.Sleep(3 * time.Second)
+			s.backUp()
+			s.each(member.Stop)
+			s.each(member.Start)
+		}
+		s.addDirectly("a", 1)
+		w.want(1, 2)
+	})
+}

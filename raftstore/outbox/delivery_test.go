@@ -1,9 +1,9 @@
 package outbox_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,10 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestAFailingMessageBlocksOnlyItsKey(t *testing.T) {
@@ -98,27 +95,52 @@ func TestANewLeaderRepeatsOnlyTheMessageInFlight(t *testing.T) {
 	})
 }
 
-func TestALargeBacklogFromSetupIsDelivered(t *testing.T) {
+func TestKeysThatHangOnEveryLeaderDoNotStarveOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const count = 2500
-		fill := raftstore.SetupWith(func(o *office) {
-			for i := range count {
-				o.Mail.Add(fmt.Sprint(i/(count-1)), letter{Text: fmt.Sprint(i)})
+		f := start(t, 1, 0)
+		f.post(strings.Split("abcdefghijklmnopqrstuvwx", "")...)
+		time.Sleep(3 * time.Second)
+		f.run(outbox.Options{Concurrency: 2, Timeout: 2 * time.Second}, func(ctx context.Context, m message) (string, error) {
+			if m.Key == "z" && m.Attempt == 1 {
+				return "", errors.New("just once")
 			}
-		})
-		f := &fixture{t: t}
-		f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{Nodes: 1, Loopback: simnet.Loopback(t),
-			Tune: func(cfg *raftstore.Config) {
-				cfg.Version, cfg.Setup = 2, fill
-				cfg.Hooks = raftstore.Hooks{}
-			}})
-		f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
-			if m.Key == "0" {
+			if m.Key < "x" {
 				<-ctx.Done()
 			}
 			return "", ctx.Err()
 		})
+		time.Sleep(time.Second)
+		f.post("y", "z")
 		time.Sleep(2 * time.Second)
-		f.wantReplies(fmt.Sprint(count - 1))
+		f.wantReplies("x", "y", "z")
+	})
+}
+
+func TestTheLastKeyOfALargeBacklogIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), append(bytes.Repeat([]byte("a"), 1100), 'b'))
+		must(t, err)
+		f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
+			if m.Key == "a" {
+				<-ctx.Done()
+			}
+			return "", ctx.Err()
+		})
+		time.Sleep(time.Second)
+		f.wantReplies("b")
+	})
+}
+
+func TestDeliveriesGoOnAfterApplyHasResetTheOutbox(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0)
+		f.run(outbox.Options{Concurrency: 1}, func(context.Context, message) (string, error) { return "", nil })
+		for _, texts := range []string{"ab", "cd", "efg"} {
+			_, err := replace.Do(f.Ctx(), f.Leader().Inside(), []byte(texts))
+			must(t, err)
+			time.Sleep(time.Second)
+		}
+		f.wantReplies(strings.Split("abcdefg", "")...)
 	})
 }

@@ -49,6 +49,14 @@ var (
 		o.Timers.Set(p.Text, p.Now.Add(time.Second), post.Command(p))
 		return 0, nil
 	})
+	// replace discards all messages, and adds one for each byte.
+	replace = raftstore.Register(&kinds, "replace", func(o *office, texts []byte) (int, error) {
+		o.Mail = outbox.Outbox[letter]{}
+		for text := range slices.Chunk(texts, 1) {
+			o.Mail.Add(string(text), letter{Text: string(text)})
+		}
+		return 0, nil
+	})
 	mail = outbox.RegisterWithResult(&kinds, "mail", mailOf, func(o *office, d outbox.Delivered[letter, string]) int {
 		o.Replies = append(o.Replies, d.Body.Text+d.Result)
 		return len(o.Replies)
@@ -73,13 +81,16 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func start(t *testing.T, nodes int, format uint32) *fixture {
+func start(t *testing.T, nodes int, format uint32, tune ...func(*raftstore.Config)) *fixture {
 	f := &fixture{t: t, registry: prometheus.NewRegistry()}
 	f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{
 		Nodes: nodes, Loopback: simnet.Loopback(t), RestartFromSnapshots: true, CheckErrors: true,
 		Tune: func(cfg *raftstore.Config) {
 			cfg.Version, cfg.DataFormat = 2, format
 			cfg.Registerer = f.registry
+			for _, change := range tune {
+				change(cfg)
+			}
 		},
 	})
 	return f

@@ -1,14 +1,17 @@
 package outbox_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func wantText(t *testing.T, err error, text string) {
@@ -56,5 +59,50 @@ func TestRunRefusesMistakes(t *testing.T) {
 		f.run(outbox.Options{}, deliver)
 		synctest.Wait()
 		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")
+	})
+}
+
+func withoutChecks(cfg *raftstore.Config) { cfg.Hooks = raftstore.Hooks{} }
+
+func TestAMessageThatCannotBeStoredIsStillDelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, 1, 0, withoutChecks)
+		f.run(outbox.Options{}, func(context.Context, message) (string, error) { return "", nil })
+		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), []byte{0xff})
+		must(t, err)
+		time.Sleep(time.Second)
+		f.wantReplies("\xff")
+	})
+}
+
+func TestOnlyApplyCanAddAMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const refusal = "only apply may add"
+		add := func(o *office) { o.Mail.Add("a", letter{}) }
+		_, err := raftstore.Replicate(t.Context(), raftstore.Config{Version: 2, Setup: raftstore.SetupWith(add)}, kinds.Apply)
+		wantText(t, err, refusal)
+
+		type byHand struct{ Waiting []string }
+		f := start(t, 1, 0, withoutChecks, func(cfg *raftstore.Config) {
+			cfg.Conversions = []raftstore.Conversion{raftstore.Convert(func(byHand) (o office) {
+				add(&o)
+				return o
+			})}
+		})
+		must(t, f.Leader().Inside().Read(f.Ctx(), add))
+		f.post("b")
+		if pending := f.pending(f.Leader()); len(pending) != 1 {
+			t.Errorf("the outbox has %v, want only the message of the command", pending)
+		}
+
+		old := storetest.Replicate(t, func(*byHand, int) (int, error) { return 0, nil }, storetest.Options{Nodes: 1})
+		var backup bytes.Buffer
+		must(t, old.Leader().Store().SaveSnapshot(f.Ctx(), &backup))
+		wantText(t, f.Leader().Store().RestoreSnapshot(f.Ctx(), &backup), refusal)
+		old.Nodes[0].Stop()
+		cfg := old.Nodes[0].Config()
+		cfg.Version, cfg.Conversions = 2, f.Nodes[0].Config().Conversions
+		_, err = raftstore.Replicate(f.Ctx(), cfg, kinds.Apply)
+		wantText(t, err, refusal)
 	})
 }

@@ -10,6 +10,7 @@
 package outbox
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"iter"
@@ -18,14 +19,13 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
 // Outbox holds messages with bodies of type M until they are delivered. Make it an exported field of the state, and Register it.
-// The zero value is empty.
+// The zero value is empty, so apply can discard all messages by assigning it.
 type Outbox[M any] struct {
 	_ typed.OutboxTag `json:"-"`
 	stored[M]
@@ -37,7 +37,9 @@ type stored[M any] struct {
 	StoredMessages ordered.Map[uint64, record[M]] `json:"messages"`         // by number
 	StoredQueues   map[string][]uint64            `json:"queues,omitempty"` // the numbers for each key
 	StoredLast     uint64                         `json:"last,omitempty"`   // the highest number so far
-	StoredNew      []record[M]                    `json:"new,omitempty"`    // until the command ends; see seal
+	StoredFirst    string                         `json:"first,omitempty"`  // the id of number 1, which changes if apply resets the outbox
+
+	added []record[M] `json:"-"` // until the command ends; see seal
 }
 
 type record[M any] struct {
@@ -67,22 +69,20 @@ func (r record[M]) message() Message[M] {
 // Add adds a message with a copy of body. Messages with the same key are delivered one at a time, in the order in which they
 // were added. Only apply may call it.
 func (o *Outbox[M]) Add(key string, body M) {
-	if copied, err := copyOf(body); err == nil { // otherwise, each delivery fails with that error
-		body = copied
-	}
-	o.StoredNew = append(o.StoredNew, record[M]{Key: key, Body: body})
+	o.added = append(o.added, record[M]{Key: key, Body: copyOf(body)})
 }
 
-func copyOf[M any](body M) (M, error) {
+// copyOf returns the body itself if JSON would change it. Such a message holds up snapshots, so it must still be delivered.
+func copyOf[M any](body M) M {
 	copied, err := roundtrip.CodecFor(reflect.TypeFor[M]()).Copy(&body)
 	if err != nil {
-		return body, fmt.Errorf("%w: in the message, %w", raftstore.ErrDataLoss, err)
+		return body
 	}
-	return *copied.(*M), nil
+	return *copied.(*M)
 }
 
 // Len returns the number of messages whose delivery has not been committed.
-func (o *Outbox[M]) Len() int { return o.StoredMessages.Len() + len(o.StoredNew) }
+func (o *Outbox[M]) Len() int { return o.StoredMessages.Len() + len(o.added) }
 
 // All yields those messages, oldest first. Don't change their bodies. A message gets its ID and time when its command ends.
 func (o *Outbox[M]) All() iter.Seq[Message[M]] {
@@ -92,7 +92,7 @@ func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 				return
 			}
 		}
-		for _, r := range o.StoredNew {
+		for _, r := range o.added {
 			if !yield(Message[M]{Key: r.Key, Body: r.Body}) {
 				return
 			}
@@ -102,16 +102,22 @@ func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 
 // seal queues the new messages. A number alone would be no id, because a restore turns the numbers back.
 func (o *stored[M]) seal(name string, origin typed.Origin, now time.Time) {
-	for _, r := range o.StoredNew {
+	for _, r := range o.added {
 		o.StoredLast++
 		r.ID, r.AddedMs = idOf(name, origin, o.StoredLast), now.UnixMilli()
+		o.StoredFirst = cmp.Or(o.StoredFirst, r.ID)
 		o.StoredMessages.Set(o.StoredLast, r)
 		if o.StoredQueues == nil {
 			o.StoredQueues = map[string][]uint64{}
 		}
 		o.StoredQueues[r.Key] = append(o.StoredQueues[r.Key], o.StoredLast)
 	}
-	o.StoredNew = nil
+	o.added = nil
+}
+
+func (o *stored[M]) dropNew() (dropped bool) {
+	dropped, o.added = len(o.added) > 0, nil
+	return dropped
 }
 
 // idOf must never change, because a replay has to give each message the id that it had.

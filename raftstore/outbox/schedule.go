@@ -1,11 +1,12 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/tidwall/btree"
 )
 
 // stepLimit is how many messages are looked at while commands wait.
@@ -15,11 +16,13 @@ const stepLimit = 1024
 // which message of a key is next, so that nothing here can change their order.
 type schedule struct {
 	*worker
-	scanned           uint64           // the keys of all messages up to this number have a lane
+	scanned           position         // the keys of all messages up to here have a lane
 	lanes             map[string]*lane // each is in one of the queues, running, or pausing
-	fresh, retries    []*lane
+	fresh             []*lane
+	retries           *btree.BTreeG[*lane]
 	running, retrying int
 	retriedLast       bool
+	created           int // lanes
 
 	added     chan struct{}
 	done, due chan *lane
@@ -33,10 +36,19 @@ type lane struct {
 	failures int    // of that message
 	err      error  // of the latest attempt
 	pause    *time.Timer
+
+	serial    int // higher for a lane that was created later
+	suspicion int // failures, plus one if the message has probably failed on an earlier leader; a lane with any counts as a retry
+}
+
+// isMorePromising puts a key that has just failed once ahead of those that keep failing.
+func isMorePromising(a, b *lane) bool {
+	return cmp.Or(cmp.Compare(a.suspicion, b.suspicion), cmp.Compare(b.serial, a.serial)) < 0
 }
 
 func (w *worker) lead(ctx context.Context, _ uint64) error {
 	s := &schedule{worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane)}
+	s.retries = btree.NewBTreeG(isMorePromising)
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.end()
 	defer cancel()
@@ -49,7 +61,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries = append(s.retries, l)
+			s.retries.Set(l)
 		}
 		s.collect(ctx)
 		// Unlike a stale read, Wait sees the receipts that this node has committed.
@@ -71,7 +83,7 @@ func (s *schedule) collect(ctx context.Context) {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries = append(s.retries, l)
+			s.retries.Set(l)
 		default:
 			return
 		}
@@ -96,36 +108,45 @@ func (s *schedule) wake() {
 }
 
 func (s *schedule) noticeMessages(ctx context.Context) {
-	var seen, last uint64
-	var unsealed bool
+	var seen, end position
 	changed := func(v view) bool {
-		last, unsealed = v.last()
-		return last != seen || unsealed
+		end = v.end()
+		return end != seen
 	}
 	for ctx.Err() == nil && s.wait(ctx, changed) == nil {
-		seen = last
+		seen = end
 		s.wake()
-		// A conversion has added these messages. Any command gives them their ids.
-		if unsealed && s.commit(ctx, s.emptyReceipt()) != nil {
-			retry.Sleep(ctx, time.Second)
-		}
 	}
 }
 
 // scan gives the keys of new messages a lane.
 func (s *schedule) scan(v view) {
 	count := 0
-	for number, key := range v.keysAfter(s.scanned) {
+	if series := v.end().series; series != s.scanned.series {
+		s.scanned = position{series: series}
+	}
+	for m := range v.after(s.scanned.number) {
 		if count == stepLimit {
 			s.wake()
 			return
 		}
 		count++
-		s.scanned = number
-		if s.lanes[key] == nil {
-			s.lanes[key] = &lane{key: key}
-			s.fresh = append(s.fresh, s.lanes[key])
+		s.scanned.number = m.number
+		if s.lanes[m.key] == nil {
+			s.addLane(m)
 		}
+	}
+}
+
+func (s *schedule) addLane(first label) {
+	s.created++
+	l := &lane{key: first.key, serial: s.created}
+	s.lanes[l.key] = l
+	if s.now().Sub(first.added) > s.Timeout {
+		l.suspicion = 1
+		s.retries.Set(l)
+	} else {
+		s.fresh = append(s.fresh, l)
 	}
 }
 
@@ -137,7 +158,7 @@ func (s *schedule) start(ctx context.Context, v view) {
 			return
 		}
 		p, ok := v.first(l.key)
-		if p.id != l.id { // an earlier leader may have committed a message that has failed here
+		if l.id != "" && p.id != l.id { // an earlier leader may have committed a message that has failed here
 			s.clearFailures(l)
 		}
 		if !ok {
@@ -146,7 +167,7 @@ func (s *schedule) start(ctx context.Context, v view) {
 		}
 		l.id = p.id
 		s.running++
-		if l.failures > 0 {
+		if l.suspicion > 0 {
 			s.retrying++
 		}
 		s.tasks.Go(func() {
@@ -159,11 +180,11 @@ func (s *schedule) start(ctx context.Context, v view) {
 
 // next takes turns between retries and other deliveries. Retries may all hang, so they never get more than half of the room.
 func (s *schedule) next() (l *lane) {
-	mayRetry := len(s.retries) > 0 && s.retrying < max(1, s.Concurrency/2)
+	mayRetry := s.retries.Len() > 0 && s.retrying < max(1, s.Concurrency/2)
 	switch {
 	case s.running == s.Concurrency:
 	case mayRetry && (len(s.fresh) == 0 || !s.retriedLast):
-		l, s.retries = s.retries[0], s.retries[1:]
+		l, _ = s.retries.PopMin()
 		s.retriedLast = true
 	case len(s.fresh) > 0:
 		l, s.fresh = s.fresh[0], s.fresh[1:]
@@ -174,7 +195,7 @@ func (s *schedule) next() (l *lane) {
 
 func (s *schedule) finish(ctx context.Context, l *lane) {
 	s.running--
-	if l.failures > 0 {
+	if l.suspicion > 0 {
 		s.retrying--
 	}
 	if l.err == nil {
@@ -190,6 +211,7 @@ func (s *schedule) finish(ctx context.Context, l *lane) {
 		s.metrics.failing.Inc()
 	}
 	l.failures++
+	l.suspicion++
 	s.metrics.failures.Inc()
 	s.warn("outbox: a delivery failed, and will be repeated", "key", l.key, "id", l.id, "attempt", l.failures, "error", l.err)
 	l.pause = time.AfterFunc(s.pause(l.failures), func() { pass(ctx, l, s.due) })
@@ -199,7 +221,7 @@ func (s *schedule) clearFailures(l *lane) {
 	if l.failures > 0 {
 		s.metrics.failing.Dec()
 	}
-	l.failures = 0
+	l.failures, l.suspicion = 0, 0
 }
 
 func pass(ctx context.Context, l *lane, to chan<- *lane) {

@@ -64,8 +64,9 @@ func RegisterWithResult[S, M, R, T any](
 		return apply(s, Delivered[M, R]{Timed: r.Timed, Dated: r.Dated, ID: m.ID, Key: m.Key, Body: m.Body, Result: r.Result}), nil
 	})
 	inside.Of(kind).Outbox = &typed.Outbox{
-		In:   func(state any) any { return field(state.(*S)) },
-		Seal: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
+		In:      func(state any) any { return field(state.(*S)) },
+		Seal:    func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
+		DropNew: func(state any) bool { return field(state.(*S)).dropNew() },
 	}
 	return ResultSender[S, M, R]{kind: inside.Of(kind), field: field, command: kind.Command}
 }
@@ -114,6 +115,5 @@ func (s ResultSender[S, M, R]) Run(
 		return err
 	}
 	w.do, w.now = node.Do, node.Now
-	w.emptyReceipt = func() raftstore.Command { return s.command(receipt[R]{}) }
 	return w.run(ctx)
 }

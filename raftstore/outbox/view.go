@@ -10,14 +10,27 @@ import (
 
 // view is an outbox without its type parameters. It is only valid while the state is being read.
 type view interface {
-	// last returns the number of the latest message, and whether there are others that no command has numbered yet.
-	last() (number uint64, unsealed bool)
-	// keysAfter yields the number and the key of each later message.
-	keysAfter(number uint64) iter.Seq2[uint64, string]
+	// end returns the position of the latest message.
+	end() position
+	// after yields the messages with higher numbers.
+	after(number uint64) iter.Seq[label]
 	// first returns the next message of a key.
 	first(key string) (parcel, bool)
 	// backlog returns how many messages there are, and when the oldest was added.
 	backlog() (count int, oldest time.Time)
+}
+
+// position is a number, and the series that it belongs to.
+type position struct {
+	series string
+	number uint64
+}
+
+// label is a message without its body.
+type label struct {
+	number uint64
+	key    string
+	added  time.Time
 }
 
 // parcel is a copy of a message, ready to be delivered.
@@ -32,12 +45,12 @@ type typedView[M, R any] struct {
 	command func(receipt[R]) raftstore.Command
 }
 
-func (v typedView[M, R]) last() (uint64, bool) { return v.StoredLast, len(v.StoredNew) > 0 }
+func (v typedView[M, R]) end() position { return position{v.StoredFirst, v.StoredLast} }
 
-func (v typedView[M, R]) keysAfter(number uint64) iter.Seq2[uint64, string] {
-	return func(yield func(uint64, string) bool) {
+func (v typedView[M, R]) after(number uint64) iter.Seq[label] {
+	return func(yield func(label) bool) {
 		for number, r := range v.StoredMessages.Range().Above(number).All() {
-			if !yield(number, r.Key) {
+			if !yield(label{number, r.Key, time.UnixMilli(r.AddedMs)}) {
 				return
 			}
 		}
@@ -51,11 +64,8 @@ func (v typedView[M, R]) first(key string) (parcel, bool) {
 	}
 	number := queue[0]
 	r, _ := v.StoredMessages.Get(number)
-	body, loss := copyOf(r.Body)
+	body := copyOf(r.Body)
 	return parcel{r.ID, func(ctx context.Context, attempt int) (raftstore.Command, error) {
-		if loss != nil {
-			return raftstore.Command{}, loss
-		}
 		m := r.message()
 		m.Body, m.Attempt = body, attempt
 		result, err := v.deliver(ctx, m)

@@ -31,9 +31,8 @@ type worker struct {
 	do   func(context.Context, raftstore.Command) (any, error)
 	now  func() time.Time
 
-	emptyReceipt func() raftstore.Command
-	metrics      *metrics
-	warnings     *rate.Limiter // a receiver that is down fails every key
+	metrics  *metrics
+	warnings *rate.Limiter // a receiver that is down fails every key
 }
 
 func (w *worker) run(ctx context.Context) error {

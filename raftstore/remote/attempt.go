@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"sync"
 	"time"
 
@@ -28,6 +29,9 @@ type attempt struct {
 type request struct {
 	method, query, key string
 }
+
+// maxPauseSeconds limits the Retry-After of a rate limiter.
+const maxPauseSeconds = 3600
 
 var errSilent = errors.New("the node does not respond")
 
@@ -51,11 +55,16 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 	if mark := in.Header.Get(httpwire.MarkHeader); mark != "" {
 		a.mark.Store(&receivedMark{mark, time.Now()})
 	}
+	a.readCursor = Cursor(in.Header.Get(httpwire.CursorHeader))
 	isOurs := in.Header.Get(httpwire.OutcomeHeader) != ""
 	if isOurs && in.StatusCode == http.StatusOK {
 		return opened, nil
 	}
 	defer opened.close()
+	if in.StatusCode == http.StatusTooManyRequests {
+		seconds, _ := strconv.Atoi(in.Header.Get("Retry-After")) // it is optional
+		a.pause = time.Duration(min(max(seconds, 1), maxPauseSeconds)) * time.Second
+	}
 	if !isOurs {
 		text, _ := io.ReadAll(io.LimitReader(opened, 200)) // the status is enough
 		return nil, foreignClass(in.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",

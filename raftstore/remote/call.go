@@ -28,8 +28,10 @@ type call struct {
 	route, name string
 	body        []byte
 
-	uncertain bool  // an attempt may have executed a command
-	ended     error // of the context, if that has ended the call
+	uncertain  bool          // an attempt may have executed a command
+	ended      error         // of the context, if that has ended the call
+	pause      time.Duration // that a rate limiter has asked for
+	readCursor Cursor        // of the latest response
 }
 
 // prepare takes a pointer to the arguments.
@@ -80,6 +82,8 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 			if !errors.Is(ctx.Err(), context.Canceled) {
 				c.leave(server)
 			}
+			retry.Sleep(trying, c.pause)
+			c.pause = 0
 		}
 		if refusal := c.commonRefusal(failures); refusal != nil {
 			return refusal

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -27,10 +28,10 @@ func (k Kind[A, R]) Do(ctx context.Context, c *Client, args A) (R, error) {
 }
 
 // DoWithKey is like Do, but you may repeat the call, even from another process. A repetition returns the first result or error.
-// ErrNotExecuted speaks only of this call, not of earlier ones.
+// ErrNotExecuted speaks only of this call, not of earlier ones. With an Error.Key, the outcome stays unknown instead.
 //
-// The cluster forgets keys in time. A repetition then returns ErrKeyForgotten if the key is from NewKey or Error.Key.
-// Any other key looks new again, and the command is executed a second time.
+// The cluster forgets keys in time. A repetition then returns ErrKeyForgotten if the key was made by NewKey or Do.
+// A key of your own may look new again, and the command is executed a second time.
 func (k Kind[A, R]) DoWithKey(ctx context.Context, c *Client, key string, args A) (R, error) {
 	var result, zero R
 	if err := c.do(ctx, string(k), key, &args, &result); err != nil {
@@ -91,10 +92,11 @@ func (c *Client) do(ctx context.Context, name, key string, args, result any) (er
 	if cmd.key, cmd.since, err = httpwire.SplitKey(key); err != nil {
 		return cmd.explain(httpwire.InvalidKey.Of(err))
 	}
+	cmd.given = cmd.since != ""
+	cmd.uncertain = cmd.given && strings.HasSuffix(key, httpwire.RetrySuffix)
 	if f := cmd.prepare(args); f != nil {
 		return cmd.explain(f)
 	}
-	cmd.given = cmd.since != ""
 	if mark := c.mark.Load(); !cmd.given && mark != nil && time.Since(mark.at) < markLifetime {
 		cmd.since = mark.text
 	}
@@ -146,6 +148,6 @@ func (c *command) explain(f *httpwire.Failure) *Error {
 		e.wrapped = append(e.wrapped, ErrNotExecuted)
 		return e
 	}
-	e.Key = c.markedKey()
+	e.Key = c.markedKey() + httpwire.RetrySuffix
 	return e
 }

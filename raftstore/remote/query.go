@@ -19,11 +19,12 @@ func (q Query[A, R]) Read(ctx context.Context, c *Client, args A) (R, error) {
 }
 
 // ReadWithCursor is like Read, and also returns the cursor from which a Watch sees all later changes.
+// It does so with ErrRejected too, so that you can wait for a record that doesn't exist yet.
 func (q Query[A, R]) ReadWithCursor(ctx context.Context, c *Client, args A) (R, Cursor, error) {
 	var result, zero R
 	cursor, err := c.read(ctx, string(q), &args, &result)
 	if err != nil {
-		return zero, "", err
+		return zero, cursor, err
 	}
 	return result, cursor, nil
 }
@@ -35,19 +36,18 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 	if f := query.prepare(args); f != nil {
 		return "", errorOf(f, nil)
 	}
-	var header http.Header
 	var data []byte
 	f := query.retry(ctx, func(a attempt) (f *httpwire.Failure) {
-		header, data, f = a.fetch(ctx, request{method: http.MethodPost})
+		_, data, f = a.fetch(ctx, request{method: http.MethodPost})
 		return f
 	})
 	if f != nil {
-		return "", errorOf(f, query.ended)
+		return query.readCursor, errorOf(f, query.ended)
 	}
 	if err := json.Unmarshal(data, result); err != nil {
 		return "", misfit(name, err)
 	}
-	return Cursor(header.Get(httpwire.CursorHeader)), nil
+	return query.readCursor, nil
 }
 
 func misfit(name string, err error) error {

@@ -66,6 +66,7 @@ type Feed struct {
 	mu              sync.Mutex
 	offset          uint64 // see Reach
 	head            uint64 // the index of the state
+	passed          uint64 // all commands up to this index have been published
 	floor           uint64 // entries has all commands after this index
 	entries         []Entry
 	commands, bytes int
@@ -89,7 +90,7 @@ func (f *Feed) Publish(e Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e.Index += f.offset
-	f.head = e.Index
+	f.head, f.passed = e.Index, e.Index
 	f.entries, f.commands, f.bytes = append(f.entries, e), f.commands+len(e.Commands), f.bytes+e.size()
 	for len(f.entries) > 1 && (f.commands > MaxCommands || f.bytes > MaxBytes) {
 		oldest := f.entries[0]
@@ -114,6 +115,13 @@ func (f *Feed) deliver(s subject, e Entry) {
 	}
 }
 
+// Pass records that an entry has no commands.
+func (f *Feed) Pass(index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.passed = index + f.offset
+}
+
 // SkipTo records that the state has reached an index by other means than commands.
 func (f *Feed) SkipTo(index uint64) {
 	f.mu.Lock()
@@ -135,7 +143,7 @@ func (f *Feed) Reach(index, offset uint64) {
 // skipTo ends all watches. Even one with a later index has seen another state, because a recovered node can go back.
 func (f *Feed) skipTo(index uint64) {
 	f.floor, f.head = index, index
-	f.entries = nil
+	f.entries, f.passed = nil, index
 	f.commands, f.bytes = 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {
@@ -161,8 +169,8 @@ func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, 
 	case <-ctx.Done():
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] && len(f.entries) > 0 { // it has missed nothing
-			after = max(after, f.entries[len(f.entries)-1].Index)
+		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] { // it has missed nothing
+			after = max(after, f.passed)
 		}
 		f.remove(w)
 		return Entry{Index: after}, ctx.Err()

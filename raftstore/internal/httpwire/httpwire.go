@@ -39,6 +39,9 @@ const (
 // MarkSeparator stands between a key and its mark.
 const MarkSeparator = ";since="
 
+// RetrySuffix ends a key whose command may have been executed. Only the client acts on it.
+const RetrySuffix = ";retry"
+
 // Heartbeat is the longest time between two lines of a watch.
 const Heartbeat = 2 * time.Second
 
@@ -54,6 +57,7 @@ const maxKeyBytes = 256
 // SplitKey returns the parts of the KeyHeader. The mark is empty if there is none.
 func SplitKey(header string) (key, mark string, err error) {
 	key, mark, marked := strings.Cut(header, MarkSeparator)
+	mark = strings.TrimSuffix(mark, RetrySuffix)
 	fitsHeader := utf8.ValidString(header) && !strings.ContainsFunc(header, unicode.IsControl) && header == strings.Trim(header, " ")
 	switch {
 	case header == "":

@@ -33,6 +33,8 @@ type Node struct {
 
 	// Cluster returns the id of the cluster, or "" if the node has none yet.
 	Cluster func() string
+	// Offset returns the offset of the indexes.
+	Offset func() uint64
 	// LatestMark is that of the machine.
 	LatestMark func() (typed.KeyMark, bool)
 	// Do is DoWithKey for a raftstore.Command, without a limit on the key. The key may have a mark once LatestMark returns one.

@@ -96,11 +96,8 @@ func (m *Machine) callApply(e *execution) (any, error) {
 			m.explainPanic(e.index, e.timer)
 		}
 	}()
-	result, err := m.program.apply(m.value, e.command)
+	result, err := m.applyAndSeal(m.value, e.command, e.now)
 	returned = true
-	for _, o := range m.program.Outboxes {
-		o.Seal(m.value, m.origin, e.now.Log)
-	}
 	return result, err
 }
 
@@ -146,6 +143,8 @@ func (m *Machine) Reached(index uint64) {
 		m.cfg.Feed.SkipTo(index)
 	case done.executed:
 		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: done.commands})
+	default:
+		m.cfg.Feed.Pass(index)
 	}
 }
 

@@ -88,7 +88,7 @@ func (m *Machine) rehearse(entry []byte, now Times, timer *dueTimer) (applied, r
 			m.program.Timers(applied).remove(timer.name)
 		}
 		m.program.setTime(copied.Command, now)
-		_, _ = m.program.apply(applied, copied.Command) // caches must also be right after an error
+		_, _ = m.applyAndSeal(applied, copied.Command, now) // caches must also be right after an error
 		restarted, err = m.reload()
 		return applied, restarted, err
 	}

@@ -66,7 +66,9 @@ func (m *Machine) Restore(from io.Reader) error {
 		return err
 	}
 	m.warnOfLostTimers(stored.Value, value)
-	m.initialized(value)
+	if err := m.program.CheckNoNewMessages(m.initialized(value)); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.program.Embedded != nil {
@@ -92,7 +94,7 @@ func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return value, m.adoptTimers(value, notes.Shape)
+	return value, errors.Join(m.adoptTimers(value, notes.Shape), m.program.CheckNoNewMessages(value))
 }
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
@@ -131,6 +133,9 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("it may be from another program: %w", err)
+	}
+	if err := m.program.CheckNoNewMessages(value); err != nil {
+		return nil, err
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
