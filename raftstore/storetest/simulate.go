@@ -42,6 +42,8 @@ type Simulation[S, C, R any] struct {
 	// 10 more minutes.
 	Eventually func(*S) error
 
+	// CheckErrors is Options.CheckErrors.
+	CheckErrors bool
 	// NoDataLoss leaves out restores and recoveries, which lose acknowledged commands by design.
 	NoDataLoss bool
 	// Runs is how many clusters are simulated, one after the other. Default 3.

@@ -21,7 +21,7 @@ const (
 func (s *simulated[S, C, R]) inspect(node string) func(any) {
 	era := s.era.Load()
 	in := &inspector{
-		node: node, history: &era.history, claim: era.check.claim, opts: &Options{}, reloads: node == reloadingNode,
+		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors}, reloads: node == reloadingNode,
 		advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
 	in.rehearse = func(e execution, call typed.Call) {

@@ -3,6 +3,7 @@ package storetest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
 
@@ -37,6 +38,9 @@ func (s *simulated[S, C, R]) Finish() {
 		unmet = s.awaitEventually()
 	}
 	if unmet != nil {
+		if warning := s.LatestMessage("outbox: "); warning != "" {
+			unmet = fmt.Errorf("%w\n%s", unmet, warning)
+		}
 		s.Failf("Eventually still fails %v after the last fault and command: %v", eventuallyLimit, unmet)
 	}
 }

@@ -50,6 +50,18 @@ func (t *trace) add(node, text string) {
 	}
 }
 
+// LatestMessage returns the last message with this prefix that a node has logged, or "".
+func (w *World) LatestMessage(prefix string) string {
+	w.trace.mu.Lock()
+	defer w.trace.mu.Unlock()
+	for _, l := range slices.Backward(w.trace.lines) {
+		if strings.HasPrefix(l.text, prefix) {
+			return l.text
+		}
+	}
+	return ""
+}
+
 func (t *trace) close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

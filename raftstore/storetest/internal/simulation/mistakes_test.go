@@ -116,6 +116,13 @@ var mistakes = map[string]struct {
 			return 0, nil
 		}
 	}, `after the command {"N":-1} at log index \d+, result` + byDate},
+	"change-before-error": {func(s *simulation) {
+		s.CheckErrors = true
+		s.Apply = func(s *state, _ command) (int, error) {
+			s.Count++
+			return 0, errors.New("no")
+		}
+	}, "after the command .* but changed state.Count"},
 	"map":    {storing(anyKey), byChance + "map order"},
 	"random": {storing(rand.Int), byChance + "randomness"},
 	"global": {storing(func() int {
