@@ -6,10 +6,15 @@ import (
 	"testing"
 )
 
+// firstPage shows whole files, because its readers copy them.
+const firstPage = "library.md"
+
 func TestTheManualShowsTheseExamples(t *testing.T) {
 	for name, manual := range map[string]string{
-		"jobqueue/queue.go": "library.md", "jobqueue/queue_test.go": "library.md", "embedded/main.go": "library.md",
-		"ledger/ledger.go": "library.md", "ledger/main.go": "services.md", "ledger/api/api.go": "http-api.md",
+		"stock/stock.go": firstPage, "stock/main.go": firstPage, "stock/stock_test.go": firstPage,
+		"jobqueue/queue.go": "library-lifecycles.md", "jobqueue/queue_test.go": "library-testing.md",
+		"embedded/main.go": "library-packages.md",
+		"ledger/ledger.go": "library-commands.md", "ledger/main.go": "services.md", "ledger/api/api.go": "http-api.md",
 		"batch/main.go": "frameworks.md", "batch/main_test.go": "frameworks.md",
 	} {
 		page, err := os.ReadFile("../../docs/" + manual)
@@ -25,6 +30,9 @@ func TestTheManualShowsTheseExamples(t *testing.T) {
 		excerpt, _, _ := strings.Cut(rest, "```\n")
 		if excerpt == "" || !strings.Contains(string(code), excerpt) {
 			t.Errorf("after its link to %s, %s shows %q, want an excerpt of that file", name, manual, excerpt)
+		}
+		if manual == firstPage && excerpt != string(code) {
+			t.Errorf("%s does not show all of %s", manual, name)
 		}
 	}
 }

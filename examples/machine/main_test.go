@@ -28,12 +28,12 @@ func TestTheDocumentsShowThisProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/library.md")
+	page, err := os.ReadFile("../../docs/library-commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), "```go\n"+string(program)+"```\n") {
-		t.Error("docs/library.md shows another program than main.go")
+		t.Error("docs/library-commands.md shows another program than main.go")
 	}
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {

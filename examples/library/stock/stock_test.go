@@ -1,0 +1,30 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+func TestNoCountBecomesNegative(t *testing.T) {
+	storetest.Simulate(t, storetest.Simulation[stock, raftstore.Command, any]{
+		Config:      base,
+		Apply:       kinds.Apply,
+		CheckErrors: true,
+		Runs:        1,
+		Generate: func(r *rand.Rand, _ *stock) raftstore.Command {
+			return change.Command(changeArgs{Item: fmt.Sprint("item ", r.IntN(5)), By: r.IntN(10) - 5})
+		},
+		Invariant: func(s *stock) error {
+			for item, count := range s.Counts.All() {
+				if count < 0 {
+					return fmt.Errorf("the count of %s is %d", item, count)
+				}
+			}
+			return nil
+		},
+	})
+}
