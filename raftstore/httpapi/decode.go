@@ -10,7 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -18,7 +18,8 @@ import (
 var strict = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
 	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
-	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, n *json.Number) error { return json.Unmarshal(data, n) })))
+	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
+		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeOrdered))))
 
 // decode returns a pointer to the arguments in a body.
 func (r *Route) decode(body []byte) (any, error) {
@@ -27,15 +28,40 @@ func (r *Route) decode(body []byte) (any, error) {
 		return nil, errors.New("it must not be null")
 	}
 	args := reflect.New(t).Interface()
-	if err := jsonv2.Unmarshal(body, args, strict); err != nil || r.typ != httpwire.Kind {
-		return args, err
-	}
-	// A command must not round a number in an interface either, which makes the copy fail.
-	exact := reflect.New(t).Interface()
-	decoder := json.NewDecoder(bytes.NewReader(body))
+	return args, jsonv2.Unmarshal(body, args, strict)
+}
+
+func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }
+
+// decodeAny refuses a number that a float64 would round.
+func decodeAny(data []byte, into *any) error {
+	var exact any
+	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
-	if err := decoder.Decode(exact); err != nil {
-		return nil, err
+	if err := decoder.Decode(&exact); err != nil {
+		return err
 	}
-	return roundtrip.CodecFor(t).Copy(exact)
+	if _, err := roundtrip.CodecFor(reflect.TypeFor[any]()).EncodeMessage(&exact); err != nil {
+		return err
+	}
+	return json.Unmarshal(data, into)
+}
+
+// decodeOrdered carries the rules into an ordered map.
+func decodeOrdered(d *jsontext.Decoder, into json.Unmarshaler) error {
+	m := reflect.ValueOf(into).Elem()
+	if !anymap.IsOrdered(m.Type()) || d.PeekKind() != '[' {
+		return errors.ErrUnsupported // which selects the type's own method
+	}
+	entries := reflect.New(anymap.JSONType(m.Type()))
+	if err := jsonv2.UnmarshalDecode(d, entries.Interface()); err != nil {
+		return err
+	}
+	anymap.Make(m)
+	for _, entry := range entries.Elem().Seq2() {
+		if err := anymap.AddEntry(m, entry); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -28,6 +29,7 @@ type addArgs struct {
 	Name string
 	N    int
 	Note any `json:",omitempty"`
+	More ordered.Map[string, any]
 }
 
 func (a addArgs) WatchTopics() []string { return []string{a.Name} }
@@ -57,7 +59,7 @@ var (
 		case c.Sums == nil:
 			c.Sums = map[string]int{}
 		}
-		c.Sums[a.Name] += a.N
+		c.Sums[a.Name] += a.N + a.More.Len()
 		return c.Sums[a.Name], nil
 	})
 	_ = raftstore.Register(&kinds, "hidden", func(*counters, addArgs) (int, error) { return 0, nil })

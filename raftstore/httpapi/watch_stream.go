@@ -37,7 +37,7 @@ type stream struct {
 
 func (s *stream) run() error {
 	if !canFlush(s.w) {
-		return httpwire.Unsupported.Errorf("the service's middleware cannot stream; give its ResponseWriter an Unwrap or Flush method")
+		return httpwire.Unsupported.Errorf("the service's middleware cannot stream; give its ResponseWriter a Flush method")
 	}
 	if err := s.findStart(); err != nil {
 		return err

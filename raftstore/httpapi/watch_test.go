@@ -128,7 +128,7 @@ func TestAWatchEndsWhenItCannotBeTrusted(t *testing.T) {
 		s.faults <- func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 			next.ServeHTTP(struct{ http.ResponseWriter }{w}, r)
 		}
-		wantText(t, s.watch("").end(), "Unwrap")
+		wantText(t, s.watch("").end(), "a Flush method")
 
 		w = s.watch("")
 		s.revoked.Store(true)

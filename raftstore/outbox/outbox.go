@@ -14,12 +14,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"iter"
-	"reflect"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
@@ -70,15 +68,6 @@ func (r record[M]) message() Message[M] {
 // were added. Only apply may call it.
 func (o *Outbox[M]) Add(key string, body M) {
 	o.added = append(o.added, record[M]{Key: key, Body: copyOf(body)})
-}
-
-// copyOf returns the body itself if JSON would change it. Such a message holds up snapshots, so it must still be delivered.
-func copyOf[M any](body M) M {
-	copied, err := roundtrip.CodecFor(reflect.TypeFor[M]()).Copy(&body)
-	if err != nil {
-		return body
-	}
-	return *copied.(*M)
 }
 
 // Len returns the number of messages whose delivery has not been committed.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
 func TestTheIDOfAStoredEntryNeverChanges(t *testing.T) {
@@ -29,5 +30,36 @@ func TestAReceiptFromBeforeARestoreRemovesNothingElse(t *testing.T) {
 	}
 	if _, ok := o.remove(1, all[0].ID); !ok || o.Len() != 1 {
 		t.Error("the right receipt has removed nothing")
+	}
+}
+
+func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
+	type body struct {
+		Text   string
+		Parts  map[string]any
+		Sorted ordered.Map[int, [1]*int]
+		Self   *body
+	}
+	numbers := []int{1}
+	original := &body{Text: "\xff", Parts: map[string]any{"a": numbers}}
+	original.Sorted.Set(0, [1]*int{&numbers[0]})
+	original.Self = original
+	copied := copyOf(original)
+	numbers[0] = 2
+	sorted, _ := copied.Sorted.Get(0)
+	if copied.Text != "\xff" || copied.Self != copied || copied.Parts["a"].([]int)[0] != 1 || *sorted[0] != 1 {
+		t.Errorf("the copy %+v has changed, or shares memory", copied)
+	}
+}
+
+func TestNoRetryWaitsForEver(t *testing.T) {
+	q := newRetryQueue()
+	stubborn := &lane{suspicion: 100}
+	q.push(stubborn)
+	for serial := range 10 {
+		q.push(&lane{suspicion: 1, serial: serial})
+	}
+	if first, second := q.pop(), q.pop(); first.serial != 9 || second != stubborn || q.len() != 9 {
+		t.Errorf("got %+v and %+v, want the newest lane and the one that has waited longest", first, second)
 	}
 }

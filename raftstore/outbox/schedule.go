@@ -1,12 +1,9 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
-
-	"github.com/tidwall/btree"
 )
 
 // stepLimit is how many messages are looked at while commands wait.
@@ -19,7 +16,7 @@ type schedule struct {
 	scanned           position         // the keys of all messages up to here have a lane
 	lanes             map[string]*lane // each is in one of the queues, running, or pausing
 	fresh             []*lane
-	retries           *btree.BTreeG[*lane]
+	retries           *retryQueue
 	running, retrying int
 	retriedLast       bool
 	created           int // lanes
@@ -37,18 +34,14 @@ type lane struct {
 	err      error  // of the latest attempt
 	pause    *time.Timer
 
+	arrival   int // in the retryQueue
 	serial    int // higher for a lane that was created later
 	suspicion int // failures, plus one if the message has probably failed on an earlier leader; a lane with any counts as a retry
 }
 
-// isMorePromising puts a key that has just failed once ahead of those that keep failing.
-func isMorePromising(a, b *lane) bool {
-	return cmp.Or(cmp.Compare(a.suspicion, b.suspicion), cmp.Compare(b.serial, a.serial)) < 0
-}
-
 func (w *worker) lead(ctx context.Context, _ uint64) error {
 	s := &schedule{worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane)}
-	s.retries = btree.NewBTreeG(isMorePromising)
+	s.retries = newRetryQueue()
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.end()
 	defer cancel()
@@ -61,7 +54,7 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries.Set(l)
+			s.retries.push(l)
 		}
 		s.collect(ctx)
 		// Unlike a stale read, Wait sees the receipts that this node has committed.
@@ -83,7 +76,7 @@ func (s *schedule) collect(ctx context.Context) {
 		case l := <-s.done:
 			s.finish(ctx, l)
 		case l := <-s.due:
-			s.retries.Set(l)
+			s.retries.push(l)
 		default:
 			return
 		}
@@ -144,7 +137,7 @@ func (s *schedule) addLane(first label) {
 	s.lanes[l.key] = l
 	if s.now().Sub(first.added) > s.Timeout {
 		l.suspicion = 1
-		s.retries.Set(l)
+		s.retries.push(l)
 	} else {
 		s.fresh = append(s.fresh, l)
 	}
@@ -180,11 +173,11 @@ func (s *schedule) start(ctx context.Context, v view) {
 
 // next takes turns between retries and other deliveries. Retries may all hang, so they never get more than half of the room.
 func (s *schedule) next() (l *lane) {
-	mayRetry := s.retries.Len() > 0 && s.retrying < max(1, s.Concurrency/2)
+	mayRetry := s.retries.len() > 0 && s.retrying < max(1, s.Concurrency/2)
 	switch {
 	case s.running == s.Concurrency:
 	case mayRetry && (len(s.fresh) == 0 || !s.retriedLast):
-		l, _ = s.retries.PopMin()
+		l = s.retries.pop()
 		s.retriedLast = true
 	case len(s.fresh) > 0:
 		l, s.fresh = s.fresh[0], s.fresh[1:]

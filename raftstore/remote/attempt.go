@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -86,7 +87,7 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 	defer in.close()
 	data, err := io.ReadAll(in)
 	if err != nil || !json.Valid(data) {
-		return nil, nil, httpwire.OutcomeUnknown.Errorf("the response is incomplete")
+		return nil, nil, httpwire.OutcomeUnknown.Errorf("the response is incomplete: %v", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	return in.header, data, nil
 }
@@ -104,6 +105,9 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 	out.Header = a.header.Clone()
 	out.Header.Set(httpwire.RouteHeader, a.route)
 	out.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
+	if a.route == httpwire.Watch { // a compressor may hold lines back
+		out.Header.Set("Accept-Encoding", "identity")
+	}
 	if r.key != "" {
 		out.Header.Set(httpwire.KeyHeader, r.key)
 	}

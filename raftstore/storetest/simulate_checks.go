@@ -21,8 +21,8 @@ const (
 func (s *simulated[S, C, R]) inspect(node string) func(any) {
 	era := s.era.Load()
 	in := &inspector{
-		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors}, reloads: node == reloadingNode,
-		advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
+		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
+		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
 	in.rehearse = func(e execution, call typed.Call) {
 		s.executed.Add(1)
