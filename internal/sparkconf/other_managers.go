@@ -7,7 +7,6 @@ var sparkAliases = map[string]bool{
 }
 
 // otherManagers has the properties of YARN and Kubernetes. The first family that matches applies, so the widest come last.
-// docs/drivers.md repeats the most common.
 var otherManagers = []Replacement{
 	{"spark.yarn.appMasterEnv.", Submission, "use spark.mesos.driverEnv.NAME, or --env"},
 	{"spark.yarn.dist.files", Submission, "use --files (spark.files)"},
