@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 
 	jsonv2 "github.com/go-json-experiment/json"
@@ -28,7 +29,11 @@ func (r *Route) decode(body []byte) (any, error) {
 		return nil, errors.New("it must not be null")
 	}
 	args := reflect.New(t).Interface()
-	return args, jsonv2.Unmarshal(body, args, strict)
+	err := jsonv2.Unmarshal(body, args, strict)
+	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
+		return nil, fmt.Errorf("there is no field %s", e.JSONPointer)
+	}
+	return args, err
 }
 
 func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }
