@@ -46,7 +46,8 @@ func Unmarshal(data []byte, m reflect.Value) error {
 	if err := CheckKey(m.Type()); err != nil {
 		return err
 	}
-	list := reflect.New(JSONType(m.Type())).Elem()
+	entryType := orderedTypeOf(m.Type()).entry
+	list := reflect.New(reflect.SliceOf(reflect.PointerTo(entryType))).Elem()
 	if err := json.Unmarshal(data, list.Addr().Interface()); err != nil {
 		// It is not wrapped, because a json.UnmarshalTypeError would suggest that the rest of the document has been decoded.
 		return fmt.Errorf("in an ordered.Map: %s", err.Error())
@@ -56,9 +57,11 @@ func Unmarshal(data []byte, m reflect.Value) error {
 		Make(decoded)
 	}
 	for i := range list.Len() {
-		entry := reflect.New(list.Type().Elem()).Elem() // a pointer into the list would keep all of it alive
-		entry.Set(list.Index(i))
-		if err := AddEntry(decoded, entry); err != nil {
+		entry := list.Index(i)
+		if entry.IsNil() {
+			entry = reflect.New(entryType)
+		}
+		if err := AddEntry(decoded, entry.Elem()); err != nil {
 			return err
 		}
 	}

@@ -19,16 +19,19 @@ import (
 )
 
 // sameRules are the rules of encoding/json, except that the input is not validated in a pass of its own.
-var sameRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+// Within a document that needs delegated, they turn that off.
+var sameRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), jsonv2.WithUnmarshalers(nil))
 
-// delegated are like sameRules, but leave the subtle parts of a value to encoding/json.
-var delegated = jsonv2.JoinOptions(sameRules, jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-	jsonv2.UnmarshalFromFunc(decodeBytes),
-	jsonv2.UnmarshalFromFunc(delegate[*any]),
-	jsonv2.UnmarshalFromFunc(delegate[*json.Number]),
-	jsonv2.UnmarshalFromFunc(delegate[json.Unmarshaler]),
-	jsonv2.UnmarshalFromFunc(delegate[encoding.TextUnmarshaler]),
-)))
+// delegated returns rules that are like sameRules, but leave the subtle parts of a value to encoding/json.
+func delegated() jsonv2.Options {
+	return jsonv2.JoinOptions(sameRules, jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
+		jsonv2.UnmarshalFromFunc(decodeBytes),
+		jsonv2.UnmarshalFromFunc(delegate[*any]),
+		jsonv2.UnmarshalFromFunc(delegate[*json.Number]),
+		jsonv2.UnmarshalFromFunc(delegate[json.Unmarshaler]),
+		jsonv2.UnmarshalFromFunc(delegate[encoding.TextUnmarshaler]),
+	)))
+}
 
 func delegate[T any](d *jsontext.Decoder, into T) error {
 	if _, isTime := any(into).(*time.Time); isTime {

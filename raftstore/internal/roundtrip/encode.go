@@ -15,7 +15,7 @@ const (
 )
 
 // encoder writes the same bytes as json.Marshal, but without one large, growing buffer (see pieceSize).
-// It writes the punctuation of large maps, slices and structs, and leaves their parts to encoding/json.
+// It writes the punctuation of large maps, slices and structs, and leaves their parts to encoding/json, unless they are simple.
 type encoder struct {
 	to      io.Writer
 	pending bytes.Buffer
@@ -72,6 +72,12 @@ func (e *encoder) separate(i int, opening byte) {
 func (e *encoder) whole(v reflect.Value) {
 	if e.err != nil {
 		return
+	}
+	if shortcut := infoOf(v.Type()).writer(); shortcut != nil {
+		if data, ok := shortcut.append(e.pending.AvailableBuffer(), v); ok {
+			e.pending.Write(data)
+			return
+		}
 	}
 	if v.CanAddr() { // encoding/json then calls methods with pointer receivers too
 		v = v.Addr()

@@ -57,8 +57,11 @@ func (u *usage) misread(written Notes) error {
 }
 
 func (u *usage) holdsValue(v reflect.Value) bool {
-	switch anymap.KindOf(v) {
+	switch v.Kind() {
 	case reflect.Struct:
+		if anymap.IsOrdered(v.Type()) {
+			return u.holdsEntries(v)
+		}
 		return u.structHoldsValue(v)
 	case reflect.Pointer, reflect.Interface:
 		if !v.IsNil() && u.firstVisit(v) {
@@ -66,12 +69,12 @@ func (u *usage) holdsValue(v reflect.Value) bool {
 		}
 		return !v.IsNil()
 	case reflect.Map:
-		if mayHaveFields(anymap.Elem(v.Type())) && u.firstVisit(v) {
-			for _, value := range anymap.All(v) {
+		if mayHaveFields(v.Type().Elem()) && u.firstVisit(v) {
+			for _, value := range v.Seq2() {
 				u.holdsValue(value)
 			}
 		}
-		return anymap.Len(v) > 0
+		return v.Len() > 0
 	case reflect.Slice, reflect.Array:
 		if mayHaveFields(v.Type().Elem()) {
 			for i := range v.Len() {
@@ -81,6 +84,17 @@ func (u *usage) holdsValue(v reflect.Value) bool {
 		return v.Len() > 0 && !v.IsZero()
 	}
 	return !v.IsZero()
+}
+
+// holdsEntries treats the entries of an ordered map as the structs that a reader sees, so the fields of their keys count too.
+func (u *usage) holdsEntries(m reflect.Value) bool {
+	if u.firstVisit(m) {
+		anymap.ScanEntries(m, func(entry reflect.Value) bool {
+			u.structHoldsValue(entry)
+			return true
+		})
+	}
+	return anymap.Len(m) > 0
 }
 
 func (u *usage) structHoldsValue(v reflect.Value) (holds bool) {
@@ -140,6 +154,7 @@ func (f field) mayBeNoted() bool {
 
 // mayHaveNotes reports whether Notes may name a field within a value of this type.
 func mayHaveNotes(t reflect.Type, seen map[reflect.Type]bool) bool {
+	t = anymap.JSONType(t)
 	if t.Kind() == reflect.Interface {
 		return true
 	}
@@ -147,8 +162,8 @@ func mayHaveNotes(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return false
 	}
 	seen[t] = true
-	if anymap.Kind(t) != reflect.Struct {
-		return mayHaveNotes(anymap.Elem(t), seen)
+	if t.Kind() != reflect.Struct {
+		return mayHaveNotes(t.Elem(), seen)
 	}
 	return slices.ContainsFunc(infoOf(t).fields, func(f field) bool { return f.mayBeNoted() || !f.hidden && mayHaveNotes(f.typ, seen) })
 }

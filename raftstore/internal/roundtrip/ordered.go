@@ -35,10 +35,10 @@ func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
 	}
 	anymap.Make(m)
 	t := anymap.JSONType(m.Type()).Elem()
-	shortcut := infoOf(t).simple()
+	shortcut, rules := infoOf(t).reader(), CodecFor(t).rules
 	for d.PeekKind() != ']' {
 		entry := reflect.New(t).Elem()
-		if err := decodeEntry(d, entry, shortcut); err != nil {
+		if err := decodeEntry(d, entry, shortcut, rules); err != nil {
 			return err
 		}
 		if err := anymap.AddEntry(m, entry); err != nil {
@@ -49,19 +49,17 @@ func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
 	return err
 }
 
-func decodeEntry(d *jsontext.Decoder, entry reflect.Value, shortcut *simple) error {
-	if shortcut == nil {
-		return jsonv2.UnmarshalDecode(d, entry.Addr().Interface())
+// decodeEntry tries the shortcut only on what the decoder has already buffered, so a large entry is still streamed.
+func decodeEntry(d *jsontext.Decoder, entry reflect.Value, shortcut *simple, rules jsonv2.Options) error {
+	if shortcut != nil {
+		buffered, _ := skip(d.UnreadBuffer(), ",")
+		if _, ok := shortcut.decode(buffered, entry); ok {
+			_, err := d.ReadValue()
+			return err
+		}
+		entry.SetZero()
 	}
-	data, err := d.ReadValue()
-	if err != nil {
-		return err
-	}
-	if rest, ok := shortcut.decode(data, entry); ok && len(rest) == 0 {
-		return nil
-	}
-	entry.SetZero()
-	return json.Unmarshal(data, entry.Addr().Interface())
+	return jsonv2.UnmarshalDecode(d, entry.Addr().Interface(), rules)
 }
 
 // orderedKey reports whether a key comes back identical. No method is trusted, because any difference may change the order.

@@ -2,9 +2,11 @@ package roundtrip
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"math"
 	"math/big"
+	"net/netip"
 	"reflect"
 	"strings"
 	"testing"
@@ -36,6 +38,15 @@ func holdingEntry[K, V any](key K, value V) *holding[ordered.Map[K, V]] {
 
 func codecOfValue(pointer any) Codec { return NewCodec(reflect.TypeOf(pointer).Elem(), 1) }
 
+// load decodes a state as a node does at its start.
+func load(c Codec, data []byte, notes Notes) (any, error) {
+	if !c.Streams() {
+		return c.Decode(data, notes)
+	}
+	v, _, err := c.DecodeStream(bytes.NewReader(data))
+	return v, cmp.Or(err, notes.Restore(v))
+}
+
 // afterRestarts checks the state that the same release loads, and the one that the next release loads.
 func afterRestarts[S any](t *testing.T, state *S, check func(*S)) {
 	t.Helper()
@@ -57,6 +68,35 @@ func afterRestarts[S any](t *testing.T, state *S, check func(*S)) {
 		}
 		check(loaded.(*S))
 	}
+}
+
+func TestShortcutsForEntriesAgreeWithEncodingJSON(t *testing.T) {
+	type nested struct {
+		Zero, Emptied, Full ordered.Map[int, float64] `json:",omitempty"`
+		Omitted             ordered.Map[int, int]     `json:",omitzero"`
+	}
+	type state struct {
+		Nested ordered.Map[int, nested]
+		Texts  ordered.Map[int, netip.Addr]
+		Maps   ordered.Map[int, map[int]int]
+		Any    any
+	}
+	s := &state{Maps: mapWith(1, map[int]int{1: 1}), Any: 1.5}
+	for i := range largeValue {
+		n := nested{Emptied: mapWith(1, 1.0), Full: mapWith(1, math.Pow10(i%30))}
+		n.Emptied.Delete(1)
+		n.Full.Set(2, 2)
+		s.Nested.Set(i, n)
+	}
+	s.Texts.Set(1, netip.MustParseAddr("::1"))
+	s.Texts.Set(2, netip.MustParseAddr("::1%<escaped>"))
+	afterRestarts(t, s, func(s *state) {
+		data, _ := json.Marshal(s)
+		streamed, _, err := codecFor[state](1).DecodeStream(bytes.NewReader(data))
+		if again, _ := json.Marshal(streamed); err != nil || !bytes.Equal(again, data) {
+			t.Errorf("streamed %.200s, %v", again, err)
+		}
+	})
 }
 
 type largestWrite int
@@ -197,5 +237,21 @@ func TestFormat1RefusesChangesThatHarmAnOrderedMap(t *testing.T) {
 	type abc struct{ A, B, C int64 }
 	if _, err := codecOfValue(holdingEntry(abc{}, abc{})).Decode(data, notes); err != nil {
 		t.Errorf("new fields are refused: %v", err)
+	}
+}
+
+func TestFormat1TellsAKeysFieldFromAZeroFieldOfTheSameName(t *testing.T) {
+	type dated struct {
+		Number int
+		At     time.Time
+	}
+	s := holdingEntry(dated{1, time.Unix(1e9, 0)}, dated{})
+	data, notes, err := codecOfValue(s).EncodeState(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = codecOfValue(holdingEntry(struct{ Number int }{}, dated{})).Decode(data, notes)
+	if !IsLoss(err) || !strings.Contains(err.Error(), "M[0].Key.At has a value") {
+		t.Errorf("got %v", err)
 	}
 }

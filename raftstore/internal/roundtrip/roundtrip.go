@@ -63,7 +63,7 @@ func NewCodec(t reflect.Type, version uint32) Codec {
 	if o := (ordinariness{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
 		c.rules, c.streams = sameRules, !o.callsProgram
 		if o.delegates {
-			c.rules = delegated
+			c.rules = delegated()
 		}
 	}
 	return c

@@ -1,6 +1,8 @@
 package roundtrip
 
 import (
+	"encoding"
+	"encoding/json"
 	"reflect"
 	"slices"
 
@@ -15,8 +17,9 @@ type simple struct {
 	kind   reflect.Kind
 	time   bool
 	bytes  bool
+	text   bool
 	bits   int     // of a number
-	elem   *simple // of a pointer or slice
+	elem   *simple // of a pointer or slice, or the entry of an ordered map
 	fields []simpleField
 }
 
@@ -27,10 +30,23 @@ type simpleField struct {
 	omitEmpty, omitZero bool
 }
 
-// simpleOf returns nil unless the type is simple. outer lists the types that contain t.
-func simpleOf(t reflect.Type, outer ...reflect.Type) *simple {
+// purpose is what a description is used for. One that only has to work in one direction covers more types.
+type purpose int
+
+const (
+	forRoundTrips purpose = iota
+	forWriting            // also ordered maps
+	forReading            // also ordered maps, and types with UnmarshalText, whose values need not survive
+)
+
+// simpleOf returns nil unless the type is simple.
+func simpleOf(t reflect.Type) *simple { return simpleFor(forRoundTrips, t) }
+
+// simpleFor is like simpleOf. outer lists the types that contain t.
+func simpleFor(use purpose, t reflect.Type, outer ...reflect.Type) *simple {
 	s := &simple{kind: anymap.Kind(t), time: t == timeType, bytes: isBytes(t)}
-	if s.time {
+	s.text = use == forReading && readsText(t)
+	if s.time || s.text {
 		return s
 	}
 	if !infoOf(t).transparent || slices.Contains(outer, t) {
@@ -42,9 +58,9 @@ func simpleOf(t reflect.Type, outer ...reflect.Type) *simple {
 		s.bits = t.Bits()
 	case s.kind == reflect.Bool || s.kind == reflect.String || s.bytes:
 	case s.kind == reflect.Struct:
-		return s.withFields(infoOf(t).layout, append(outer, t))
-	case s.kind == reflect.Pointer || s.kind == reflect.Slice && t.Elem().Kind() != reflect.Uint8:
-		s.elem = simpleOf(t.Elem(), append(outer, t)...)
+		return s.withFields(use, infoOf(t).layout, append(outer, t))
+	case use.coversElements(t):
+		s.elem = simpleFor(use, anymap.JSONType(t).Elem(), append(outer, t)...)
 		if s.elem == nil {
 			return nil
 		}
@@ -54,9 +70,22 @@ func simpleOf(t reflect.Type, outer ...reflect.Type) *simple {
 	return s
 }
 
-func (s *simple) withFields(layout []placedField, outer []reflect.Type) *simple {
+func (p purpose) coversElements(t reflect.Type) bool {
+	if t.Kind() == reflect.Slice {
+		return t.Elem().Kind() != reflect.Uint8
+	}
+	return t.Kind() == reflect.Pointer || (p != forRoundTrips && anymap.IsOrdered(t))
+}
+
+// readsText reports whether encoding/json hands a string to the type's UnmarshalText.
+func readsText(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return t.Name() != "" && p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) && !implements[json.Unmarshaler](t)
+}
+
+func (s *simple) withFields(use purpose, layout []placedField, outer []reflect.Type) *simple {
 	for _, f := range layout {
-		part := simpleOf(f.Type, outer...)
+		part := simpleFor(use, f.Type, outer...)
 		if part == nil {
 			return nil
 		}

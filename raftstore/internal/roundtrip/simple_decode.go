@@ -1,19 +1,21 @@
 package roundtrip
 
 import (
+	"encoding"
 	"reflect"
 	"strconv"
-	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // decode reads a value in the form that append writes, and returns what follows it. v must be zero and addressable.
 func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
 	switch {
-	case s.time:
+	case s.time || s.text:
 		text, rest, ok := cutVerbatim(data)
-		return rest, ok && v.Addr().Interface().(*time.Time).UnmarshalText(text) == nil
+		return rest, ok && v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(text) == nil
 	case s.kind == reflect.Struct:
 		return s.decodeFields(data, v)
 	case s.kind == reflect.String:
@@ -30,6 +32,8 @@ func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
 		decoded, err := fromBase64(text)
 		v.SetBytes(decoded)
 		return rest, ok && err == nil
+	case s.kind == reflect.Map:
+		return s.decodeEntries(data, v)
 	case s.kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		return s.elem.decode(data, v.Elem())
@@ -122,6 +126,25 @@ func (s *simple) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
 	}
 	data, closed := skip(data, "}")
 	return data, ok && closed
+}
+
+func (s *simple) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {
+	anymap.Make(m)
+	if rest, empty := skip(data, "[]"); empty {
+		return rest, true
+	}
+	t := anymap.JSONType(m.Type()).Elem()
+	data, ok := skip(data, "[")
+	for ok {
+		entry := reflect.New(t).Elem()
+		data, ok = s.elem.decode(data, entry)
+		if !ok || anymap.AddEntry(m, entry) != nil {
+			return nil, false
+		}
+		data, ok = skip(data, ",")
+	}
+	data, closed := skip(data, "]")
+	return data, closed && anymap.Len(m) > 0
 }
 
 // decodeElements grows the slice as encoding/json does, because apply can observe its capacity through append.

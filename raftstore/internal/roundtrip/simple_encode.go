@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
 // scratch has buffers in which values are encoded, so that the result can be allocated with its exact size.
@@ -43,11 +45,13 @@ func (s *simple) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	case v.CanFloat():
 		size := math.Abs(v.Float())
 		return strconv.AppendFloat(b, v.Float(), 'f', -1, s.bits), size == 0 || 1e-5 < size && size < 1e20 // others may get an exponent
-	case v.IsNil():
+	case anymap.IsNil(v):
 		return append(b, "null"...), true
 	case s.bytes:
 		b = base64.StdEncoding.AppendEncode(append(b, '"'), v.Bytes())
 		return append(b, '"'), true
+	case s.kind == reflect.Map:
+		return s.appendEntries(b, v)
 	case s.kind == reflect.Pointer:
 		return s.elem.append(b, v.Elem())
 	}
@@ -95,7 +99,20 @@ func (f *simpleField) omits(v reflect.Value) bool {
 	case f.omitEmpty && f.kind == reflect.Slice:
 		return v.Len() == 0
 	}
-	return (f.omitZero || f.omitEmpty && f.kind != reflect.Struct) && v.IsZero()
+	return (f.omitZero || f.omitEmpty && v.Kind() != reflect.Struct) && v.IsZero()
+}
+
+func (s *simple) appendEntries(b []byte, m reflect.Value) ([]byte, bool) {
+	b = append(b, '[')
+	start := len(b)
+	complete := anymap.ScanEntries(m, func(entry reflect.Value) (ok bool) {
+		if len(b) > start {
+			b = append(b, ',')
+		}
+		b, ok = s.elem.append(b, entry)
+		return ok
+	})
+	return append(b, ']'), complete
 }
 
 func (s *simple) appendElements(b []byte, v reflect.Value) (_ []byte, ok bool) {

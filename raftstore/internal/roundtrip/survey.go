@@ -161,6 +161,9 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	if err != nil || len(data) > largestPart || NestedDeeper(data, deepestState-s.depth) || json.Unmarshal(data, decoded.Interface()) != nil {
 		return false
 	}
+	if isFlat(v.Type()) && v.Equal(decoded.Elem()) {
+		return true
+	}
 	found, err := compareStates(v.Addr(), decoded, 0)
 	if err != nil || found.warning != nil || len(found.restore) > 0 {
 		return false
@@ -173,6 +176,14 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	s.spans = appendMerged(s.spans, found.spans) // the copy has the same overlaps among them
 	maps.Copy(s.empty, found.empty)
 	return true
+}
+
+// isFlat reports whether a type is a number, a string or an array of those, as most ids are. An equal copy of it has lost nothing.
+func isFlat(t reflect.Type) bool {
+	if t.Kind() == reflect.Array {
+		return isFlat(t.Elem())
+	}
+	return !mayHaveFields(t) && t.Comparable()
 }
 
 // appendMerged appends sorted spans, and joins those that overlap.

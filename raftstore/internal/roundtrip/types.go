@@ -31,6 +31,7 @@ type typeInfo struct {
 	fields           []field // a struct's fields, except those that hold no data
 	equal            func(a, b reflect.Value) bool
 	simple           func() *simple // see simpleOf
+	writer, reader   func() *simple // see purpose
 }
 
 type field struct {
@@ -53,6 +54,8 @@ func infoOf(t reflect.Type) *typeInfo {
 	}
 	info := newInfo(t)
 	info.simple = sync.OnceValue(func() *simple { return simpleOf(t) })
+	info.writer = sync.OnceValue(func() *simple { return simpleFor(forWriting, t) })
+	info.reader = sync.OnceValue(func() *simple { return simpleFor(forReading, t) })
 	infos.Store(t, info)
 	return info
 }
