@@ -99,7 +99,7 @@ func (f *simpleField) omits(v reflect.Value) bool {
 	case f.omitEmpty && f.kind == reflect.Slice:
 		return v.Len() == 0
 	}
-	return (f.omitZero || f.omitEmpty && v.Kind() != reflect.Struct) && v.IsZero()
+	return (f.omitZero || (f.omitEmpty && v.Kind() != reflect.Struct)) && v.IsZero()
 }
 
 func (s *simple) appendEntries(b []byte, m reflect.Value) ([]byte, bool) {
