@@ -117,7 +117,7 @@ func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.F
 	_, data, f := a.fetch(ctx, request{method: http.MethodPost, key: c.markedKey()})
 	if f == nil {
 		if err := json.Unmarshal(data, result); err != nil {
-			return httpwire.ResultLost.Errorf("%v: %v", ErrResultLost, err)
+			return httpwire.ResultLost.Errorf("remote: the command was executed, but its result doesn't fit the client's type: %v", err)
 		}
 		return nil
 	}

@@ -13,6 +13,8 @@ import (
 )
 
 const (
+	// fewestCommands is what a run is topped up to if its faults were short.
+	fewestCommands = 100
 	// eventuallyLimit leaves room for several long backoffs.
 	eventuallyLimit = 10 * time.Minute
 	// longestJump makes the jumps, which double, add up to just over a year.
@@ -24,6 +26,9 @@ const (
 // Finish waits for Simulation.Eventually, and fires the remaining timers. Those come second, because an expiry can
 // remove what Eventually looks for.
 func (s *simulated[S, C, R]) Finish() {
+	for range fewestCommands - s.executed.Load() {
+		_ = s.Call(s.LeadingHost(), "Do", sim.ServeLimit, s.send) // the tally has its outcome
+	}
 	unmet := s.awaitEventually()
 	for length := time.Second; length <= longestJump && s.hasTimers(); length *= 2 {
 		commands := s.jump(length)

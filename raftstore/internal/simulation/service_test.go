@@ -196,9 +196,12 @@ func (o *outside) invariant(s *shop) error {
 }
 
 func (o *outside) settled(s *shop) error {
-	o.ending.Store(true)
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.events == 0 || !slices.Contains(slices.Collect(maps.Values(o.outcomes)), nil) {
+		return errors.New("the clients have achieved nothing")
+	}
+	o.ending.Store(true)
 	for request, placed := range s.Orders.All() {
 		if placed.Receipts != 1 || o.delivered[request] == "" || errors.Is(o.outcomes[request], remote.ErrNotExecuted) {
 			return fmt.Errorf("%+v was delivered as %q, and its client got %w", placed, o.delivered[request], o.outcomes[request])
@@ -208,9 +211,6 @@ func (o *outside) settled(s *shop) error {
 		if _, kept := s.Orders.Get(request); o.lossless && err == nil && !kept {
 			return fmt.Errorf("request %d is lost", request)
 		}
-	}
-	if o.events == 0 || !slices.Contains(slices.Collect(maps.Values(o.outcomes)), nil) {
-		return errors.New("the clients have achieved nothing")
 	}
 	return o.broken
 }
