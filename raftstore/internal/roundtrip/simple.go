@@ -19,7 +19,7 @@ type simple struct {
 	bytes  bool
 	text   bool
 	bits   int     // of a number
-	elem   *simple // of a pointer or slice, or the entry of an ordered map
+	elem   *simple // of a pointer, slice or Go map, or the entry of an ordered map
 	fields []simpleField
 }
 
@@ -36,7 +36,7 @@ type purpose int
 const (
 	forRoundTrips purpose = iota
 	forWriting            // also ordered maps
-	forReading            // also ordered maps, and types with UnmarshalText, whose values need not survive
+	forReading            // also ordered maps, Go maps with string keys, and types with UnmarshalText, whose values need not survive
 )
 
 // simpleOf returns nil unless the type is simple.
@@ -73,6 +73,9 @@ func simpleFor(use purpose, t reflect.Type, outer ...reflect.Type) *simple {
 func (p purpose) coversElements(t reflect.Type) bool {
 	if t.Kind() == reflect.Slice {
 		return t.Elem().Kind() != reflect.Uint8
+	}
+	if t.Kind() == reflect.Map {
+		return p == forReading && t.Key() == reflect.TypeFor[string]()
 	}
 	return t.Kind() == reflect.Pointer || (p != forRoundTrips && anymap.IsOrdered(t))
 }

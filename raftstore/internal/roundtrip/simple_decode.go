@@ -32,6 +32,8 @@ func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
 		decoded, err := fromBase64(text)
 		v.SetBytes(decoded)
 		return rest, ok && err == nil
+	case v.Kind() == reflect.Map:
+		return s.decodeMembers(data, v)
 	case s.kind == reflect.Map:
 		return s.decodeEntries(data, v)
 	case s.kind == reflect.Pointer:
@@ -126,6 +128,28 @@ func (s *simple) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
 	}
 	data, closed := skip(data, "}")
 	return data, ok && closed
+}
+
+func (s *simple) decodeMembers(data []byte, m reflect.Value) ([]byte, bool) {
+	anymap.Make(m)
+	if rest, empty := skip(data, "{}"); empty {
+		return rest, true
+	}
+	key, value := reflect.New(m.Type().Key()).Elem(), reflect.New(m.Type().Elem()).Elem()
+	data, ok := skip(data, "{")
+	for ok {
+		if data, ok = decodeString(data, key); !ok || !hasPrefix(data, ":") {
+			return nil, false
+		}
+		value.SetZero()
+		if data, ok = s.elem.decode(data[1:], value); !ok {
+			return nil, false
+		}
+		m.SetMapIndex(key, value)
+		data, ok = skip(data, ",")
+	}
+	data, closed := skip(data, "}")
+	return data, closed && m.Len() > 0
 }
 
 func (s *simple) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {

@@ -144,3 +144,19 @@ func BenchmarkSimple(b *testing.B) {
 		})
 	}
 }
+
+func TestTheShortcutReadsMapsLikeEncodingJSON(t *testing.T) {
+	type maps = map[string]map[string]struct{ A, B []int }
+	shortcut := simpleFor(forReading, reflect.TypeFor[maps]())
+	document := []byte(`{"a":{"x":{"A":[1]},"\u003cé":{"B":[2]}},"b":{},"":null}`)
+	var got, want maps
+	_, ok := shortcut.decode(document, reflect.ValueOf(&got).Elem())
+	if err := json.Unmarshal(document, &want); !ok || err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v (%v), want %v (%v)", got, ok, want, err)
+	}
+	for end := range document {
+		if _, ok := shortcut.decode(document[:end], reflect.ValueOf(new(maps)).Elem()); ok {
+			t.Errorf("it accepts the incomplete %s", document[:end])
+		}
+	}
+}
