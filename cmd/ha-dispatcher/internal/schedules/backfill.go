@@ -86,6 +86,9 @@ func inProgress(b *api.BackfillProgress) bool {
 // cancelOutcome says what 'backfill --cancel' has done to the schedule s.
 func cancelOutcome(s, after *api.Schedule) string {
 	switch b := s.Backfill; {
+	case inProgress(b) && len(s.Waiting)-b.Waiting > len(after.Waiting):
+		return "starts no more backfill runs; any that were launched continue; it has also dropped " +
+			wording.Count(float64(len(s.Waiting)-b.Waiting-len(after.Waiting)), "other waiting run")
 	case inProgress(b):
 		return "starts no more backfill runs; any that were launched continue"
 	case len(s.Waiting) > len(after.Waiting): // an earlier release keeps its backfill there

@@ -115,6 +115,7 @@ func TestCancelSaysWhatItDid(t *testing.T) {
 		"no more backfill runs":   {Backfill: &api.BackfillProgress{Total: 2, Failed: 1}},
 		"dismissed 1 failed time": {Backfill: &api.BackfillProgress{Total: 1, Failed: 1, FailedTimes: make([]time.Time, 1)}},
 		"nothing was cancelled":   {Backfill: &api.BackfillProgress{Total: 1, Succeeded: 1}},
+		"1 other waiting run":     {Backfill: &api.BackfillProgress{Total: 2, Waiting: 2}, Waiting: make([]time.Time, 3)},
 		"dropped 2 waiting runs":  {Waiting: make([]time.Time, 2)},
 	} {
 		if got := cancelOutcome(s, &api.Schedule{}); !strings.Contains(got, says) {
