@@ -2,27 +2,26 @@ package dispatcher
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/diagnose"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
 // After an attempt's failure is committed, its cause is read from the sandbox. Separate goroutines do this,
-// so an unresponsive agent delays nothing else. If there are too many failures, some remain unexplained.
+// so an unresponsive agent delays nothing else.
 const (
 	maxQueuedFailures = 1024
 	failuresAtOnce    = 4
 	failureLimit      = 10 * time.Second // timeout for explaining one failure
 	failureRetryDelay = 500 * time.Millisecond
-	// A new leader explains failures that are at most failureAge old, and looks at no more than
-	// failureScanLimit finished drivers and as many retrying ones.
-	failureAge       = time.Minute
-	failureScanLimit = 1000
+	failureAge        = time.Hour // how far back a leader looks for failures that were missed
 )
 
 // noteFailure queues a failure to be explained. It never blocks.
@@ -30,23 +29,54 @@ func (l *Leader) noteFailure(task string) {
 	select {
 	case l.failed <- task:
 	default:
+		l.findFailures()
 	}
 }
 
-// findFailures queues the failures that the previous leader left unexplained.
+// findFailures starts a search for failures that the previous leader left unexplained, or that did not fit in the queue.
+// It never blocks.
 func (l *Leader) findFailures() {
-	v := l.svc.state.View()
-	since := v.TimeMs() - failureAge.Milliseconds()
-	for _, part := range []func(func(*fsm.Driver) bool){v.Finished, v.Retrying} {
-		n := 0
-		part(func(d *fsm.Driver) bool {
-			if a := d.Current(); a != nil && a.EndedMs >= since && unexplained(a) {
-				l.noteFailure(a.TaskID)
-			}
-			n++
-			return n < failureScanLimit
-		})
+	select {
+	case l.missed <- struct{}{}:
+	default:
 	}
+}
+
+// explainMissedFailures carries out those searches until ctx is done. It bypasses the queue, so that old failures on
+// agents that are gone do not delay new ones.
+func (l *Leader) explainMissedFailures(ctx context.Context, w *framework.Writer) {
+	for {
+		select {
+		case <-l.missed:
+			for _, task := range missedFailures(l.svc.state.View(), l.svc.commandSet()) {
+				l.tryToExplain(ctx, w, task)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// missedFailures returns the tasks of recent failures that have no reason. Their drivers may be running again.
+func missedFailures(v *fsm.View, set uint32) (tasks []string) {
+	since := v.TimeMs() - failureAge.Milliseconds()
+	forgets := set < commandset.FailureReasonsSince
+	collect := func(d *fsm.Driver) bool {
+		for _, a := range slices.Backward(d.Attempts) {
+			if forgets && a.Failure != nil {
+				break // earlier reasons may have been dropped on purpose
+			}
+			if a.EndedMs >= since && unexplained(a) {
+				tasks = append(tasks, a.TaskID)
+			}
+		}
+		return true
+	}
+	v.Retrying(collect)
+	v.Finished(func(d *fsm.Driver) bool { return d.FinishedMs >= since && collect(d) })
+	v.Active(collect)
+	v.Waiting(collect)
+	return tasks
 }
 
 func unexplained(a *fsm.Attempt) bool {
@@ -58,12 +88,19 @@ func (l *Leader) explainFailures(ctx context.Context, w *framework.Writer) {
 	for {
 		select {
 		case task := <-l.failed:
-			if err := l.explainFailure(ctx, w, task); err != nil && ctx.Err() == nil {
-				l.logger.Info("the reason of a failure was not found", "task", task, "error", err)
-			}
+			l.tryToExplain(ctx, w, task)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+func (l *Leader) tryToExplain(ctx context.Context, w *framework.Writer, task string) {
+	if ctx.Err() != nil {
+		return
+	}
+	if err := l.explainFailure(ctx, w, task); err != nil && ctx.Err() == nil {
+		l.logger.Info("the reason of a failure was not found", "task", task, "error", err)
 	}
 }
 

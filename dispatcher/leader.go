@@ -55,6 +55,7 @@ type Leader struct {
 	// waiting. Neither it nor earlier drivers are launched until Mesos has reported its tasks.
 	unreconciled atomic.Uint64
 	failed       chan string   // task ids; see explainFailures
+	missed       chan struct{} // see findFailures
 	confirming   chan struct{} // a semaphore; see vetBootstrap
 }
 
@@ -62,7 +63,7 @@ type Leader struct {
 func NewLeader(s *Service) (*Leader, error) {
 	l := &Leader{
 		svc: s, logger: s.cfg.Logger.With("part", "leader"), failed: make(chan string, maxQueuedFailures),
-		needs: newNeeds(s), unreconciledRuns: new(unreconciledRuns),
+		needs: newNeeds(s), unreconciledRuns: new(unreconciledRuns), missed: make(chan struct{}, 1),
 		fresh: new(freshOffers), answers: new(driverplan.Answers), queue: new(driverplan.Queue),
 	}
 	l.board = l.newBoard()
@@ -112,6 +113,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 	if l.svc.cfg.LiveTasks != nil {
 		work.Go(func() { l.confirmLaunches(ctx, w) })
 	}
+	work.Go(func() { l.explainMissedFailures(ctx, w) })
 	for range failuresAtOnce {
 		work.Go(func() { l.explainFailures(ctx, w) })
 	}

@@ -2794,8 +2794,8 @@ components:
       type: object
       description: |
         Why a driver or executor failed, taken from its output, with secrets redacted. For a driver, this appears within
-        seconds after the attempt ends, provided that the agent is reachable. A driver's three most recent failures are
-        kept.
+        seconds after the attempt ends, provided that the agent is reachable. Each failed attempt keeps its `reason`, and
+        a driver's three most recent failures also keep `stderr`.
       additionalProperties: false
       required: [reason]
       properties:

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 // Failure is the reason why an attempt failed, taken from its output. It must not be modified.
@@ -16,8 +17,8 @@ const EventExplained = "explained"
 const (
 	// maxFailure bounds each text of a failure, in bytes.
 	maxFailure = 2 << 10
-	// keptFailures is how many of a driver's attempts keep their Failure. Without a limit, a driver that
-	// fails all day would fill memory with copies of the same exception.
+	// keptFailures is how many of a driver's attempts keep Failure.Stderr. Without a limit, a driver that
+	// fails all day would fill memory with copies of the same stack trace.
 	keptFailures = 3
 )
 
@@ -36,9 +37,29 @@ func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
 	explained.Failure = &Failure{Reason: Clip(c.Failure.Reason, maxFailure), Stderr: Clip(c.Failure.Stderr, maxFailure)}
 	next := *d
 	next.Attempts = d.withAttempt(i, &explained)
-	forgetFailure(next.Attempts)
+	if t.set >= commandset.FailureReasonsSince {
+		forgetStderr(next.Attempts)
+	} else {
+		forgetFailure(next.Attempts)
+	}
 	t.updateDriver(d, &next, Change{Event: EventExplained, TaskID: c.TaskId, Reason: explained.Failure.Reason})
 	return &fsmpb.Result{DriverId: d.ID}
+}
+
+// forgetStderr leaves only the reason of all but the latest failures. It modifies attempts, so pass a copy.
+func forgetStderr(attempts []*Attempt) {
+	seen := 0
+	for i, a := range slices.Backward(attempts) {
+		if a.Failure == nil {
+			continue
+		}
+		seen++
+		if seen > keptFailures && a.Failure.Stderr != "" {
+			brief := *a
+			brief.Failure = &Failure{Reason: a.Failure.Reason}
+			attempts[i] = &brief
+		}
+	}
 }
 
 // forgetFailure drops the oldest failure if there are too many. It modifies attempts, so pass a copy.

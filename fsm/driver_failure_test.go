@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 func (n *node) failure(task, reason string) {
@@ -28,8 +29,8 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 	}
 	d := n.driver(id)
 	for i, a := range d.Attempts {
-		if (a.Failure != nil) != (i >= 2) {
-			t.Errorf("attempt %d keeps %v, want failures only from attempt 2 on", i, a.Failure)
+		if (a.Failure.GetStderr() != "") != (i >= 2) {
+			t.Errorf("attempt %d keeps %v, want stderr only from attempt 2 on", i, a.Failure)
 		}
 	}
 	f := d.Current().Failure
@@ -58,5 +59,27 @@ func TestAFailureIsRecordedOnlyForAnEndedAttempt(t *testing.T) {
 	n.status(task, TaskFailed)
 	if r := n.do(NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task}); Code(r.Code) != CodeIllegal {
 		t.Errorf("nothing: %v, want %v", r, CodeIllegal)
+	}
+}
+
+func TestEveryFailedAttemptKeepsItsReason(t *testing.T) {
+	for set, want := range map[uint32]int{commandset.FailureReasonsSince - 1: 3, commandset.FailureReasonsSince: 13} {
+		n := subscribed(t)
+		n.set = set
+		id := n.submit(func(c *fsmpb.SubmitDriver) { c.Supervise = true })
+		for range 13 {
+			n.now += 120_000
+			task := n.launch(id)
+			n.status(task, TaskFailed)
+			n.failure(task, task)
+		}
+		n.restart()
+		got := 0
+		for _, a := range n.driver(id).Attempts {
+			if a.Failure.GetReason() == a.TaskID {
+				got++
+			}
+		}
+		wantEqual(t, "attempts with their reason", got, want)
 	}
 }

@@ -4466,7 +4466,7 @@ type Attempt struct {
 	LaunchedClockMs int64                  `protobuf:"varint,13,opt,name=launched_clock_ms,json=launchedClockMs,proto3" json:"launched_clock_ms,omitempty"` // launched_ms in log time; since command set 7
 	Restored        bool                   `protobuf:"varint,14,opt,name=restored,proto3" json:"restored,omitempty"`                                        // see fsm.Attempt; since command set 8
 	ExecutorAgentId string                 `protobuf:"bytes,15,opt,name=executor_agent_id,json=executorAgentId,proto3" json:"executor_agent_id,omitempty"`  // see fsm.Attempt; since command set 10
-	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // kept only for the latest attempts
+	Failure         *Failure               `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`                                           // only the latest attempts keep its stderr
 	SecretHash      []byte                 `protobuf:"bytes,40,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`                   // of its credential, with which it registers its application
 	FetchHash       []byte                 `protobuf:"bytes,41,opt,name=fetch_hash,json=fetchHash,proto3" json:"fetch_hash,omitempty"`                      // of the token for its uploaded files; since command set 8
 	unknownFields   protoimpl.UnknownFields

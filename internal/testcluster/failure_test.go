@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -42,6 +43,26 @@ func TestTheReasonForAFailureIsAlsoFoundInStdout(t *testing.T) {
 		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
 		if why := d.Current().Failure.Reason; why != `the output ends with "ERROR: no database"` {
 			t.Errorf("reason = %q, want it to say that the output ends with %q", why, "ERROR: no database")
+		}
+	})
+}
+
+func TestEachFailedAttemptKeepsItsReasonAcrossAnOutage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const why, failures = "java.lang.Error: no input", 5
+		c := testcluster.New(t, testcluster.Options{})
+		leader := c.Ready()
+		trap := c.Arm(dispatcher.FailFailureRead, testcluster.CrashThere)
+		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true, Command: failsWith(c, "stderr", why)})
+		crashed := c.Snap(trap)
+		c.Others(crashed)[0].Crash()
+		time.Sleep(2 * time.Minute)
+		crashed.Start()
+		d := c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > failures })
+		for i, a := range d.Attempts[:failures] {
+			if got := a.Failure.GetReason(); got != why {
+				t.Errorf("the reason of attempt %d is %q, want %q", i, got, why)
+			}
 		}
 	})
 }

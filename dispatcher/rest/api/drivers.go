@@ -172,7 +172,7 @@ type Attempt struct {
 }
 
 // Failure is the reason why an attempt failed, from its output. Secrets are redacted.
-// Only a driver's latest attempts keep theirs.
+// Only a driver's latest attempts keep Stderr.
 type Failure struct {
 	Reason string `json:"reason"`           // one line: the exception, or the last line; "" if no error was reported
 	Stderr string `json:"stderr,omitempty"` // the exception with the top of its stack, or the last lines; up to 2 KiB
@@ -350,7 +350,7 @@ type ClusterChange struct {
 	ID       string `json:"id,omitempty"`       // join, remove
 	Raft     string `json:"raft,omitempty"`     // join: the node's host:port for the other nodes
 	NonVoter bool   `json:"nonVoter,omitempty"` // join: the node gets the log but no vote
-	To       string `json:"to,omitempty"`       // transfer; empty: the most up-to-date node
+	To       string `json:"to,omitempty"`       // transfer; empty: preferably a node that could lead
 	// Force removes a node although it has the only copy of a file, or retires a cluster although it is connected to Mesos.
 	Force bool `json:"force,omitempty"`
 }

@@ -131,4 +131,6 @@ const (
 	BrokenAgentsSince = 10
 	// ExecutorAgentSince: the launch of a driver records where there is room for its first executor.
 	ExecutorAgentSince = 10
+	// FailureReasonsSince: every failed attempt keeps its reason, not only the latest ones.
+	FailureReasonsSince = 10
 )
