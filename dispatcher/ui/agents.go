@@ -45,11 +45,11 @@ type agentChoice struct {
 
 // use is a resource's usage, as text and as a bar of 1000 units.
 type use struct {
-	Name, Free, Total  string
-	Percent            int // in use
-	Parts              string
-	Ours, Others, Held bar // Held is unused but not available to us
-	free               float64
+	Name, Used, Free, Total string
+	Percent                 int // in use
+	Parts                   string
+	Ours, Others, Held      bar // Held is unused but not available to us
+	used                    float64
 }
 
 type agentRow struct {
@@ -70,8 +70,8 @@ type agentRow struct {
 var agentOrders = comparisons[agentRow]{
 	"host":       byText(func(r agentRow) string { return r.Title + " " + r.ID }),
 	"state":      byText(func(r agentRow) string { return r.State }),
-	"cores":      byNumber(func(r agentRow) float64 { return cmp.Or(r.CPUs, &use{}).free }),
-	"memory":     byNumber(func(r agentRow) float64 { return cmp.Or(r.Mem, &use{}).free }),
+	"cores":      byNumber(func(r agentRow) float64 { return cmp.Or(r.CPUs, &use{}).used }),
+	"memory":     byNumber(func(r agentRow) float64 { return cmp.Or(r.Mem, &use{}).used }),
 	"runs":       byNumber(func(r agentRow) int { return len(r.Drivers) + len(r.Executors) }),
 	"attributes": byText(func(r agentRow) string { return strings.Join(r.Labels, " ") }),
 }
@@ -176,7 +176,8 @@ func roundedAmount(name string, n float64, round func(float64) float64) string {
 var resourceNames = map[string]string{"cpus": "Cores", "mem": "Memory", "gpus": "GPUs", "disk": "Disk"}
 
 func useOf(r *api.AgentResource) use {
-	u := use{Name: cmp.Or(resourceNames[r.Name], r.Name), Total: amount(r.Name, r.Total), free: r.Free}
+	u := use{Name: cmp.Or(resourceNames[r.Name], r.Name), Total: amount(r.Name, r.Total), used: r.Ours + r.Others}
+	u.Used = amount(r.Name, u.used)
 	u.Free = u.Total
 	if r.Free < r.Total {
 		u.Free = roundedAmount(r.Name, r.Free, math.Floor) // never overstate it
@@ -190,10 +191,10 @@ func useOf(r *api.AgentResource) use {
 			parts = append(parts, amount(r.Name, part.n)+" "+part.what)
 		}
 	}
-	u.Parts = strings.Join(parts, ", ")
+	u.Parts = strings.Join(append(parts, u.Free+" free"), ", ")
 	if r.Total > 0 {
 		at := func(n float64) int64 { return int64(1000 * n / r.Total) }
-		used := at(r.Ours + r.Others)
+		used := at(u.used)
 		u.Percent = int(used / 10)
 		u.Ours, u.Others = bar{0, at(r.Ours)}, bar{at(r.Ours), used - at(r.Ours)}
 		u.Held = bar{used, 1000 - used - at(r.Free)}

@@ -64,11 +64,12 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 		return between(t, page, fmt.Sprintf(`<tr id="agent-11111111-2222-3333-4444-555555555555-S%d"`, i), "</tr>")
 	}
 	wantAll(t, page, ">Agents<", "120", `ACTIVE <b>117</b>`, `DRAINING <b>1</b>`, `EXCLUDED <b>1</b>`, "% in use", "Next →", "often=true")
-	wantAll(t, row(0), "<b>4</b> of 16 free", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others", "rack:a")
+	wantAll(t, row(0), "<b>12</b> of 16 in use", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others, 4 free", "rack:a")
 	wantAll(t, getOK(t, p, "/agents?q=agent-4.example"), `excluded by <a href="./app?id=notebook">notebook</a>: 2 executors failed there`)
 	wantAll(t, getOK(t, p, "/agents?q=agent-2.example"),
-		"maintenance planned from 2026-11-22 12:24:17 to 2026-11-22 13:24:17", "<b>0</b> of 16 free")
-	wantAll(t, getOK(t, p, "/agents?q=agent-3.example"), "8 cpus reserved for role etl", "GPUs: 1 of 2 free", "<b>4</b> of 24 free", "8 unavailable")
+		"maintenance planned from 2026-11-22 12:24:17 to 2026-11-22 13:24:17", "4 unavailable, 0 free")
+	wantAll(t, getOK(t, p, "/agents?q=agent-3.example"), "8 cpus reserved for role etl", "GPUs: 1 of 2 free",
+		"<b>12</b> of 24 in use", "8 unavailable, 4 free")
 	wantAll(t, getOK(t, p, "/agents?q=S0"), "<details open>")
 	wantAll(t, getOK(t, p, "/agents?state=UNREACHABLE"), "host unknown", "since")
 	wantAll(t, getOK(t, p, "/agents?q=nowhere"), "No agents match")

@@ -165,7 +165,15 @@ func (v *pageRequest) policy() []pair {
 	if most := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
 		launched += most
 	} else {
-		queued += most
+		shared := query.SharedAllowanceUsed(v.view)
+		queued = withCommas(shared) + most
+		if c.Waiting > shared {
+			queued += ", and " + withCommas(c.Waiting-shared) + " held back"
+		}
+	}
+	finished := withCommas(v.view.Retained()) + " of at most " + withCommas(int(p.RetainedDrivers))
+	if others := c.Finished - v.view.Retained(); others > 0 {
+		finished += ", and " + withCommas(others) + " kept by schedules or for a set time"
 	}
 	limit := "none"
 	if p.MaxRetries > 0 {
@@ -175,7 +183,7 @@ func (v *pageRequest) policy() []pair {
 		{Name: "Queued drivers", Value: queued},
 		{Name: "Launched drivers", Value: launched},
 		{Name: "Waiting for retry", Value: withCommas(c.Retrying)},
-		{Name: "Finished drivers kept", Value: withCommas(c.Finished) + " of at most " + withCommas(int(p.RetainedDrivers))},
+		{Name: "Finished drivers kept", Value: finished},
 		{Name: "Longest pause before a retry", Value: span(0, 1000*int64(p.RetryWaitMaxS))},
 		{Name: "Retry limit", Value: limit},
 	}

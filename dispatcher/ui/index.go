@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
 // indexRows is how many drivers each section of the overview shows; the rest are in the paginated driver list.
@@ -22,6 +23,7 @@ const (
 type section struct {
 	ID, Heading, About string
 	Count              string
+	Note               string
 	Groups             []group
 	Lines              lines
 	More               string // link to the complete list
@@ -45,15 +47,25 @@ type welcome struct {
 }
 
 func (v *pageRequest) index() (any, error) {
+	trouble := query.TroubleIn(v.view, v.now())
+	stuck := make(map[string]bool, len(trouble.Stuck))
+	stuckInQueue := 0
+	for _, d := range trouble.Stuck {
+		stuck[d.ID] = true
+		if d.State == fsm.DriverQueued {
+			stuckInQueue++
+		}
+	}
 	first := func(walk func(func(*fsm.Driver) bool)) []*fsm.Driver {
 		var top []*fsm.Driver
 		walk(func(d *fsm.Driver) bool {
-			top = append(top, d)
+			if !stuck[d.ID] {
+				top = append(top, d)
+			}
 			return len(top) < indexRows
 		})
 		return top
 	}
-	trouble := query.TroubleIn(v.view, v.now())
 	count := func(n int) string { return counted(n, trouble.Cut) }
 	counts := v.view.Counts()
 	groups, single := v.groups(query.Grouped(trouble.Failing, query.Cause), trouble.Cut)
@@ -68,8 +80,10 @@ func (v *pageRequest) index() (any, error) {
 		failing,
 		v.section("stuck", "Stuck Drivers", count(len(trouble.Stuck)), trouble.Stuck[:min(len(trouble.Stuck), indexRows)],
 			"drivers?stuck=true"),
-		v.section("launched", "Launched Drivers", withCommas(counts.Active), first(v.view.Active), listOf(fsm.DriverState.Active)),
-		v.section("queued", "Queued Drivers", withCommas(counts.Waiting), first(v.view.Waiting), "drivers?state=QUEUED"),
+		v.section("launched", "Launched Drivers", withCommas(counts.Active), first(v.view.Active), listOf(fsm.DriverState.Active)).
+			withoutStuck(len(stuck) - stuckInQueue),
+		v.section("queued", "Queued Drivers", withCommas(counts.Waiting), first(v.view.Waiting), "drivers?state=QUEUED").
+			withoutStuck(stuckInQueue),
 		v.section("finished", "Finished Drivers", withCommas(counts.Finished), first(v.view.Finished), listOf(fsm.DriverState.Terminal)),
 	}}
 	v.tagged[len(v.tagged)-1] = "" // hide the labels to make room for the reasons
@@ -97,6 +111,14 @@ func (v *pageRequest) section(id, heading, count string, drivers []*fsm.Driver, 
 	}
 	v.finishLines(&rows, id, !complete)
 	return section{ID: id, Heading: heading, About: about[id], Count: count, Lines: rows, More: more, Complete: complete}
+}
+
+// withoutStuck notes that n of the section's drivers are left to the section of stuck drivers.
+func (s section) withoutStuck(n int) section {
+	if n > 0 {
+		s.Note = "The total includes " + wording.Count(float64(n), "stuck driver") + "; see above."
+	}
+	return s
 }
 
 // listOf returns the link to all drivers in the matching states.

@@ -268,3 +268,14 @@ func TestResubmittedDriversDoNotCountAsFailing(t *testing.T) {
 	}
 	wantAll(t, page, "The total leaves out 1 already resubmitted.")
 }
+
+func TestTheOverviewListsAStuckDriverOnce(t *testing.T) {
+	b := newBackend(t)
+	queued, launching := b.submit(description("queued")), b.submit(description("launching"))
+	b.launch(launching)
+	b.nowMs += 600_000
+	fresh := b.submit(description("fresh"))
+	page := getOK(t, b.pages(testConfig()), "/")
+	wantAll(t, page, `id="stuck-`+queued, `id="stuck-`+launching, `id="queued-`+fresh, "<b>2</b> queued", "includes 1 stuck driver")
+	wantNone(t, page, `id="queued-`+queued, `id="launched-`+launching)
+}

@@ -69,3 +69,12 @@ func TestQueuesWithoutButtonsHaveNoColumnForThem(t *testing.T) {
 	b.sharing()
 	wantNone(t, getOK(t, actingPages(b), "/queues"), `class="act"`, "Without JavaScript")
 }
+
+func TestHeldDriversDoNotCountTowardTheSharedLimit(t *testing.T) {
+	b := newBackend(t)
+	b.submit(description("held"))
+	p := b.pages(testConfig())
+	wantAll(t, getOK(t, p, "/cluster"), "<td>1 of at most 1,000,000<")
+	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true}})
+	wantAll(t, getOK(t, p, "/cluster"), "<td>0 of at most 1,000,000, and 1 held back<")
+}

@@ -131,7 +131,7 @@ func latestTimes(times []time.Time, zone *time.Location) string {
 	return strings.Join(shown, "\n")
 }
 
-// stateOf returns the state of the latest run, unless the schedule is paused, has a problem or has not run yet.
+// stateOf returns a schedule's state. While its latest run is in progress, that is the state of the run.
 func stateOf(s *api.Schedule) string {
 	switch {
 	case s.Paused:
@@ -140,6 +140,8 @@ func stateOf(s *api.Schedule) string {
 		return "PROBLEM"
 	case s.LatestRun == nil:
 		return "NEW"
+	case fsm.DriverState(s.LatestRun.State).Terminal():
+		return "ACTIVE"
 	}
 	return s.LatestRun.State
 }

@@ -51,7 +51,8 @@ func TestSchedulePagesShowSettingsAndRuns(t *testing.T) {
 	wantAll(t, getOK(t, p, "/schedules"), "ha-dispatcher schedule set")
 	b.schedules()
 	wantAll(t, getOK(t, p, "/"), ">Schedules<")
-	wantAll(t, getOK(t, p, "/schedules"), "hourly-import", "FINISHED", "the latest run failed: Command exited with status 137", "until the disks are replaced", "PAUSED")
+	wantAll(t, getOK(t, p, "/schedules"), "hourly-import", "ACTIVE", "the latest run failed: Command exited with status 137",
+		"until the disks are replaced", "PAUSED")
 	wantAll(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run", "v1/schedules/nightly-report/pause")
 	wantAll(t, getOK(t, p, "/schedule?id=weekly"), "v1/schedules/weekly/resume", "until the disks are replaced")
 	if code, page := get(t, p, "/schedule?id=x"); code != 404 {
@@ -246,4 +247,10 @@ func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
 			wantAll(t, between(t, dom, "<body", ">"), `data-clipped="false"`, `data-narrow="false"`)
 		})
 	}
+}
+
+func TestRunsDoNotCountTowardTheLimitOfFinishedDrivers(t *testing.T) {
+	b := newBackend(t)
+	b.schedules()
+	wantAll(t, between(t, getOK(t, b.pages(testConfig()), "/cluster"), "Finished drivers kept", "</tr>"), "<td>0 of at most 1,000,000, and ")
 }
