@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -252,10 +253,14 @@ func (c *application) needs(set uint32) error {
 	if !tells {
 		return nil
 	}
-	if have := log.Status().MinVersion; have < set {
-		return fmt.Errorf("%w: it supports command set %d, but this request needs %d", ErrOldMember, have, set)
+	st := log.Status()
+	if st.MinVersion >= set {
+		return nil
 	}
-	return nil
+	if obstacle := hold.Below(set, c.cfg.State, st.Members); obstacle.Held() {
+		return heldError(obstacle.Refusal("for this request"))
+	}
+	return fmt.Errorf("%w: it supports command set %d, but this request needs %d", ErrOldMember, st.MinVersion, set)
 }
 
 // request proposes a command and retries until its outcome is known, for at most Config.RequestWait.

@@ -105,3 +105,9 @@ func (e *OversizedError) Error() string {
 	return fmt.Sprintf("an executor needs %d cores and %d MiB, but the most seen on one agent is %g cores and %g MiB: "+
 		"lower spark.executor.cores or spark.executor.memory, or add larger agents", e.Cores, e.MemMiB, e.LargestCores, e.LargestMemMiB)
 }
+
+// heldError is an ErrOldMember that an upgrade would not fix, because a member has a hold.
+type heldError string
+
+func (e heldError) Error() string { return string(e) }
+func (heldError) Unwrap() error   { return ErrOldMember }

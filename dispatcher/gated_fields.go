@@ -47,8 +47,8 @@ func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	}
 	_, err := launch.Task(s.cfg.Launch, d, launch.Placement{FileServer: strings.Repeat("x", 72), FileToken: strings.Repeat("x", 128)})
 	if err != nil {
-		return &launch.InvalidError{Key: "submission", Reason: "a node of the cluster is too old for this many uploaded files; " +
-			"upgrade all nodes first, or pack the files into an archive"}
+		why := s.tooOld(commandset.BundlesSince, "for this many uploaded files")
+		return &launch.InvalidError{Key: "submission", Reason: why + ", or pack the files into an archive"}
 	}
 	return nil
 }

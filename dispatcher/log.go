@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -56,9 +57,14 @@ func (s *Service) requireCommandSet(ctx context.Context, set uint32, what string
 		}
 	}
 	if !known() {
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for " + what + "; upgrade all nodes first"}
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: s.tooOld(set, "for "+what)}
 	}
 	return nil
+}
+
+// tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
+func (s *Service) tooOld(set uint32, purpose string) string {
+	return hold.Below(set, s.state, s.log.Status().Members).Refusal(purpose)
 }
 
 // do is write for requests that clients don't repeat. It returns refusals as errors.

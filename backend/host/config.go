@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
@@ -160,6 +161,15 @@ func commandSetOf(log Log) uint32 {
 		return set
 	}
 	return unversionedSet
+}
+
+// tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
+func (c *Config) tooOld(set uint32, purpose string) string {
+	var members []raftstore.Member
+	if store, ok := c.Log.(statusLog); ok {
+		members = store.Status().Members
+	}
+	return hold.Below(set, c.State, members).Refusal(purpose)
 }
 
 func (c *Config) newDriver(framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {

@@ -30,7 +30,7 @@ func (c *Config) checkQueue(name string) error {
 	case undeclared != "":
 		return wrongProperty(sparkconf.AppQueue.Name, undeclared)
 	case c.CommandSet() < commandset.QueueAccessSince:
-		why := "a node of the cluster is too old for " + sparkconf.AppQueue.Name + "; upgrade all nodes first"
+		why := c.tooOld(commandset.QueueAccessSince, "for "+sparkconf.AppQueue.Name)
 		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: why}
 	}
 	return nil

@@ -58,7 +58,7 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 		}
 	}
 	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || s.fine && set < commandset.HostedFineSince {
-		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old to host this application; upgrade all nodes first"}
+		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(set+1, "to host this application")}
 	}
 	var fingerprint uint64
 	if r.Key != "" {
@@ -135,7 +135,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 			t.MemMib = p.MemoryMiB + p.OverheadMiB
 		}
 		if p.Resources != "" && h.cfg.CommandSet() < fsm.ProfileResourcesSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for 'resources'; upgrade all nodes first"}
+			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(fsm.ProfileResourcesSince, "for 'resources'")}
 		}
 		if t.Hosts = backend.PreferredHosts(want.ProfileHosts[p.Profile]); p.Profile == 0 {
 			t.Hosts = backend.PreferredHosts(want.Hosts)
@@ -150,7 +150,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	}
 	if want.ExcludedHosts != nil {
 		if h.cfg.CommandSet() < fsm.ExcludedHostsSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for 'excludedHosts'; upgrade all nodes first"}
+			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(fsm.ExcludedHostsSince, "for 'excludedHosts'")}
 		}
 		for _, host := range want.ExcludedHosts {
 			if err := checkHost("excludedHosts", host); err != nil {
@@ -268,7 +268,7 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r api.Request) error
 	kind, what := "stop", "stopped on request"
 	if r.Force {
 		if h.cfg.CommandSet() < commandset.ForcedStopSince {
-			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: "a node of the cluster is too old to force a stop; upgrade all nodes first"}
+			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: h.cfg.tooOld(commandset.ForcedStopSince, "to force a stop")}
 		}
 		kind, what = "force", "forced to end on request"
 	}

@@ -101,7 +101,7 @@ func (c *Config) checkCheckpoint(s *completed) error {
 	case s.fine:
 		return wrongProperty(key.Name, "Spark's fine-grained executors cannot reconnect to their agent; remove it, or set spark.mesos.coarse=true")
 	case c.CommandSet() < commandset.AgentRestartsSince:
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for " + key.Name + "; upgrade all nodes first"}
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: c.tooOld(commandset.AgentRestartsSince, "for "+key.Name)}
 	}
 	return nil
 }

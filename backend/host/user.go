@@ -50,7 +50,7 @@ func (c *Config) checkUser(a *api.Application) error {
 	}
 	if c.CommandSet() < commandset.TaskUserSince {
 		return &fsm.RefusedError{
-			Code: fsm.CodeNotReady, Message: "a node of the cluster is too old for " + sparkconf.TaskUser.Name + "; upgrade all nodes first",
+			Code: fsm.CodeNotReady, Message: c.tooOld(commandset.TaskUserSince, "for "+sparkconf.TaskUser.Name),
 		}
 	}
 	return nil

@@ -69,7 +69,7 @@ func (r Replica) Ready(ctx context.Context) error {
 	}
 	if len(unknown) > 0 {
 		return fmt.Errorf("the backup would be in plain text, and it is not known yet whether the data is encrypted on %s; "+
-			"start and upgrade all members, or set --encryption-key-file", strings.Join(unknown, ", "))
+			"start and upgrade all members and end any hold, or set --encryption-key-file", strings.Join(unknown, ", "))
 	}
 	return nil
 }

@@ -3,10 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -39,7 +38,7 @@ func (c *Config) holdWarnings() []string {
 	if !c.holds() {
 		return nil
 	}
-	return []string{fmt.Sprintf("it holds the cluster at command set %d, so newer features are off; "+
+	return []string{fmt.Sprintf(hold.Warning+" %d, so newer features are off; "+
 		"once you no longer need to roll back, remove %s and restart it", c.reportedCommandSet(), sparkconf.HoldCommandSet.Name)}
 }
 
@@ -64,7 +63,7 @@ func (n *Node) explainHeldRestore(err error) error {
 	}
 	for _, m := range n.store.Status().Members {
 		announced, _ := n.state.Node(m.ID)
-		if slices.ContainsFunc(announced.GetWarnings(), func(w string) bool { return strings.Contains(w, name) }) {
+		if hold.Announced(announced) {
 			return fmt.Errorf("%w; nothing has changed. %s has %s, but the leader does not: "+
 				"run 'ha-dispatcher cluster transfer %s', or end the hold first", err, m.ID, name, m.ID)
 		}

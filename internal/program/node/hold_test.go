@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
@@ -214,6 +215,19 @@ func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {
 		case <-empty.Done():
 		case <-time.After(time.Minute):
 			t.Error("the node keeps serving without its log")
+		}
+	})
+}
+
+func TestARefusalUnderAHoldNamesTheNodesThatHaveIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startHeld(t, 3, map[string]string{"n2": "9", "n3": "8"})
+		c.awaitHolders("n2 n3")
+		_, err := c.client(c.Nodes[0]).SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", GuaranteedCores: new(1.0), Firm: new(true)})
+		wantHoldNamed(t, "a firm guarantee", err)
+		if got := fmt.Sprint(err); !strings.Contains(got, "restart n3 without") || strings.Contains(got, "upgrade") {
+			t.Errorf("got %q, want advice to restart only n3, and to upgrade nothing", got)
 		}
 	})
 }

@@ -44,7 +44,7 @@ func (n *Node) userWarnings(set uint32) []string {
 	switch {
 	case chosen && set < commandset.TaskUserSince:
 		return []string{"it refuses new jobs, because another node is too old for " + key.Name +
-			"; finish the upgrade, or remove the property until then"}
+			" or has a hold; finish the upgrade and end any hold, or remove the property until then"}
 	case !chosen && inMesos != nil && *inMesos != n.cfg.User:
 		return []string{fmt.Sprintf("it runs as %q, but drivers run as %q, because Mesos keeps the user that the framework first "+
 			"registered with; choose their user with %s on all nodes", n.cfg.User, *inMesos, key.Name)}

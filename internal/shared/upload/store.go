@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -81,7 +82,8 @@ func (s *Store) view(ctx context.Context) (*fsm.View, error) {
 		return nil, err
 	}
 	if s.cfg.Log.MinVersion() < commandset.UploadsSince {
-		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: "a node of the cluster is too old for uploaded files; upgrade all nodes first"}
+		obstacle := hold.Below(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
+		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: obstacle.Refusal("for uploaded files")}
 	}
 	return s.cfg.State.View(), nil
 }

@@ -223,7 +223,8 @@ func (c *comparison) differences() []Difference {
 func (c *comparison) unchecked() []string {
 	switch {
 	case !c.complete() && !c.record.Supported:
-		return []string{"a node is too old to keep a record of the import, so only the states and attempts of retained drivers can be compared with ZooKeeper"}
+		return []string{"a node is too old to keep a record of the import, or has a hold, " +
+			"so only the states and attempts of retained drivers can be compared with ZooKeeper"}
 	case !c.complete() || c.record.Whole:
 		return nil
 	}
