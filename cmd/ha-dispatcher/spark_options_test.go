@@ -48,3 +48,8 @@ func TestOptionsThatCannotWorkAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHelpHasSparksNamesForTheResourcesOfADriver(t *testing.T) {
+	_, out := command(t, "submit", "--help")
+	wantParts(t, out, "--driver-memory", "--driver-cores")
+}

@@ -97,3 +97,14 @@ func TestABackupIsInTheAuditLog(t *testing.T) {
 	wantEqual(t, "status", statusOf(s, "GET /v1/cluster/snapshot", ""), 200)
 	wantEqual(t, "it is logged", out.Contains(`msg=audit action="GET /v1/cluster/snapshot"`), true)
 }
+
+func TestTheAuditLineOfAQuotaNamesItsQueueOrUser(t *testing.T) {
+	var out logbuffer.Buffer
+	s, err := New(testConfig(), newNode(), slog.New(slog.NewTextHandler(&out, nil)), nil)
+	must(t, err)
+	defer s.Close()
+	for body, target := range map[string]string{`{"queue":"etl","cores":1}`: "etl", `{"user":"ann","cores":-1}`: "ann"} {
+		do(s, "POST", "/v1/quotas", body)
+		wantEqual(t, "the target "+target+" is logged", out.Contains(`action="POST /v1/quotas" target=`+target), true)
+	}
+}

@@ -31,6 +31,7 @@ func (x *exchange) setQuota() {
 	var c api.QuotaChange
 	quotas, unsupported := x.s.service.quotas.get()
 	f := cmp.Or(x.readInto(&c), unsupported)
+	x.arg = cmp.Or(c.Queue, c.User)
 	if f == nil {
 		f = checkQuotaChange(&c)
 	}

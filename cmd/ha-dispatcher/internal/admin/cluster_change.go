@@ -117,7 +117,8 @@ describes. Otherwise, the cluster also repeats the drivers that you submitted th
 
 func newTransfer() *cobra.Command {
 	c := change("transfer [NODE-ID]", "Transfer leadership to another node",
-		"Makes another node the leader. Without NODE-ID, the most up-to-date node takes over.",
+		`Makes another node the leader. Without NODE-ID, a voting node that has the whole log takes over.
+Healthy nodes that could do the leader's work, such as reaching Mesos, are preferred.`,
 		cobra.MaximumNArgs(1), nil,
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
 			return c.Transfer(ctx, cmp.Or(args...))

@@ -34,7 +34,7 @@ type DriverFlags struct {
 // textFlags are the flags whose value becomes that of a property.
 var textFlags = []struct{ flag, property, usage string }{
 	{"name", sparkconf.AppName.Name, "name of the application"},
-	{"memory", sparkconf.DriverMemory.Name, "memory of the driver, such as 1g (default 1g)"},
+	{"memory", sparkconf.DriverMemory.Name, "memory of the driver, such as 1g; also --driver-memory (default 1g)"},
 	{"queue", sparkconf.Queue.Name, "queue to submit the driver to"},
 	{"max-run-time", sparkconf.MaxRunTime.Name, "kill the driver if an attempt runs for this long, such as 2h"},
 	{"max-queue-time", sparkconf.MaxQueueTime.Name, "kill the driver if it waits in the queue for this long"},
@@ -96,7 +96,7 @@ func (s *DriverFlags) declare(fl *pflag.FlagSet) {
 	}
 	fl.StringVar(&s.command, "command", "", "run this shell command instead of a Spark application")
 	fl.StringVar(&s.Class, "class", "", "main class of the jar")
-	fl.Float64Var(&s.cores, "cores", 0, "cores of the driver (default 1)")
+	fl.Float64Var(&s.cores, "cores", 0, "cores of the driver; also --driver-cores (default 1)")
 	cli.NormalizeFlag(fl.Lookup("cores"), cli.RequireFinite) // schedules parse these flags outside the tree of commands
 	fl.BoolVar(&s.Upload, "upload", false, UploadUsage)
 	fl.BoolVar(&s.supervise, "supervise", false, "restart the driver when it fails")
