@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
 )
@@ -109,7 +110,7 @@ func (p *properties) auth() *auth.Config {
 func (p *properties) secrets() (auth.Secrets, error) {
 	common := sparkconf.AuthSecret.GetOr(p.conf, os.Getenv(secretEnv))
 	if file := sparkconf.AuthSecretFile.Get(p.conf); file != "" && common == "" {
-		raw, err := os.ReadFile(file)
+		raw, err := textfile.ReadRaw(file)
 		if err != nil {
 			return nil, fmt.Errorf("spark.authenticate.secret.file: %w", err)
 		}

@@ -70,7 +70,7 @@ func (s *secretsFile) refresh() error {
 	if st.Size() > maxSecretsFile {
 		return fmt.Errorf("%s has %d bytes, the limit is %d", s.path, st.Size(), maxSecretsFile)
 	}
-	raw, err := os.ReadFile(s.path)
+	raw, err := textfile.ReadRaw(s.path)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -40,9 +39,9 @@ func fromUTF16(raw []byte) []byte {
 	return raw
 }
 
-// Read returns the normalized content of a file.
+// Read returns the normalized content of a file of at most MaxSize bytes.
 func Read(path string) ([]byte, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := ReadRaw(path)
 	return Normalize(raw), err
 }
 
@@ -61,8 +60,10 @@ func (l Line) Errorf(format string, args ...any) error {
 // is # is a comment; anywhere else, # is an ordinary character.
 func Lines(raw []byte) ([]Line, error) {
 	var lines []Line
-	for i, text := range strings.Split(string(Normalize(raw)), "\n") {
-		line := Line{i + 1, strings.TrimFunc(text, invisible)}
+	number := 0
+	for text := range strings.SplitSeq(string(Normalize(raw)), "\n") {
+		number++
+		line := Line{number, strings.TrimFunc(text, invisible)}
 		switch {
 		case line.Text == "" || line.Text[0] == '#':
 		case strings.Contains(line.Text, "\x00"): // such as UTF-16 that was appended to UTF-8

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -136,7 +135,7 @@ var hasComment = regexp.MustCompile(`^\S+\s+#`)
 
 // First returns the first token in a client's file. That may have just the token, or be a server's file.
 func First(path string) (string, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.ReadRaw(path)
 	if err != nil {
 		return "", fmt.Errorf("token file: %w", err)
 	}

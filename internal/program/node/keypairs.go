@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
 // loadKeyPairs loads the certificates of the REST API and the web UI. A port that has the same certificate file as
@@ -66,7 +67,7 @@ func sameFile(a, b string) bool {
 }
 
 func sameContent(a, b string) bool {
-	dataA, errA := os.ReadFile(a)
-	dataB, errB := os.ReadFile(b)
+	dataA, errA := textfile.ReadRaw(a)
+	dataB, errB := textfile.ReadRaw(b)
 	return errA == nil && errB == nil && len(dataA) > 0 && bytes.Equal(dataA, dataB)
 }

@@ -82,7 +82,7 @@ func keepForeignKey(out io.Writer, dir string, ca *certs.Authority) error {
 		return err
 	}
 	for _, name := range []string{"node.key", "node.pem", "ca.pem"} {
-		data, err := os.ReadFile(filepath.Join(dir, name))
+		data, err := textfile.ReadRaw(filepath.Join(dir, name))
 		if err == nil {
 			err = durable.WriteFile(filepath.Join(aside, name), data, 0o600)
 		}

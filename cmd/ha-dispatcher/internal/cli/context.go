@@ -146,7 +146,7 @@ func contexts() (names []string, current string) {
 			names = append(names, f.Name())
 		}
 	}
-	raw, _ := os.ReadFile(currentFile(any))
+	raw, _ := textfile.ReadRaw(currentFile(any))
 	if lines, _ := textfile.Lines(raw); len(lines) > 0 {
 		return names, lines[0].Text
 	}

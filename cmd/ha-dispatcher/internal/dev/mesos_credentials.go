@@ -21,7 +21,7 @@ func readCredentials(file string) (secrets map[string]string, err error) {
 	if st.Mode().Perm()&0o007 != 0 {
 		return nil, fmt.Errorf("every user of this host can use it: run 'chmod o= %s'", file)
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := textfile.ReadRaw(file)
 	if err != nil {
 		return nil, err
 	}

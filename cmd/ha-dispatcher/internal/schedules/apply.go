@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/schedules/schedulefile"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 )
 
@@ -122,9 +123,9 @@ func checkReferences(ctx context.Context, cl *client.Client, schedules []schedul
 }
 
 func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
-	read := os.ReadFile
+	read := textfile.ReadRaw
 	if path == "-" {
-		path, read = "stdin", func(string) ([]byte, error) { return io.ReadAll(os.Stdin) }
+		path, read = "stdin", func(string) ([]byte, error) { return textfile.ReadAll(os.Stdin) }
 	}
 	data, err := read(path)
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
 // prober returns an HTTP client for probing the nodes. It never reuses connections, so that a stale one cannot
@@ -17,7 +18,7 @@ import (
 func prober(ca string) (*http.Client, error) {
 	transport := &http.Transport{DisableKeepAlives: true}
 	if ca != "" {
-		pem, err := os.ReadFile(ca)
+		pem, err := textfile.ReadRaw(ca)
 		if err != nil {
 			return nil, err
 		}

@@ -19,6 +19,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
 // fetchAll downloads the URIs of a command into its sandbox. Mesos keeps no order, so this reverses it.
@@ -140,7 +141,7 @@ func openHTTP(ctx context.Context, value string, opts *Options) (io.ReadCloser, 
 		DialContext: dial.Over(opts.Network, net.Dialer{}),
 	}
 	if opts.FetchCAFile != "" {
-		pem, err := os.ReadFile(opts.FetchCAFile)
+		pem, err := textfile.ReadRaw(opts.FetchCAFile)
 		if err != nil {
 			return nil, err
 		}

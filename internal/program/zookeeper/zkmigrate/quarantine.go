@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
 // saveQuarantine saves the drivers that a report leaves out. It updates the file of an earlier run of the same
@@ -56,7 +57,7 @@ func readQuarantine(name string, c *comparison, now []Quarantined) ([]Quarantine
 	} else if !info.Mode().IsRegular() {
 		return nil, other
 	}
-	raw, err := os.ReadFile(name)
+	raw, err := textfile.ReadRaw(name)
 	if err != nil {
 		return nil, err
 	}

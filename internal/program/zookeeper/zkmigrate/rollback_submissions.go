@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -82,7 +83,7 @@ func (r *Rollback) setOutdatedAside(dir string, current map[string]string) error
 
 // saveSubmission keeps a file that exists, because the operator may have filled in its secrets.
 func (r *Rollback) saveSubmission(ctx context.Context, target RollbackTarget, id, file string) error {
-	data, err := os.ReadFile(file)
+	data, err := textfile.ReadRaw(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		if data, err = requestFor(ctx, target, id); err == nil {
 			err = durable.WriteFile(file, data, 0o600)

@@ -4,7 +4,6 @@ package configfile
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -28,7 +27,7 @@ type File struct {
 // with the command line's last so that they take precedence. The valid keys are the flags of known, which
 // must be a fresh command that is used for nothing else. The error lists every problem in the file.
 func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.ReadRaw(path)
 	if err != nil {
 		return nil, fmt.Errorf("configuration file: %w", err)
 	}
