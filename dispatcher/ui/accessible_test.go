@@ -42,6 +42,9 @@ const runAxe = `;axe.run().then(({ violations }) => {
 	for (const { textContent, clientWidth } of document.querySelectorAll("td.detail:not(:empty)")) {
 		if (clientWidth < 120) found.push(clientWidth + " pixels at " + innerWidth + " for: " + textContent);
 	}
+	for (const cell of document.querySelectorAll("tr:has(.QUEUED) td.detail")) {
+		if (cell.scrollWidth > cell.clientWidth) found.push("the reason for a wait is cut off: " + cell.textContent);
+	}
 	for (const id of document.querySelectorAll(".lines td.id a")) { // many begin alike
 		const cell = id.parentNode, room = cell.getBoundingClientRect().right - parseFloat(getComputedStyle(cell).paddingRight);
 		if (id.getBoundingClientRect().right > room + 1) found.push("the end is cut off at " + innerWidth + ": " + id.textContent);
@@ -69,7 +72,7 @@ func TestPagesAreAccessibleInARealBrowser(t *testing.T) {
 	b.incident()
 	b.schedules()
 	b.sharing()
-	b.waiting = &api.Placement{Reason: "0 of 3 agents have 8 cpus free"}
+	b.waiting = &api.Placement{Reason: "0 of 3 agents have 8 cpus free; largest free: 4 cpus, 16 GiB"}
 	b.members.Certificates = []api.Certificate{{Node: "n2", Expires: time.UnixMilli(b.nowMs).Add(time.Hour), Warning: "/etc/ha-dispatcher/n2.pem expires"}}
 	cfg := testConfig()
 	cfg.Applications, cfg.Agents, cfg.Actions = someApps(), b.agents(120, nil), true
