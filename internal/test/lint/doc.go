@@ -9,7 +9,9 @@
 //   - that other modules can name every type in the public API (exported_test.go);
 //   - the length of files, where tests may be skipped, and which versions and
 //     build tags must not change (repository_test.go);
-//   - that the links in the manual have targets (links_test.go);
+//   - that the links in the manual have targets (links_test.go), and so do those in
+//     the messages of any release (citations_test.go);
+//   - that the files, flags and metrics in the manual exist (named_*_test.go);
 //   - that the message of a failing test has more than format verbs (messages_test.go);
 //   - that each rule in docs/contributing/spark-rules.md names the test that shows it
 //     (compatibility_test.go).

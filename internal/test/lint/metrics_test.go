@@ -18,11 +18,10 @@ func TestEveryDeclaredMetricIsInTheReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	onlyInTheLibrary := map[string]bool{"raftstore/replicated_metrics.go": true, "raftstore/outbox/metrics.go": true}
 	declared := 0
 	eachGoFile(t, func(path string, content []byte) {
 		path = filepath.ToSlash(path)
-		if strings.HasSuffix(path, "_test.go") || onlyInTheLibrary[path] || Within(path, "examples", "internal/test") ||
+		if strings.HasSuffix(path, "_test.go") || libraryMetrics[path] != "" || Within(path, "examples", "internal/test") ||
 			!bytes.Contains(content, []byte("prometheus.New")) {
 			return
 		}
