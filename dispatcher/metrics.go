@@ -24,7 +24,7 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() i
 		return prometheus.GaugeOpts{Namespace: "ha_dispatcher", Name: name, Help: help}
 	}
 	m := &metrics{common, prometheus.NewGauge(opts("unplaced_drivers",
-		"Drivers that were ready to launch but fit on no agent when this leader last tried to place them."))}
+		"Drivers that were ready to launch but got no room when this leader last tried to place them."))}
 	if reg == nil {
 		return m, nil
 	}

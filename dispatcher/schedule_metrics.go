@@ -58,7 +58,8 @@ func newScheduleMetrics(state *fsm.State) *scheduleMetrics {
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.MissedMs) / 1000 })
 	add("missed_runs_total", "Runs missed because no node could start them.", counter, math.MaxInt,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Missed) })
-	add("skipped_runs_total", "Runs skipped because an earlier run was still in progress.", counter, math.MaxInt,
+	add("skipped_runs_total", "Runs skipped because an earlier run was in progress, or because their queue refused them.",
+		counter, math.MaxInt,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Skipped) })
 	add("failed_runs_total", "Runs that failed, were lost or reached a time limit.", counter, zerosUpTo,
 		func(_ *fsm.View, s *fsm.Schedule) float64 { return float64(s.Failures) })

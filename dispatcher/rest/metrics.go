@@ -20,14 +20,14 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "ha_dispatcher_rest_requests_total",
-			Help: "HTTP requests handled on the REST port.",
+			Help: "HTTP requests handled on the REST port and on --spark-port.",
 		}, []string{"route", "method", "code"}),
 		latency: make(map[string]prometheus.Observer),
 		clock:   time.Now,
 	}
 	latency := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "ha_dispatcher_rest_request_duration_seconds",
-		Help:    "Time from the request header to the complete response, without event streams.",
+		Help:    "Time from the request header to the complete response, without streams of events or output.",
 		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 	}, []string{"route"})
 	for _, r := range s.routes {

@@ -91,7 +91,8 @@ var (
 		Doc: "Unix user that drivers and executors run as. It must exist on all agents. With it, the nodes refuse their own user, root " +
 			"and the Docker containerizer. By default, jobs run as the nodes' user"})
 	Unreachable = text(Key{Name: "spark.mesos.dispatcher.unreachable", Choices: []string{"relaunch", "wait"}, Default: "relaunch", Since: "ext", Readers: Dispatcher,
-		Doc: "what to do with a supervised driver on an unreachable agent: relaunch it elsewhere, or wait"})
+		Doc: "what to do with a driver on an unreachable agent. With relaunch, a supervised driver starts again elsewhere, and " +
+			"any other is LOST. With wait, both wait for the agent"})
 	DispatcherWebUIURL = text(Key{Name: "spark.mesos.dispatcher.webui.url", Since: "2.0.0", Readers: Dispatcher,
 		Doc: "web UI URL to advertise to Mesos, instead of the address on which the web UI is served"})
 	DriverConstraints = text(Key{Name: "spark.mesos.driver.constraints", Since: "2.2.1", Readers: Submission,
@@ -103,7 +104,8 @@ var (
 	DriverLabels = text(Key{Name: "spark.mesos.driver.labels", Since: "2.3.0", Readers: Submission,
 		Doc: "Mesos labels for the driver's task: key:value,key:value"})
 	MesosDriverOverhead = integer(Key{Name: "spark.mesos.driver.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "-", Readers: Submission,
-		Doc: "memory for the driver's container on top of the heap; defaults to the heap times spark.driver.memoryOverheadFactor, but at least 384 MiB"})
+		Doc: "memory for the driver's container on top of the heap; defaults to spark.driver.memoryOverhead. Without either, " +
+			"it is the heap times spark.driver.memoryOverheadFactor, but at least 384 MiB"})
 	DriverSecretEnvKeys = list(Key{Name: "spark.mesos.driver.secret.envkeys", Since: "2.3.0", Readers: Submission,
 		Doc: "environment variables that receive the driver's secrets"})
 	DriverSecretFilenames = list(Key{Name: "spark.mesos.driver.secret.filenames", Since: "2.3.0", Readers: Submission,
@@ -131,9 +133,12 @@ var (
 	DockerVolumes = list(Key{Name: "spark.mesos.executor.docker.volumes", Since: "1.4.0", Readers: Application | Submission,
 		Doc: "volumes to mount: [host_path:]container_path[:ro|:rw]; requires an image"})
 	ExecutorHome = text(Key{Name: "spark.mesos.executor.home", Since: "1.1.1", Readers: Application | Submission,
-		Doc: "Spark's directory on the agents"})
+		Doc: "Spark's directory on the agents. On the nodes, it is only the default for the executors of applications that " +
+			"name no directory"})
 	MesosExecutorOverhead = integer(Key{Name: "spark.mesos.executor.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "1.1.1", Readers: Application,
-		Doc: "memory for an executor's container on top of the heap; defaults to 10% of the heap, but at least 384 MiB"})
+		Doc: "memory for an executor's container on top of the heap; defaults to the heap times " +
+			"spark.executor.memoryOverheadFactor, but at least 384 MiB. For that default, the Spark plug-in prefers " +
+			"spark.executor.memoryOverhead, and adds off-heap memory and Python's memory"})
 	ExecutorSecretEnvKeys = list(Key{Name: "spark.mesos.executor.secret.envkeys", Since: "2.3.0", Readers: Application,
 		Doc: "environment variables that receive the executors' secrets"})
 	ExecutorSecretFilenames = list(Key{Name: "spark.mesos.executor.secret.filenames", Since: "2.3.0", Readers: Application,
@@ -145,9 +150,11 @@ var (
 	ExtraCores = integer(Key{Name: "spark.mesos.extra.cores", Default: "0", Min: atLeast(0), Since: "0.6.0", Readers: Application,
 		Doc: "extra cores that each coarse-grained executor advertises to Spark without taking them from Mesos"})
 	FetcherCache = boolean(Key{Name: "spark.mesos.fetcherCache.enable", Default: "false", Since: "2.1.0", Readers: Application | Submission | Dispatcher,
-		Doc: "lets agents cache fetched files for later tasks"})
+		Doc: "lets agents cache fetched files for later tasks; fine-grained executors don't use it"})
 	MaxGPUs = integer(Key{Name: "spark.mesos.gpus.max", Default: "0", Min: atLeast(0), Since: "2.1.0", Readers: Application | Dispatcher,
-		Doc: "maximum number of GPUs for an application. Without spark.executor.resource.gpu.amount, executors take all the GPUs in an offer, up to this limit. The dispatcher gets offers with GPUs only if this is above 0"})
+		Doc: "maximum number of GPUs for an application. With spark.executor.resource.gpu.amount, 0 means no limit. Without " +
+			"it, executors take all the GPUs in an offer, up to this limit. The dispatcher gets offers with GPUs only if this " +
+			"is above 0"})
 	MaxDrivers = integer(Key{Name: "spark.mesos.maxDrivers", Default: "200", Min: atLeast(1), Max: 10_000_000, Since: "1.4.0", Readers: Dispatcher,
 		Doc: "maximum number of drivers that wait for agents; further submissions are rejected. Each queue and user can also have this many that its limits hold back. Spark counts launched drivers instead; see spark.mesos.dispatcher.maxDrivers.countLaunched"})
 	MesosExecutorCores = double(Key{Name: "spark.mesos.mesosExecutor.cores", Default: "1.0", Min: atLeast(0), Since: "1.4.0", Readers: Application,
@@ -163,15 +170,17 @@ var (
 	ProxyBaseURL = text(Key{Name: "spark.mesos.proxy.baseURL", Since: "2.3.0", Readers: WebUI | Application,
 		Doc: "base URL of the Mesos web UI, for links to sandboxes"})
 	RejectOffer = duration(Key{Name: "spark.mesos.rejectOfferDuration", Unit: "s", Default: "120s", Since: "2.2.0", Readers: Dispatcher | Application,
-		Doc: "how long Mesos waits before offering declined resources again"})
+		Doc: "how long Mesos waits before it offers resources again that the dispatcher has declined. For an application, it " +
+			"mainly provides the default of the next two keys"})
 	RejectOfferAtMaxCores = duration(Key{Name: "spark.mesos.rejectOfferDurationForReachedMaxCores", Unit: "s", Since: "2.0.0", Readers: Application,
 		Doc: "overrides spark.mesos.rejectOfferDuration for offers declined because the application has reached spark.cores.max"})
 	RejectOfferUnmetConstraints = duration(Key{Name: "spark.mesos.rejectOfferDurationForUnmetConstraints", Unit: "s", Since: "1.6.0", Readers: Application,
 		Doc: "overrides spark.mesos.rejectOfferDuration for offers declined because the agent does not meet the constraints"})
 	RetainedDrivers = integer(Key{Name: "spark.mesos.retainedDrivers", Default: "200", Min: atLeast(0), Max: 10_000_000, Since: "1.4.0", Readers: Dispatcher,
-		Doc: "number of finished drivers to keep"})
+		Doc: "number of finished drivers to keep; runs of schedules and drivers with spark.mesos.dispatcher.driver.keepFor are " +
+			"kept separately"})
 	Role = text(Key{Name: "spark.mesos.role", Default: "*", Since: "1.5.0", Readers: Dispatcher | Application,
-		Doc: "Mesos role of the framework"})
+		Doc: "Mesos role of the framework; an application that gets its executors from the nodes has their role by default"})
 	MesosSecret = text(Key{Name: "spark.mesos.secret", Since: "1.5.0", Readers: Dispatcher | Application,
 		Doc: "secret that the framework uses to authenticate with Mesos"})
 	MesosSecretFile = text(Key{Name: "spark.mesos.secret.file", Since: "2.4.0", Readers: Dispatcher | Application,

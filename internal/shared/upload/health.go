@@ -134,7 +134,8 @@ func (s *Store) Register(r prometheus.Registerer) error {
 	}{
 		{"ha_dispatcher_uploaded_files", "Distinct uploaded files.", func(h *health) int64 { return int64(h.files) }},
 		{"ha_dispatcher_uploaded_bytes", "Total size of the distinct uploaded files.", func(h *health) int64 { return h.bytes }},
-		{"ha_dispatcher_uploaded_files_underreplicated", "Uploaded files on fewer than a majority of the nodes.", func(h *health) int64 { return int64(h.scarce) }},
+		{"ha_dispatcher_uploaded_files_underreplicated", "Uploaded files on some nodes, but on fewer than a majority.",
+			func(h *health) int64 { return int64(h.scarce) }},
 		{"ha_dispatcher_uploaded_files_lost", "Uploaded files in use that no reachable node has.", func(h *health) int64 { return int64(h.lost) }},
 	} {
 		value := func() float64 { return float64(g.value(s.health.Load())) }

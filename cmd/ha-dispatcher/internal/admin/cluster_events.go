@@ -34,8 +34,8 @@ func newClusterEvents() *cobra.Command {
 				}
 			})
 		})
-	c.Long = `Shows elections, lost and recovered connections to nodes and Mesos, lost agents, a full queue, and
-user actions other than submissions. The latest event comes last; with --json, it comes first.
+	c.Long = `Shows elections, lost and recovered connections to nodes and Mesos, lost agents, a full queue, and most
+changes that users make, but no submissions. The latest event comes last; with --json, it comes first.
 This works without a leader.`
 	c.Example = "  ha-dispatcher cluster events -o wide"
 	c.Flags().StringVarP(&output, "output", "o", "", "wide: also show the values that each change has set")

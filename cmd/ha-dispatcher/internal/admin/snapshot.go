@@ -109,7 +109,7 @@ later are killed. Afterward, follow 'After going back in time' in docs/runbooks.
 The command first saves the present state in a hidden file beside FILE, and prints its name. That copy lacks uploaded
 files. An empty cluster gets no copy.
 
-Without --yes, the command only shows what the file contains. If the file is encrypted and the leader does not have the
+Without --yes or --drill, the command only shows what the file contains. If the file is encrypted and the leader does not have the
 key, add --encryption-key-file. A cluster that has drivers or applications refuses a backup from another cluster.
 
 If the backup's cluster is still connected to Mesos, the restored one stays away, and 'cluster health' says so.

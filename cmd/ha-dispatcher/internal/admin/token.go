@@ -22,7 +22,8 @@ func newToken() *cobra.Command {
 		Use: "token", Short: "Create and revoke tokens for clients",
 		Long: `Manages the tokens that clients authenticate with. A token is valid on all nodes.
 
-You need the operate role to create or revoke one. To create the
+You need the operate role to list, create or revoke tokens.
+To create the
 first token, or if all are lost, authenticate with a token from the 'serve --auth-tokens' file.`,
 	}
 	c.AddCommand(newTokenCreate(), newTokenList(), newTokenRevoke())

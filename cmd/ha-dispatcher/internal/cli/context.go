@@ -55,7 +55,7 @@ func newContextAdd() *cobra.Command {
 	var cf ClientFlags
 	c := &cobra.Command{
 		Use:   "add NAME --server HOST:PORT,…",
-		Short: "Add a named cluster, or change its settings",
+		Short: "Add a named cluster, or replace all its settings",
 		Example: `  ha-dispatcher context add prod --server h1:7077,h2:7077,h3:7077 \
     --ca ca.pem --token-file token`,
 		Args: cobra.ExactArgs(1),
@@ -75,6 +75,10 @@ func newContextAdd() *cobra.Command {
 		},
 	}
 	cf.registerConnection(c)
+	// A context stores only the flags that are given.
+	c.Flag("server").Usage = "servers to try in turn: host[:port], or a URL with an optional path prefix; required (default: none)"
+	c.Flag("token-file").Usage = "file with the token to authenticate with"
+	c.Flag("ca").Usage = "CA of the servers' certificates (PEM); implies HTTPS"
 	c.Flags().Bool("upload", false, "make --upload the default of 'submit', 'schedule set' and 'schedule update'")
 	return c
 }

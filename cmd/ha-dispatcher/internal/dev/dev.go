@@ -72,7 +72,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 	fl.StringVar(&o.Resources, "resources", "", "resources of each agent, such as 'cpus:4;mem:4096'")
 	fl.StringVar(&o.Attributes, "attributes", "", "attributes of each agent, such as 'rack:a'")
 	fl.StringArrayVar(&o.Conf, "conf", nil, "property KEY=VALUE for the nodes")
-	fl.BoolVar(&backends, "backends", true, "run executors for applications in client mode")
+	fl.BoolVar(&backends, "backends", true, "run executors for applications in client or cluster mode")
 	fl.StringVar(&o.PropertiesFile, "properties-file", "", "file of spark.* properties for the nodes")
 	cli.GroupFlags(c, "Nodes", "nodes", "port", "webui-port", "data-dir", "conf", "properties-file", "backends")
 	cli.GroupFlags(c, "Mesos", "agents", "resources", "attributes", "mesos-port", "mesos")

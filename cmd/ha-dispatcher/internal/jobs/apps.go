@@ -19,7 +19,7 @@ import (
 
 func newApps() *cobra.Command {
 	var cf cli.ClientFlags
-	c := cf.Command("apps", "List, inspect and change applications in client mode", cobra.NoArgs,
+	c := cf.Command("apps", "List, inspect and change applications and their executors", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
 			list, err := cl.Apps(ctx)
 			if err != nil {

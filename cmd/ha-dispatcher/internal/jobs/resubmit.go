@@ -26,14 +26,18 @@ func newResubmit() *cobra.Command {
 		Long: `Submits drivers again with their original settings, and prints the new ids. The new drivers belong to you, even if the
 originals were somebody else's.
 
-Name the drivers, or select them with filters. A driver that you name is always resubmitted. Filters select only drivers
+Name the drivers, or select them with filters. A driver that you name is resubmitted even if it has been before.
+Filters select only drivers
 that have ended, and the command asks before it resubmits them.
 
 You can repeat a command with filters without running a job twice. If driver A was resubmitted as B, filters skip A. They
-also skip B if it succeeded. With --wait, the command waits for these earlier resubmissions too. Add --again to skip nothing.
+also skip B if it succeeded. With --wait, the command waits for these earlier resubmissions too.
 
 There is one exception: if your filters match B but not A, which can happen with --since, B runs again although it
 succeeded. Add --failed to prevent that.
+
+To repeat jobs that have been resubmitted already, add --again. Each job still runs only once: if the filters match both A
+and B, only B is resubmitted.
 ` + aboutDriverIDs,
 		Example: `  ha-dispatcher resubmit driver-20261217093000-0042
 

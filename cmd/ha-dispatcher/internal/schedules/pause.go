@@ -14,7 +14,7 @@ import (
 
 func newSchedulePause() *cobra.Command {
 	var note string
-	c := scheduleChange("pause NAME", "Skip all runs until the schedule is resumed",
+	c := scheduleChange("pause NAME", "Skip the regular runs until the schedule is resumed",
 		func(ctx context.Context, cl *client.Client, name string) (*api.ScheduleChange, error) {
 			return cl.PauseSchedule(ctx, name, note)
 		}, "%s is paused")

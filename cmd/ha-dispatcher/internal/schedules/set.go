@@ -56,7 +56,8 @@ func newScheduleSet() *cobra.Command {
 			})
 		})
 	cli.PassesArguments(c)
-	c.Long = `Creates a schedule. After --, say what to run, with the same arguments as for 'submit'.
+	c.Long = `Creates a schedule. After --, say what to run, as for 'submit'. Flags that don't describe the driver, such as
+--wait, do not apply.
 
 If the schedule exists, all its settings are replaced; to change only some, use 'schedule update'. A change never starts
 a run by itself.
@@ -65,8 +66,8 @@ A cron expression has five fields: minute, hour, day of the month, month and day
 and @every 10m work, too. As the day of the month, L is the last day, 15W the weekday nearest to the 15th, and LW the
 last weekday. As the day of the week, FRI#3 is the third Friday of the month, and FRI#L or 5L the last one.
 
-If daylight saving time skips a scheduled time, the run is delayed by the length of the gap. If a time occurs twice, the
-schedule runs only once.
+If daylight saving time skips a scheduled time, the run is delayed by the length of the gap. If a time occurs twice,
+the schedule runs only once. Expressions that match every hour, and @every, keep their usual intervals instead.
 
 Arguments and properties can contain placeholders, which each run fills in:
 
@@ -89,7 +90,7 @@ Arguments and properties can contain placeholders, which each run fills in:
 	fl.StringVar(&s.Overlap, "overlap", "forbid", "what to do if an earlier run is in progress: forbid (skip the run), queue (one run waits), replace (kill the earlier run) or allow")
 	fl.DurationVar(&catchUp, "catch-up", 24*time.Hour, "after an outage, start the latest missed run if it is at most this old")
 	fl.DurationVar(&jitter, "jitter", 0, "spread the runs of many schedules over this period")
-	fl.IntVar(&s.Keep, "keep", 10, "number of finished runs to keep")
+	fl.IntVar(&s.Keep, "keep", 10, "number of finished runs to keep; the latest failed ones are kept longer")
 	fl.Bool("upload", false, jobs.UploadUsage)
 	cli.Optional(fl, "--timezone", "--overlap")
 	cli.NeverAValue(fl, "--cron", "--timezone", "--overlap", "--catch-up", "--jitter", "--keep")

@@ -50,7 +50,8 @@ shows the latest 50 times.
 
 A time that has a run is waiting, running, succeeded, failed or killed. The id of the run is shown while it is kept.
 The other outcomes are:
-  skipped    an earlier run was still in progress
+
+  skipped    an earlier run was in progress, or its queue refused it
   missed     no node was able to start it in time
   paused     it fell due during a pause
   uncertain  it may have run before a restore or a recovery

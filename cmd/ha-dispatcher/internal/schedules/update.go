@@ -64,7 +64,8 @@ func newScheduleUpdate() *cobra.Command {
 	c.Long = `Changes the settings of a schedule that you name, and keeps all others, including its secrets. It does not overwrite other
 changes that somebody makes at the same time. A change never starts a run by itself.
 
-The flags of 'submit' work before or after --. To remove a setting, give it an empty value, as in --queue ''. --cron takes
+The flags that describe the driver work before or after --. To remove a setting that is a text or a list, give its flag an
+empty value, as in --queue ''. For other properties, use --unset. --cron takes
 the same expressions as in 'schedule set', including L, W and #.
 
 If the application is named after its shell command, a new --command also renames it. Add --name to choose the name.`
@@ -87,7 +88,7 @@ If the application is named after its shell command, a new --command also rename
 	fl.StringVar(&f.overlap, "overlap", "", "what to do if an earlier run is in progress: forbid, queue, replace or allow")
 	fl.DurationVar(&f.catchUp, "catch-up", 0, "after an outage, start the latest missed run if it is at most this old")
 	fl.DurationVar(&f.jitter, "jitter", 0, "spread the runs of many schedules over this period")
-	fl.IntVar(&f.keep, "keep", 0, "number of finished runs to keep")
+	fl.IntVar(&f.keep, "keep", 0, "number of finished runs to keep; the latest failed ones are kept longer")
 	fl.StringVar(&f.resource, "resource", "", "jar or .py file of the application")
 	fl.StringArrayVar(&f.args, "arg", nil, "argument of the application; repeat it for each one, because they replace all stored arguments")
 	fl.BoolVar(&f.noArgs, "no-args", false, "remove all arguments of the application")

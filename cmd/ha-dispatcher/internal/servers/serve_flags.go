@@ -71,7 +71,8 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.peers, "peers", "", "all nodes of a new cluster, the same on each node: id=host:port[=restaddr],…; 'none' waits until the node is added to a cluster (default: a cluster with only this node)")
 	fl.StringVar(&f.logStore, "log-store", string(raftstore.WAL), "how to store the log: wal or bolt; you can change it when you restart the node")
 	fl.StringVar(&f.profile, "profile", "lan", "timeouts for detecting failed nodes: lan or wan; must be the same on all nodes")
-	fl.Uint64Var(&f.snapshotEntries, "snapshot-entries", 8192, "write a snapshot after this many commands; if not set, the number grows with the state")
+	fl.Uint64Var(&f.snapshotEntries, "snapshot-entries", 8192,
+		"write a snapshot after this many commands or 64 MiB of log; if not set, both grow with the state")
 	f.snapshotEntriesFlag = fl.Lookup("snapshot-entries")
 	fl.DurationVar(&f.snapshotInterval, "snapshot-interval", 30*time.Second, "how often to check whether a snapshot is due, at least 1s; it can take up to twice as long")
 	fl.StringVar(&f.raftCert, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
@@ -97,7 +98,8 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.IntVar(&f.sparkPort, "spark-port", -1, "separate port for spark-submit, which does not support HTTPS: plain HTTP, only for submissions from --trust-from; -1 disables it")
 	fl.StringSliceVar(&f.allowHosts, "allow-host", nil, "additional host names that clients may use for this node, such as that of a load balancer")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
-	fl.BoolVar(&f.backends, "backends", true, "run executors for applications in client mode (/v1/apps); must be the same on all nodes")
+	fl.BoolVar(&f.backends, "backends", true,
+		"run executors for applications in client or cluster mode (/v1/apps); must be the same on all nodes")
 	fl.StringVar(&f.pprof, "pprof", "", "host:port to serve Go profiles at /debug/pprof, such as 127.0.0.1:6060; port 0 picks a free one; without a value: on the port of the web UI (default: none)")
 	fl.StringVar(&f.readyFile, "ready-file", "", "when the node is up, write its addresses to this file (JSON)")
 }
