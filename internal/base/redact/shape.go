@@ -1,6 +1,7 @@
 package redact
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -26,6 +27,9 @@ var (
 	shapes = []shape{
 		inField(begin("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
 		{begins: begin("orization", "ORIZATION"), re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
+		// Written exactly like a header, it may have any scheme or none.
+		{begins: begin("Authorization"),
+			re: regexp.MustCompile(`\bAuthorization["'\\]*:[ "'\\]*(?:(?:Basic|Bearer)\x00|[A-Za-z-]+[ \\]+)?([^\s\x00"'\\,;]+)`)},
 		{begins: begin("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
 		inField(begin("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
 		{begins: begin("sqlplus", "jdbc:oracle"), re: regexp.MustCompile(`(?:\bjdbc:oracle:\w+:|\bsqlplus[\s\x00]+(?:-\S+[\s\x00]+)*)[^\s\x00/@:]+/([^\s\x00@]+)@`)},
@@ -49,17 +53,21 @@ var (
 		inCommand("--proxy-user", `curl`, userOf),
 		inCommand("-U", `smbclient`, `[\s\x00]*[^\s\x00%]+%`),
 		{begins: begin("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userOf)},
-		{begins: begin(" -p", "\x00-p"), re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
+		{begins: begin(" -p", "\x00-p"), unless: notAfterP,
+			re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
 	}
 	// notAfterP matches what -p takes in other commands: ports and paths.
 	notAfterP = regexp.MustCompile(`^(?:[\d.:]+(?:/\w+)?(?:[\s\x00]|$)|[-/])`)
+	// notAPassword is narrower, for programs that are known to take one: a container's ports, the rest of a URL, or a long option.
+	notAPassword = regexp.MustCompile(`^(?:[\d.:]+:\d+(?:/\w+)?(?:[\s\x00]|$)|//|--[a-z])`)
 )
 
 type shape struct {
 	begins []beginning
 	also   string // every match contains this too
 	re     *regexp.Regexp
-	field  bool // no match contains white space, so only the fields with a marker are searched
+	unless *regexp.Regexp // replaces notAPassword for a command
+	field  bool           // no match contains white space, so only the fields with a marker are searched
 }
 
 // inField returns a shape that lies within a field. The pattern has one group.
@@ -174,8 +182,9 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 	}
 	s := scan{text: text}
 	for i := range commands {
+		unless := cmp.Or(commands[i].unless, notAPassword)
 		for _, m := range commands[i].in(text, bytes) {
-			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !notAfterP.MatchString(text[from:]) {
+			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !unless.MatchString(text[from:]) {
 				secrets = append(secrets, s.valueAt(from, endsAtBlank))
 			}
 		}
