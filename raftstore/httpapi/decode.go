@@ -28,12 +28,31 @@ func (r *Route) decode(body []byte) (any, error) {
 	if string(body) == "null" && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct) {
 		return nil, errors.New("it must not be null")
 	}
+	if err := checkNumbers(body); err != nil {
+		return nil, err
+	}
 	args := reflect.New(t).Interface()
 	err := jsonv2.Unmarshal(body, args, strict)
 	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
 		return nil, fmt.Errorf("there is no field %s", e.JSONPointer)
 	}
 	return args, err
+}
+
+// longestNumber keeps a request quick, because the time to parse a number exactly grows with the square of its length.
+const longestNumber = 1000
+
+func checkNumbers(body []byte) error {
+	if len(body) <= longestNumber {
+		return nil
+	}
+	d := jsontext.NewDecoder(bytes.NewBuffer(body))
+	for token, err := d.ReadToken(); err == nil; token, err = d.ReadToken() { // the decoding reports any error
+		if token.Kind() == '0' && len(token.String()) > longestNumber {
+			return fmt.Errorf("a number may have at most %d characters", longestNumber)
+		}
+	}
+	return nil
 }
 
 func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }

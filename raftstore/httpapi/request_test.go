@@ -56,6 +56,7 @@ func TestPlainRequests(t *testing.T) {
 			{"POST /add", "3", `{"More": [{"Key": "a", "Valeu": 1}]}`, "400", "Valeu"},
 			{"POST /add", "3", `{"More": [{"Key": "a", "Value": 9007199254740993}]}`, "400", "rounds"},
 			{"POST /add", "5", `{"Name": "more", "More": [{"Key": "b"}, {"Key": "a", "Value": 1}]}`, "200", " 2\n"},
+			{"POST /add", "3", `{"Note": 0.` + strings.Repeat("1", 999) + "}", "400", "at most 1000 characters"},
 			{"POST /add", "4", `{"Note": [0.10, 1e3, 7]}`, "200", " 0\n"},
 			{"POST /add", "3", "{\"Name\": \"\xff\"}", "400", "UTF-8"},
 			{"POST /add", "3", `null`, "400", "null"},

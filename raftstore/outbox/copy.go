@@ -1,6 +1,8 @@
 package outbox
 
 import (
+	"encoding"
+	"encoding/json"
 	"reflect"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
@@ -30,6 +32,9 @@ type reference struct {
 func (c copies) detach(v reflect.Value) {
 	switch anymap.KindOf(v) {
 	case reflect.Struct:
+		if copyThroughJSON(v) {
+			return
+		}
 		for _, field := range v.Fields() {
 			c.detach(field)
 		}
@@ -46,6 +51,21 @@ func (c copies) detach(v reflect.Value) {
 			v.Set(c.ofReference(v))
 		}
 	}
+}
+
+// copyThroughJSON reaches the unexported parts of a struct such as big.Int.
+func copyThroughJSON(v reflect.Value) (ok bool) {
+	if !v.CanSet() {
+		return false
+	}
+	switch original := v.Addr().Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		if copied, err := roundtrip.CodecFor(v.Type()).Copy(original); err == nil {
+			v.Set(reflect.ValueOf(copied).Elem())
+			return true
+		}
+	}
+	return false
 }
 
 func (c copies) of(v reflect.Value) reflect.Value {

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"math/big"
 	"slices"
 	"testing"
 	"time"
@@ -39,15 +40,17 @@ func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
 		Parts  map[string]any
 		Sorted ordered.Map[int, [1]*int]
 		Self   *body
+		Sum    *big.Int
 	}
 	numbers := []int{1}
-	original := &body{Text: "\xff", Parts: map[string]any{"a": numbers}}
+	original := &body{Text: "\xff", Parts: map[string]any{"a": numbers}, Sum: big.NewInt(1)}
 	original.Sorted.Set(0, [1]*int{&numbers[0]})
 	original.Self = original
 	copied := copyOf(original)
 	numbers[0] = 2
+	original.Sum.SetInt64(2)
 	sorted, _ := copied.Sorted.Get(0)
-	if copied.Text != "\xff" || copied.Self != copied || copied.Parts["a"].([]int)[0] != 1 || *sorted[0] != 1 {
+	if copied.Text != "\xff" || copied.Self != copied || copied.Parts["a"].([]int)[0] != 1 || *sorted[0] != 1 || copied.Sum.Int64() != 1 {
 		t.Errorf("the copy %+v has changed, or shares memory", copied)
 	}
 }
