@@ -132,7 +132,7 @@ var (
 		Doc: "ports to publish: host:container[:tcp|:udp] (Docker containerizer only); requires spark.mesos.network.name, and agents that offer the host ports"})
 	DockerVolumes = list(Key{Name: "spark.mesos.executor.docker.volumes", Since: "1.4.0", Readers: Application | Submission,
 		Doc: "volumes to mount: [host_path:]container_path[:ro|:rw]; requires an image"})
-	ExecutorHome = text(Key{Name: "spark.mesos.executor.home", Since: "1.1.1", Readers: Application | Submission,
+	ExecutorHome = text(Key{Name: "spark.mesos.executor.home", Since: "1.1.1", Readers: Dispatcher | Application | Submission,
 		Doc: "Spark's directory on the agents. On the nodes, it is only the default for the executors of applications that " +
 			"name no directory"})
 	MesosExecutorOverhead = integer(Key{Name: "spark.mesos.executor.memoryOverhead", Unit: "MiB", Min: atLeast(0), Since: "1.1.1", Readers: Application,

@@ -27,7 +27,7 @@ func effectOfDefault(key string) (effect defaultEffect, advice string) {
 		return defaultIgnored, each
 	case sparkconf.Master.Name:
 		return defaultIgnored, "set " + sparkconf.DriverMaster.Name + " on the nodes"
-	case sparkconf.ExecutorURI.Name, sparkconf.PyFiles.Name, sparkconf.DriverGPUAmount.Name:
+	case sparkconf.ExecutorURI.Name, sparkconf.ExecutorHome.Name, sparkconf.PyFiles.Name, sparkconf.DriverGPUAmount.Name:
 		return defaultSparkOnly, each
 	}
 	k, known := sparkconf.FindKey(key)

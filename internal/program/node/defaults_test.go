@@ -17,6 +17,7 @@ func TestDriverDefaultsThatCannotWorkAreLogged(t *testing.T) {
 		"spark.mesos.dispatcher.queue":                  {"nightly", "not declared"},
 		"spark.driver.memory":                           {"2g", "in each submission"},
 		"spark.mesos.driver.constraints":                {"rack:a", "in each submission"},
+		"spark.mesos.executor.home":                     {"/opt/spark", "in each submission"},
 		"spark.mesos.driverEnv.TZ":                      {"UTC", "in each submission"},
 		"spark.mesos.dispatcher.driver.killGracePeriod": {"5s", "without the prefix"},
 	} {

@@ -162,6 +162,7 @@ func TestPropertiesWithoutEffectAreLogged(t *testing.T) {
 	cfg.Spark = sparkconf.New(map[string]string{
 		"spark.mesos.maxDriver": "5", "spark.deploy.recoveryMode": "ZOOKEEPER", "spark.deploy.zookeeper.url": "z:2181",
 		"spark.mesos.dispatcher.driverProperty.spark.a": "1", "spark.mesos.driver.labels": "a:b", "spark.mesos.maxDrivers": "5", "spark.other": "1",
+		"spark.mesos.executor.home": "/opt/spark",
 	})
 	var log logbuffer.Buffer
 	cfg.Logger = slog.New(slog.NewJSONHandler(&log, nil))
