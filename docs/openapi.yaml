@@ -2611,7 +2611,7 @@ components:
         uncertain: {type: array, items: {type: string, format: date-time}, description: "After a restore, the times that may have run since the backup was taken. The last is `doubtfulAt`."}
         lastSuccessAt: {type: string, format: date-time}
         missed: {type: integer, format: int64, description: "The number of runs missed because no node could start them. At most 1,000 are counted per outage."}
-        skipped: {type: integer, format: int64, description: The number of runs skipped because an earlier run was still in progress.}
+        skipped: {type: integer, format: int64, description: The number of runs skipped because an earlier run was in progress or their queue refused them.}
         lastMissedAt: {type: string, format: date-time, description: The scheduled time of the most recent missed or skipped run.}
         doubtfulAt: {type: string, format: date-time, description: "After a restore, the scheduled time of a run that may have happened since the backup was taken. Start it with `run`, or skip it with `resume`."}
         latestRun: {$ref: "#/components/schemas/Summary"}

@@ -21,7 +21,7 @@ var outcomeMarks = []mark{
 	{Outcome: api.TimeSucceeded, Sign: "✓", Text: "Its run finished"},
 	{Outcome: api.TimeFailed, Sign: "✕", Text: "Its run failed, was lost or reached a time limit"},
 	{Outcome: api.TimeKilled, Sign: "–", Text: "Its run was killed"},
-	{Outcome: api.TimeSkipped, Sign: "»", Text: "An earlier run was still in progress"},
+	{Outcome: api.TimeSkipped, Sign: "»", Text: "An earlier run was in progress, or the queue refused the run"},
 	{Outcome: api.TimeMissed, Sign: "!", Text: "No node was able to start it in time"},
 	{Outcome: api.TimePaused, Sign: "‖", Text: "It fell due during a pause"},
 	{Outcome: api.TimeRunning, Sign: "●", Text: "Its run is in progress"},

@@ -199,7 +199,7 @@ func (v *pageRequest) scheduleFields(s *fsm.Schedule, d *api.Schedule, zone *tim
 	fields := []pair{
 		{Name: "When", Value: d.Cron + " in " + d.Timezone}, {Name: "User", Value: d.User},
 		{Name: "Last success", At: v.atIn(s.SuccessMs, zone)}, {Name: "Failed runs", Value: withCommas(d.Failures)},
-		{Name: "Runs not started", Value: fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", d.Missed, d.Skipped)},
+		{Name: "Runs not started", Value: fmt.Sprintf("%d missed, %d skipped", d.Missed, d.Skipped)},
 		{Name: "Latest run not started", At: v.atIn(s.MissedMs, zone)},
 	}
 	if b := d.Backfill; b != nil {

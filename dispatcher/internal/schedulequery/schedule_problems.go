@@ -142,7 +142,7 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 			len(uncertain), utc(uncertain[0]), utc(uncertain[len(uncertain)-1]), s.Name)
 	}
 	if lockedOut(v, s) {
-		add("its runs are skipped, because its owner may not use its queue; allow the owner with 'ha-dispatcher queue allow', " +
+		add(wording.LockedOut + "; allow the owner with 'ha-dispatcher queue allow', " +
 			"give it to another user with 'ha-dispatcher schedule give', or change its queue")
 	} else if n := oftenSkipped(s); n > 0 {
 		add("%d of its last %d times were skipped; run it less often, or change its overlap rule", n, lastTimes)

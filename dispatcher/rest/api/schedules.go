@@ -55,7 +55,7 @@ type Schedule struct {
 
 	LastSuccessAt *time.Time `json:"lastSuccessAt,omitempty"`
 	Missed        uint64     `json:"missed"`  // runs that no node was able to start
-	Skipped       uint64     `json:"skipped"` // runs skipped because an earlier one was in progress
+	Skipped       uint64     `json:"skipped"` // runs skipped because an earlier one was in progress or their queue refused them
 	LastMissedAt  *time.Time `json:"lastMissedAt,omitempty"`
 	// DoubtfulAt is set after a restore. It is the time of a run that may have happened after the
 	// backup was made.

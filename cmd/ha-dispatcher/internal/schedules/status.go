@@ -76,7 +76,7 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 		row("failed runs", s.Failures)
 	}
 	row("latest failure", s.FailedRun)
-	row("runs not started", fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", s.Missed, s.Skipped))
+	row("runs not started", wording.NotStarted(s))
 	row("latest not started", at(s.LastMissedAt))
 	row("overlap", s.Overlap)
 	row("catch-up, jitter", fmt.Sprintf("%v, %v", time.Duration(*s.CatchUpMs)*time.Millisecond, time.Duration(s.JitterMs)*time.Millisecond))

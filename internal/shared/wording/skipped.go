@@ -1,0 +1,21 @@
+package wording
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+// LockedOut begins the problem of a schedule whose queue refuses its runs. Released nodes send the same words.
+const LockedOut = "its runs are skipped, because its owner may not use its queue"
+
+// NotStarted counts the runs that a schedule has missed or skipped. Both causes of skipping share one counter.
+// Scripts parse this text, so it names the queue only while that refuses the runs.
+func NotStarted(s *api.Schedule) string {
+	text := fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", s.Missed, s.Skipped)
+	if s.Skipped > 0 && strings.Contains(s.Problem, LockedOut) {
+		text += " or the queue refused them"
+	}
+	return text
+}

@@ -1,0 +1,19 @@
+package wording
+
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+)
+
+func TestSkippedRunsNameAQueueThatRefusesThem(t *testing.T) {
+	const released = "1 missed, 2 skipped because an earlier run was in progress"
+	for problem, want := range map[string]string{
+		"the latest run failed":         released,
+		LockedOut + "; allow the owner": released + " or the queue refused them",
+	} {
+		if got := NotStarted(&api.Schedule{Missed: 1, Skipped: 2, Problem: problem}); got != want {
+			t.Errorf("with the problem %q: got %q, want %q", problem, got, want)
+		}
+	}
+}
