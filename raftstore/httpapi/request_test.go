@@ -48,7 +48,7 @@ func TestPlainRequests(t *testing.T) {
 			{"POST /add", "3", `{"logTime": "today"}`, "400", "/logTime"},
 			{"POST /add", strings.Repeat("k", 257), `{}`, "400", "1 to 256 bytes"},
 			{"POST /add", "3;since=yesterday", `{}`, "400", "not from a node"},
-			{"POST /add", "3", `{"Nmae": "a"}`, "400", "Nmae"},
+			{"POST /add", "3", `{"Title": "a"}`, "400", "Title"},
 			{"POST /add", "3", `{"N": 1, "n": 2}`, "400", "duplicate"},
 			{"POST /add", "3", `{"N": 1} {"N": 2}`, "400", "after top-level value"},
 			{"POST /add", "3", `{"N": 1.5}`, "400", "1.5"},
