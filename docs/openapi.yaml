@@ -12,10 +12,11 @@ info:
 
     **Errors.** The body of every error is an `ErrorResponse`. For writes, `outcome` says whether the request took
     effect: `not_executed` means that it did not, and `unknown` means that it may have, so it is safe to retry only with
-    the same `Idempotency-Key`. A 503 response includes `Retry-After`.
+    the same `Idempotency-Key`. A 4xx response may omit `outcome`. A 503 response includes `Retry-After`.
 
     **Reads** are linearizable: they reflect every write that any node acknowledged before the read began. With
-    `consistency=stale`, a node responds from its own copy of the state, and needs no leader.
+    `consistency=stale`, a node responds from its own copy of the state, and needs no leader. `/v1/cluster`,
+    `/v1/cluster/events`, `/v1/agents` and `/v1/events` always use the node's own copy.
 
     **Paths.** Like Spark's server, a node ignores extra segments after the three submission paths. An unknown path
     returns an `ErrorResponse`: with status 400 for `/`, `/v1` and paths under `/v1/submissions`, 404 under a collection
@@ -23,10 +24,12 @@ info:
 
     **Queries.** Outside `/v1/submissions`, a node responds with 400 to a query that it cannot parse, to different values
     for a parameter other than `state` and `label`, and to a write with a parameter that is not listed here. Writes ignore
-    `consistency`, and the `_` that some HTTP libraries add.
+    a valid `consistency`, and the `_` that some HTTP libraries add. Reads ignore unknown parameters, except that the
+    lists of drivers and agents, and requests for output, refuse them.
 
     **Access.** `x-role` is the role that a request requires: `read`, `submit` or `operate`. Each role includes the ones
-    before it. If the cluster allows anonymous reads, `read` requires no credentials.
+    before it. If the cluster allows anonymous reads, `read` requires no credentials, except for output and uploaded
+    files. `public` never requires any.
 
     **Headers.** Every response names the responding node in `X-HA-Dispatcher-Node` and the leader, if known, in
     `X-HA-Dispatcher-Leader`. Errors and responses to writes echo the request's `X-Request-Id`, or contain a generated
@@ -54,8 +57,8 @@ paths:
       x-role: submit
       summary: Submit a driver.
       description: |
-        Success means that a majority of the nodes have the submission in their logs. As in Spark, a submission that is
-        rejected because the queue is full or the scheduler is not ready returns status 200 with `success` set to false.
+        Success means that a majority of the nodes have the submission in their logs. A submission that is
+        rejected because the queue is full or restricted, or the scheduler is not ready, returns status 200 with `success` set to false.
         If a limit or a pause already holds back `spark.mesos.maxDrivers` drivers, `message` names it.
 
         Numbers and booleans are accepted in place of strings. If a field is repeated, the last value wins. A body that
@@ -171,8 +174,8 @@ paths:
         in: query
         description: |
           Return only drivers that should have launched, started or ended by now: no known agent could ever run them,
-          they are larger than a limit, they have been queued for 5 minutes and are not paused, or Mesos has not
-          confirmed a launch or kill for a minute. The first two checks cover at most 2,000 queued drivers.
+          they are larger than a limit, they have been queued for 5 minutes and are not paused, `held` or `replacing`,
+          or Mesos has not confirmed a launch or kill for a minute. The first two checks cover at most 2,000 queued drivers.
         schema: {type: boolean, default: false}
       - $ref: "#/components/parameters/Consistency"
     get:
@@ -285,7 +288,7 @@ paths:
     parameters:
       - $ref: "#/components/parameters/DriverID"
       - $ref: "#/components/parameters/Consistency"
-      - {name: outcome, in: query, description: "If the driver's record was deleted within the last week, return its outcome instead of 404.", schema: {type: boolean}}
+      - {name: outcome, in: query, description: "If the driver's record was deleted, return its outcome instead of 404. Outcomes are kept for up to a week.", schema: {type: boolean}}
     get:
       tags: [drivers]
       operationId: getDriver
@@ -417,8 +420,8 @@ paths:
         An event's `data` is an Event, and its `id` is the change number, which is the same on every node. If the
         connection breaks, resume on any node with `Last-Event-ID`. The stream starts with the comment `: changes from
         <number>`; comments also serve as heartbeats. A `reset` event means that the requested changes have been
-        discarded, so fetch the lists again. A node closes the stream if the client falls behind or the node has no
-        leader.
+        discarded, so fetch the lists again. A node closes the stream if the client stops reading
+        or the node has no leader.
       parameters:
         - {name: since, in: query, description: "Start after the change with this number. Use 0 for all retained changes. By default, the stream starts with the next change.", schema: {type: integer, minimum: 0}}
         - {name: Last-Event-ID, in: header, description: "Same as `since`, and takes precedence over it.", schema: {type: integer, minimum: 0}}
@@ -886,8 +889,8 @@ paths:
       responses:
         "200":
           description: >-
-            This attempt started nothing, because it is a dry run or there are no failed or missing times. A retry selects the times
-            again, so it also gets this response if the first attempt started them all.
+            This attempt started nothing, because it is a dry run or there are no failed or missing times.
+            A retry with the same `Idempotency-Key` gets 201 if the first attempt started runs.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/ScheduledRuns"}
@@ -1212,7 +1215,7 @@ paths:
       x-role: read
       summary: List recent cluster events from the responding node's journal.
       description: >-
-        Returns the latest 256 entries, which include elections, the loss and return of nodes and Mesos, and operator
+        Returns up to 256 recent entries, which include elections, the loss and return of nodes and Mesos, and operator
         actions. This works without a leader. Token names are visible only with the `operate` role.
       responses:
         "200":
@@ -1764,7 +1767,7 @@ paths:
       operationId: forceStopApp
       x-role: operate
       summary: Stop an application, and end it without waiting for Mesos.
-      description: For an application that stays `STOPPING` because Mesos refuses its subscription. Mesos may keep running its executors.
+      description: For an application that stays `STOPPING` because Mesos refuses its subscription. Mesos may keep running its executors. The application's own secret is not sufficient.
       parameters:
         - {name: reason, in: query, description: The reason for ending the application., schema: {type: string, maxLength: 1024}}
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -2011,7 +2014,7 @@ paths:
       x-role: operate
       summary: Acknowledge messages, launch tasks on an offer, and kill tasks.
       description: |
-        This request is safe to repeat. Status 409 means that another leader has taken over, so reconnect. An offer
+        This request is safe to repeat. Status 503 or 409 means that the leader or the session has changed, so reconnect. An offer
         expires after five seconds. If you get no response, reconnect without a session to find out which tasks were not
         launched.
       requestBody:
@@ -2068,7 +2071,7 @@ paths:
 
         The stream ends after the `app` event that reports the end of the application. If it ends before that, resume on
         another node: a node closes its streams when it is cut off from the cluster or shutting down. It also
-        disconnects clients that fall behind.
+        disconnects clients that stop reading.
 
         If authentication is enabled, this request requires the application's secret or the `operate` role. The stream
         counts as a driver heartbeat only if it was opened with the secret.
@@ -2122,11 +2125,12 @@ components:
       name: Idempotency-Key
       in: header
       description: |
-        1 to 255 printable ASCII characters. Retrying a request with the same key returns the original result. Reusing
+        1 to 255 printable ASCII characters. Retrying a request with the same key returns the original result, unless that
+        was a temporary refusal, such as a full queue. Reusing
         the key for a different submission returns 422. Keys are scoped to the user. The cluster remembers a key for as
         long as it keeps the driver or application that the request created. After that, or if the request created
-        nothing, it remembers the key for a day, unless 262,144 newer keys (four times
-        `spark.mesos.dispatcher.requestsKept`) push it out first.
+        nothing, it remembers the key for at least a day, unless four times `spark.mesos.dispatcher.requestsKept` newer keys push it
+        out first.
 
         The response to a repetition has the header `Idempotency-Replayed: true`. If it describes a schedule, the quotas or an
         application, it shows them as they are now. The details of other responses, such as the list of pruned files, are kept
@@ -2385,7 +2389,7 @@ components:
             standalone master: SUBMITTED, RUNNING, RELAUNCHING, FINISHED, FAILED, KILLED and ERROR. Otherwise, they are
             those of Spark's Mesos dispatcher: QUEUED, RUNNING, RETRYING, and FINISHED regardless of how the driver
             ended. An unknown driver is UNKNOWN, or NOT_FOUND if the client is `ha-dispatcher`.
-        message: {type: string, description: "The latest task status in protobuf text format, or an explanatory note."}
+        message: {type: string, description: "The latest task status in protobuf text format, or an explanatory note. With `spark://`, only the reason for an unsuccessful end or a retry."}
         serverSparkVersion: {type: string}
         submissionId: {type: string}
         success: {type: boolean}
@@ -2760,7 +2764,7 @@ components:
             additionalProperties: false
             required: [rule, agents]
             properties:
-              rule: {type: string, enum: [maintenance, constraint, gpus, cpus, mem, ports, hold, offer, excluded, dropped, locality], description: "`hold`: the agent is being held for another driver. `offer`: it has not made an offer yet. The last three values apply only to applications. `excluded`: the application excludes the agent. `dropped`: launches did not reach the agent. `locality`: the application prefers other hosts."}
+              rule: {type: string, enum: [maintenance, constraint, gpus, cpus, mem, ports, hold, offer, excluded, dropped, locality, resources], description: "`hold`: the agent is being held for another job. `offer`: it has not made an offer yet. The last four values apply only to applications. `excluded`: the application excludes the agent. `dropped`: launches did not reach the agent. `locality`: the application prefers other hosts. `resources`: the agent lacks a custom resource."}
               needs: {type: string, description: "The requirement, such as `rack:a` or `2 cpus free`."}
               agents: {type: integer}
         ahead: {type: integer, description: "The number of drivers ahead of this one, counted up to 10,000."}
@@ -2799,8 +2803,8 @@ components:
       additionalProperties: false
       required: [reason]
       properties:
-        reason: {type: string, description: "One line with the exception, or else the last line of output. Empty if the output reports no error."}
-        stderr: {type: string, description: "The exception with the top of each stack trace, or else the last lines of output, up to 2 KiB. For a Python driver, this comes from stdout."}
+        reason: {type: string, description: "One line with the exception, or else the last error or line of output. Empty if the output reports no error."}
+        stderr: {type: string, description: "The exception with the top of each stack trace, or else the last lines of output, up to 2 KiB. For a driver, this can also come from stdout, where Python's exceptions go."}
     TaskStatus:
       type: object
       additionalProperties: false
@@ -2842,7 +2846,7 @@ components:
         change: {type: integer, format: int64}
         index: {type: integer, format: int64}
         at: {type: string, format: date-time}
-        id: {type: string, description: "The driver, node or framework ID."}
+        id: {type: string, description: "The ID of the driver, application, node or framework, or the name of the schedule."}
         event: {type: string}
         from: {type: string}
         to: {type: string}
@@ -2868,7 +2872,7 @@ components:
               user: {type: string, description: "The user who performed the action, if known."}
               message: {type: string}
               change: {type: string, description: 'The values that an administrative change has set, such as "running 3 (was 2)". Only operators see those of tokens.'}
-              count: {type: integer, description: "The number of events in this entry. Events of the same kind within 5 minutes of each other are combined, except for administrative changes."}
+              count: {type: integer, description: "The number of events in this entry. Events of the same kind, node and user within 5 minutes of each other are combined, except for administrative changes."}
               since: {type: string, format: date-time, description: When the first of the combined events happened.}
     Cluster:
       type: object
@@ -2945,9 +2949,9 @@ components:
             master: {type: string}
             refusesDrivers: {type: boolean, description: "Submissions are rejected because Mesos has never responded or has removed the framework, or because the cluster is retired."}
             retired: {type: boolean, description: The cluster leaves its framework to another dispatcher or cluster.}
-            problem: {type: string, description: Why the leader is not subscribed to Mesos. Present only if the leader responds.}
+            problem: {type: string, description: "Why the leader is not subscribed to Mesos, if known."}
         queueFull: {type: string, description: "Why submissions are currently rejected, if there are too many drivers."}
-        checked: {type: boolean, description: The members were asked whether they could lead. Release 0.6.0 does not ask.}
+        checked: {type: boolean, description: The members were asked whether they could lead.}
         configuredMaster: {type: string, description: "The answering node's `--master`, without a password."}
         importSettings:
           type: object
@@ -3097,7 +3101,7 @@ components:
         webUiUrl: {type: string, maxLength: 2048, description: The URL that the Mesos web UI links to.}
         properties:
           type: object
-          description: The application's `spark.*` properties, limited to 5000 entries and 256 KiB in total. They are never returned.
+          description: The application's `spark.*` properties, limited to 5000 entries. The whole application can have 256 KiB. Properties are never returned.
           additionalProperties: {type: string}
         failoverTimeoutMs:
           type: integer
@@ -3128,8 +3132,8 @@ components:
         expired: {type: boolean, description: The application was stopped because its driver timed out. The driver can register a new one.}
         registeredAt: {type: string, format: date-time}
         stoppedAt: {type: string, format: date-time}
-        heardAt: {type: string, format: date-time, description: When the driver last sent a heartbeat.}
-        failoverTimeoutMs: {type: integer, format: int64, description: Measured from `heardAt`.}
+        heardAt: {type: string, format: date-time, description: When a heartbeat of the driver was last committed.}
+        failoverTimeoutMs: {type: integer, format: int64, description: "Measured from `heardAt`, or from the latest change of leader if that is later."}
         checkpoint: {type: boolean, description: "The executors survive a restart of their agent (`spark.mesos.executor.checkpoint`)."}
         fineGrained: {type: boolean, description: "The application launches tasks instead of executors (`spark.mesos.coarse=false`), so `live`, `running` and `draining` count tasks."}
         agentExecutors: {type: integer, description: "In fine-grained mode, the number of executors that run the tasks: one on each agent in use."}

@@ -58,9 +58,8 @@ var (
 	HoldAfter = duration(Key{Name: "spark.mesos.dispatcher.holdAfter", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,
 		Doc: "how long a driver that fits no offer or limit waits before it claims room, so that smaller drivers cannot starve it; 0 disables this"})
 	HoldCommandSet = integer(Key{Name: "spark.mesos.dispatcher.holdCommandSet", Min: atLeast(7), Since: "ext", Readers: Dispatcher,
-		Doc: "keeps the cluster from moving beyond this command set, so that an upgrade can be rolled back even after the last node: " +
-			"9 for 0.6.0, 8 for 0.5.0, or 7 for 0.4.0. Newer features stay off until no member has it; " +
-			"see [Upgrade](runbooks.md#upgrade)"})
+		Doc: "keeps the cluster from moving beyond this command set, so that an upgrade can be rolled back even after the last node. " +
+			"Newer features stay off until no member has it. [Upgrade](runbooks.md#upgrade) lists the values"})
 	HoldFor = duration(Key{Name: "spark.mesos.dispatcher.holdFor", Unit: "s", Default: "60s", Since: "ext", Readers: Dispatcher,
 		Doc: "minimum time for which a claim waits for later work to end, and maximum time for which its agent is kept from other frameworks"})
 	PreemptAfter = duration(Key{Name: "spark.mesos.dispatcher.preemptAfter", Unit: "s", Default: "30s", Since: "ext", Readers: Dispatcher,

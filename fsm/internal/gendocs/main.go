@@ -67,10 +67,10 @@ When you kill a driver:
 `,
 	"framework": `
 The framework is the cluster's registration with Mesos. Its ID is committed before
-the first SUBSCRIBE, so repeating that call is harmless. Only an operator can reset
+the first SUBSCRIBE, so repeating that call is harmless. An operator must reset
 a TORN_DOWN or REMOVED framework, because a new ID would orphan any drivers still
-running under the old one. Each application has its own framework,
-with the same lifecycle.
+running under the old one. The leader resets only a framework that was never used.
+Each application has its own framework, with the same lifecycle.
 `,
 	"executor": `
 An executor is one Mesos task of an application. Both its launch
