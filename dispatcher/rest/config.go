@@ -33,6 +33,8 @@ type Config struct {
 	Agents api.ListAgents
 	// Queues are the declared queues with their priorities, except the default one.
 	Queues map[string]float64
+	// KillGracePeriod is that of the drivers that set none. A killed driver does not count as stuck during it.
+	KillGracePeriod time.Duration
 	// HistoryServerURL is the base URL of a Spark History Server, for links. Optional.
 	HistoryServerURL string
 	// FileModified returns when a task's file was last written, like sandbox.Reader.Modified. Optional.

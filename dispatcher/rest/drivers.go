@@ -35,7 +35,7 @@ func (x *exchange) listDrivers() {
 		return
 	}
 	if q.Stuck != nil {
-		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil)}
+		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil), KillGrace: x.s.cfg.KillGracePeriod}
 	}
 	q.Redactor, q.Caller = x.redactor(), x.searcher()
 	list := x.driverList(v, q.Page(v))

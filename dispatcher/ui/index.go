@@ -99,7 +99,9 @@ func (v *pageRequest) index() (any, error) {
 // about describes the sections whose headings are not self-explanatory.
 var about = map[string]string{
 	"failing": "Waiting for a retry, or failed within the last hour.",
-	"stuck":   "Drivers that no known agent could ever run or that are larger than a limit, that have waited for 5 minutes without being paused, or whose launch or kill Mesos has not confirmed for a minute.",
+	"stuck": "Drivers that no known agent could ever run or that are larger than a limit, " +
+		"that have waited for 5 minutes without being paused, or whose launch or kill Mesos has not confirmed for a minute. " +
+		"For a kill, that minute follows the grace period.",
 }
 
 func (v *pageRequest) section(id, heading, count string, drivers []*fsm.Driver, more string) section {

@@ -184,7 +184,7 @@ func (v *pageRequest) reasons(drivers []*fsm.Driver) map[string]string {
 
 // now returns the current time, and the drivers that the leader says could never be launched.
 func (v *pageRequest) now() query.Now {
-	now := query.Now{Ms: v.cfg.Clock().UnixMilli()}
+	now := query.Now{Ms: v.cfg.Clock().UnixMilli(), KillGrace: v.cfg.KillGracePeriod}
 	if v.members.Leader != "" && v.view.Counts().Waiting > 0 {
 		now.Impossible = v.impossibleDrivers(v.r.Context())
 	}

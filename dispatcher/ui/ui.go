@@ -72,6 +72,8 @@ type Config struct {
 	// Queues are the declared queues with their priorities, except the default one. If it is nil, the pages
 	// show only the queues that are in use.
 	Queues map[string]float64
+	// KillGracePeriod is that of the drivers that set none. A killed driver does not count as stuck during it.
+	KillGracePeriod time.Duration
 	// Location is the time zone for display; default time.Local. The
 	// machine-readable form of each time includes its zone.
 	Location *time.Location

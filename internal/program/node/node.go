@@ -194,13 +194,14 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg.REST.Agents = n.agents.Agents
 	cfg.REST.Performer = n.service
 	cfg.REST.Queues = dc.Launch.Queues
+	cfg.REST.KillGracePeriod = dc.Launch.KillGracePeriod
 	cfg.REST.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
 	close(n.assembled)
 	cfg.REST.HistoryServerURL, cfg.REST.FileModified = sparkconf.HistoryServerURL.Get(cfg.Spark), n.files.Modified
 	if n.rest, err = rest.New(cfg.REST, restDispatcher{n.reporting(), n.store, n}, cfg.Logger, cfg.Registry); err != nil {
 		return nil, err
 	}
-	pages, err := n.pages(dc.Launch.Queues)
+	pages, err := n.pages(&dc.Launch)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/ui"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
@@ -14,11 +15,12 @@ func (c *Config) uiConfig() ui.Config {
 }
 
 // pages returns the handler of the web UI.
-func (n *Node) pages(queues map[string]float64) (*ui.Pages, error) {
+func (n *Node) pages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	cfg := n.cfg.uiConfig()
 	cfg.RESTURL, cfg.SparkURL, cfg.Actions, cfg.Agents = n.RESTURL(), n.SparkURL(), n.cfg.webActionsAllowed(), n.agents.Agents
 	cfg.AppAndQueueActions = true
-	cfg.Queues = queues
+	cfg.Queues = conf.Queues
+	cfg.KillGracePeriod = conf.KillGracePeriod
 	if n.host != nil {
 		cfg.Applications = n.host
 	}

@@ -6,13 +6,15 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 const (
 	// failedLately is how long a driver that failed permanently stays in the list of failing drivers.
 	failedLately = time.Hour
-	// launchesWithin and endsWithin are the longest that a launch and a kill normally take.
+	// launchesWithin and endsWithin are the longest that a launch and a kill normally take, apart from the grace period.
 	launchesWithin, endsWithin = time.Minute, time.Minute
 	// queuedWithin is how long a driver may wait for an offer before it counts as stuck.
 	queuedWithin = 5 * time.Minute
@@ -56,6 +58,7 @@ type Trouble struct {
 type Now struct {
 	Ms         int64             // Unix milliseconds
 	Impossible map[string]string // the drivers that no known agent could ever run, or that are larger than a limit
+	KillGrace  time.Duration     // of the drivers that set none
 }
 
 func (n Now) within(ms int64, limit time.Duration) bool { return n.Ms-ms < limit.Milliseconds() }
@@ -69,9 +72,18 @@ func (n Now) stuck(v *fsm.View, d *fsm.Driver) bool {
 	case fsm.DriverLaunching:
 		return !n.within(d.ChangedMs, launchesWithin)
 	case fsm.DriverKilling:
-		return !n.within(d.ChangedMs, endsWithin)
+		return !n.within(d.ChangedMs+n.killGrace(d).Milliseconds(), endsWithin)
 	}
 	return false
+}
+
+// killGrace returns how long a driver may take to end after SIGTERM.
+func (n Now) killGrace(d *fsm.Driver) time.Duration {
+	value, _ := specwire.Property(d.Spec, sparkconf.KillGracePeriod.Name)
+	if grace, ok := sparkconf.KillGracePeriod.Parse(string(value)); ok {
+		return grace
+	}
+	return n.KillGrace
 }
 
 // paused reports whether a driver's queue or user is paused.

@@ -33,7 +33,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		if failing, stuck := ids(Page{Drivers: got.Failing}), ids(Page{Drivers: got.Stuck}); !slices.Equal(failing, tc.failing) || !slices.Equal(stuck, tc.stuck) || got.Cut {
 			t.Errorf("after %v: failing %v, not %v; stuck %v, not %v", tc.after, failing, tc.failing, stuck, tc.stuck)
 		}
-		p := Drivers{Stuck: &Now{now + tc.after.Milliseconds(), tc.impossible}, Limit: 10}.Page(n.State.View())
+		p := Drivers{Stuck: &Now{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
 		if listed := ids(p); len(listed) != len(tc.stuck) || p.Older != 0 {
 			t.Errorf("after %v: listed %v, not %v", tc.after, listed, tc.stuck)
 		}
