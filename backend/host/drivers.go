@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/heartbeat"
 )
 
 const (
@@ -93,7 +94,7 @@ func (l *leading) checkHeartbeats(silences map[string]silence, passed time.Durat
 		}
 		s.elapsed += passed
 		silences[a.ID] = s
-		if s.elapsed >= timeout {
+		if s.elapsed >= timeout+heartbeat.CommitInterval(timeout) {
 			due = append(due, a)
 		}
 		return true

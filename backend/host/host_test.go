@@ -511,7 +511,7 @@ func TestHeartbeatTimeoutCountsOnlyTimeThatTheLeaderObserved(t *testing.T) {
 	}
 	got := []int{check(time.Hour), check(6 * time.Second)}
 	f.do(f.Heard(t.Context(), "a"))
-	got = append(got, check(6*time.Second), check(6*time.Second), check(4*time.Second), check(0))
+	got = append(got, check(6*time.Second), check(12*time.Second), check(time.Second), check(0))
 	if fmt.Sprint(got) != "[0 0 0 0 1 1]" {
 		t.Errorf("applications timed out at each check = %v, want [0 0 0 0 1 1]", got)
 	}

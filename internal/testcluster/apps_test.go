@@ -247,6 +247,29 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 	})
 }
 
+// The nodes acknowledge some heartbeats without committing them. The timeout must count from those too.
+func TestAnApplicationGetsItsWholeTimeoutAfterEachHeartbeat(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		server := h.Ready().Inside().RESTURL()
+		a := application("a")
+		a.FailoverTimeoutMs = 8000
+		h.register(a)
+		for range 4 { // at different offsets from the leader's checks
+			for _, pause := range []time.Duration{7800 * time.Millisecond, 900 * time.Millisecond} {
+				time.Sleep(pause)
+				if status := h.ask(server, "POST", "/v1/apps/a/heartbeat", nil, nil); status != http.StatusOK {
+					t.Fatalf("a heartbeat after %v got status %d, want 200", pause, status)
+				}
+			}
+		}
+		time.Sleep(12 * time.Second)
+		if st := h.status("a"); !st.Expired {
+			t.Errorf("after one and a half timeouts, the application is %s, want it expired", st.State)
+		}
+	})
+}
+
 // TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats checks that a silent driver loses its executors, and
 // that one that returns in time keeps them.
 func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {

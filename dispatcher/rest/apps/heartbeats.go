@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/heartbeat"
 )
 
 // heartbeats commits the heartbeats of applications' drivers. A commit per request would cost more than the
@@ -19,11 +20,11 @@ type heartbeats struct {
 	end  context.CancelFunc
 
 	mu      sync.Mutex
-	byApp   map[string]heartbeat
+	byApp   map[string]commitState
 	running sync.WaitGroup
 }
 
-type heartbeat struct {
+type commitState struct {
 	lastCommitted time.Time // when the last one was committed; zero if none yet
 	busy          bool      // a commit is in progress
 }
@@ -37,7 +38,7 @@ const (
 )
 
 func newHeartbeats(h Host) *heartbeats {
-	s := &heartbeats{host: h, byApp: make(map[string]heartbeat)}
+	s := &heartbeats{host: h, byApp: make(map[string]commitState)}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	return s
 }
@@ -47,7 +48,7 @@ func (s *heartbeats) record(st *api.AppStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.byApp[st.ID]
-	due := st.DriverAway() || time.Since(g.lastCommitted) >= timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs))/4
+	due := st.DriverAway() || time.Since(g.lastCommitted) >= commitInterval(st)
 	if g.busy || !due || s.ctx.Err() != nil {
 		return
 	}
@@ -83,7 +84,7 @@ func (s *heartbeats) commit(ctx context.Context, id string) error {
 	return err
 }
 
-func (s *heartbeats) set(id string, g heartbeat) {
+func (s *heartbeats) set(id string, g commitState) {
 	if _, known := s.byApp[id]; !known && len(s.byApp) >= maxHeartbeats {
 		for other, o := range s.byApp {
 			if !o.busy {
@@ -108,6 +109,10 @@ func (s *heartbeats) stop() {
 }
 
 func (s *heartbeats) wait() { s.running.Wait() }
+
+func commitInterval(st *api.AppStatus) time.Duration {
+	return heartbeat.CommitInterval(timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs)))
+}
 
 func timeoutOf(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 

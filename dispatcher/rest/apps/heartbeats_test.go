@@ -20,7 +20,7 @@ func TestHeartbeatsOfApplicationsThatAreGoneAreForgotten(t *testing.T) {
 	defer g.wait()
 	defer g.stop()
 	for i := range maxHeartbeats {
-		g.byApp[fmt.Sprint(i)] = heartbeat{lastCommitted: time.Now()}
+		g.byApp[fmt.Sprint(i)] = commitState{lastCommitted: time.Now()}
 	}
 	g.record(&api.AppStatus{ID: "a"})
 	g.wait()

@@ -326,7 +326,7 @@ func (s *Service) Heartbeat(x Exchange) error {
 	switch {
 	case err == nil && st.StoppedAt != nil:
 		err = &fsm.RefusedError{Code: fsm.CodeTerminated, Message: "application " + st.ID + " is stopped"}
-	case err == nil && !st.DriverAway() && time.Since(s.heartbeats.lastCommitted(x.ID())) < timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs))/8:
+	case err == nil && !st.DriverAway() && time.Since(s.heartbeats.lastCommitted(x.ID())) < commitInterval(&st)/2:
 		// A very recent heartbeat covers this one too.
 	default: // this node may not know the application yet
 		err = s.heartbeats.commit(x.Context(), x.ID())
