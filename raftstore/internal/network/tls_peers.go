@@ -106,7 +106,10 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 // Members that don't answer are assumed to trust the issuer of the certificate in use, and no other.
 func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
 	own := f.Pair()
-	if own == nil || offered.Leaf.Equal(own.Leaf) || filewatch.CheckValid(own.Certificate...) != nil {
+	if own == nil || offered.Leaf.Equal(own.Leaf) {
+		return nil
+	}
+	if time.Now().After(own.Leaf.NotAfter) || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
 		return nil
 	}
 	_, ca := f.Certificates()

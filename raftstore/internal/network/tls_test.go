@@ -3,13 +3,16 @@ package network
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
@@ -140,5 +143,24 @@ func TestNewFilesAreUsedUnlessTheyWouldCutTheNodeOff(t *testing.T) {
 		if _, err := NewTLSFiles(files.cfg, "n1"); err == nil {
 			t.Error("it starts with an empty CA file")
 		}
+	})
+}
+
+func TestAnExpiredCertificateIsReplacedWithoutWaitingForTrust(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next := newAuthority(t), newAuthority(t)
+		files := loadFiles(t, issue(t, old, "n1"), old)
+		silent := func(*tls.Certificate) []PeerCertificate {
+			return []PeerCertificate{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}}
+		}
+		renew := func() error {
+			pair := issue(t, next, "n1")
+			return files.use([][]byte{pair.Certificate, pair.Key, slices.Concat(old.PEM(), next.PEM())}, silent)
+		}
+		if err := renew(); !errors.Is(err, filewatch.ErrTryAgain) {
+			t.Fatalf("while the old certificate is valid: got %v, want the node to wait", err)
+		}
+		time.Sleep(2 * time.Hour)
+		must(t, renew())
 	})
 }
