@@ -48,7 +48,7 @@ var _ dated = (*Dated)(nil)
 
 // Now returns this node's estimate of the log time. Use it to decide when to send a command, for
 // example one that ends expired leases, and let apply decide by the command's own time. Until the
-// node has heard of a command that embeds Timed, this is just the node's clock.
+// node has heard of a command with a time, such as one that embeds Timed or has a kind or a key, this is just the node's clock.
 func (r *Replicated[S, C, R]) Now() time.Time { return r.inner.machine.clock.Now().UTC() }
 
 // setTimes sets the Timed and the Dated of a command, which may be a struct or a pointer to one.

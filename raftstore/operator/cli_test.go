@@ -168,6 +168,11 @@ func TestASurvivorIsBackedUpAndRecovered(t *testing.T) {
 	recovery := []string{"recover", "-data-dir", n.Dir, "-peers", n.ID + "=" + n.Addr}
 	run(t, cli, 2, "add -yes", recovery...)
 	run(t, cli, 0, "the members are now", append(recovery, "-yes")...)
+	info, err := raftstore.Inspect(n.Dir, "")
+	if err != nil || info.LastIndex != 0 {
+		t.Fatalf("after the recovery: %+v, %v; want only a snapshot", info, err)
+	}
+	run(t, cli, 2, fmt.Sprintf("ends at entry %d of", info.SnapshotIndex), recovery...)
 	n.Start()
 	if got := s.add(1); got != 6 {
 		t.Fatalf("after the recovery, the sum is %d, want 6", got)

@@ -208,7 +208,8 @@ func (s *session) recover(set *flag.FlagSet) action {
 		if !*yes {
 			return node.Inspect(func(info raftstore.Info) error {
 				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, and whatever only other nodes have will be lost; "+
-					"use the survivor with the highest term and entry, and add -yes", info.NodeID, info.LastIndex, info.LastTerm)
+					"use the survivor with the highest term and entry, and add -yes",
+					info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm)
 			})
 		}
 		if err := node.Recover(peers); err != nil {

@@ -46,9 +46,14 @@ func printOffline(info raftstore.Info, asJSON bool) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	fmt.Printf("\nnode %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)\n",
-		info.NodeID, info.LastIndex, info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
+	fmt.Printf("\n%s\n", describeLog(info))
 	return nil
+}
+
+// describeLog says how far a node's data goes. Operators choose the survivor to recover by it.
+func describeLog(info raftstore.Info) string {
+	return fmt.Sprintf("node %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)",
+		info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
 }
 
 func newRepair() *cobra.Command {

@@ -96,3 +96,11 @@ func TestRecoveringARemovedNodeWarnsOfItsCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEmptyLogEndsAtItsSnapshot(t *testing.T) {
+	for last, want := range map[uint64]string{0: "ends at entry 17 of term 3", 20: "ends at entry 20 of term 3"} {
+		if got := describeLog(raftstore.Info{LastIndex: last, LastTerm: 3, SnapshotIndex: 17}); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
+}
