@@ -23,8 +23,7 @@ public final class RunAndExit implements SparkApplication {
   public void start(String[] args, SparkConf conf) {
     int code = 1;
     try {
-      load(className(args)).start(Arrays.copyOfRange(args, 1, args.length), conf);
-      code = 0;
+      code = run(className(args), Arrays.copyOfRange(args, 1, args.length), conf);
     } catch (Throwable thrown) {
       code = report(thrown);
     } finally {
@@ -49,14 +48,20 @@ public final class RunAndExit implements SparkApplication {
     }
   }
 
-  private static SparkApplication load(String name) throws ReflectiveOperationException, SparkUserAppException {
+  /** Runs the application, and returns the exit code. */
+  private static int run(String name, String[] args, SparkConf conf) throws ReflectiveOperationException {
     Class<?> main;
     try {
       main = Class.forName(name, true, Thread.currentThread().getContextClassLoader());
     } catch (ClassNotFoundException | NoClassDefFoundError e) {
       System.err.println("Error: Failed to load class " + name + ": " + e);
-      throw new SparkUserAppException(CLASS_NOT_FOUND);
+      return CLASS_NOT_FOUND;
     }
+    applicationOf(main).start(args, conf);
+    return 0;
+  }
+
+  private static SparkApplication applicationOf(Class<?> main) throws ReflectiveOperationException {
     if (SparkApplication.class.isAssignableFrom(main)) {
       return (SparkApplication) main.getConstructor().newInstance();
     }
