@@ -90,7 +90,11 @@ func (t *txn) hostRepeated(old *App, c *fsmpb.HostApp) *fsmpb.Result {
 	case old.Stopped:
 		return refuse(CodeTerminated, "application %s is stopped; register under another id", old.ID)
 	case !old.Hosted() || !bytes.Equal(old.Spec, c.App.Spec):
-		return refuse(CodeConflict, "application %s is registered with other properties; register under another id, or stop it first", old.ID)
+		advice := "register under another id"
+		if t.set < commandset.ConflictAdviceSince {
+			advice += ", or stop it first"
+		}
+		return refuse(CodeConflict, "application %s is registered with other properties; %s", old.ID, advice)
 	}
 	t.recordHeartbeat(old)
 	return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: old.ID}

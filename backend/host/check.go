@@ -43,6 +43,8 @@ func check(a *api.Application) error {
 	switch {
 	case a.ID != "" && !validID(a.ID):
 		return invalid("id", "'id' must have 1 to 200 letters, digits, '.', '_' or '-', and start with a letter or digit")
+	case strings.Contains(a.ID, "-retry-"):
+		return invalid("id", "'id' must not contain '-retry-', which marks the later attempts of a driver")
 	case strings.TrimSpace(a.Name) == "":
 		return invalid("name", "'name' is missing")
 	case a.DriverURL == "":

@@ -38,6 +38,7 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 	}{
 		{"id", func(a *api.Application) { a.ID = "a/b" }},
 		{"id", func(a *api.Application) { a.ID = ".." }},
+		{"id", func(a *api.Application) { a.ID = "a-retry-1" }},
 		{"id", func(a *api.Application) { a.ID = strings.Repeat("a", 201) }},
 		{"name", func(a *api.Application) { a.Name = " " }},
 		{"name", func(a *api.Application) { a.Name = strings.Repeat("n", 1025) }},

@@ -133,4 +133,6 @@ const (
 	ExecutorAgentSince = 10
 	// FailureReasonsSince: every failed attempt keeps its reason, not only the latest ones.
 	FailureReasonsSince = 10
+	// ConflictAdviceSince: a conflicting registration is not told to stop the application, which would not free its id.
+	ConflictAdviceSince = 10
 )
