@@ -191,8 +191,11 @@ func (x *exchange) drain() {
 	_, _ = io.CopyN(io.Discard, x.r.Body, maxDrainBytes)
 }
 
-// admit takes a slot of MaxInFlight. reply releases it once the response is sent.
+// admit takes a slot of MaxInFlight, unless the request has one. reply releases it once the response is sent.
 func (x *exchange) admit() *failure {
+	if x.admitted {
+		return nil
+	}
 	r := x.requester()
 	if !x.s.inFlight.tryAcquire(r, 1) {
 		return tryAgain("the node has too many requests at once, in total or from this client")

@@ -75,6 +75,19 @@ func (x *exchange) failWith(err error) {
 	x.fail(f)
 }
 
+// failAfterChange is failWith for an error that follows a committed change. Clients know no outcome for a change that
+// was executed without a response, so it counts as unknown.
+func (x *exchange) failAfterChange(err error) {
+	if classify(err, true).status == http.StatusInternalServerError {
+		x.failWith(err)
+		return
+	}
+	x.fail(&failure{
+		status: http.StatusServiceUnavailable, outcome: outcomeUnknown, retryAfter: "1",
+		message: "The change was made, but this node cannot show its result: " + err.Error() + ". Read it again shortly.",
+	})
+}
+
 func badRequest(format string, args ...any) *failure {
 	return &failure{status: http.StatusBadRequest, message: malformedPrefix + fmt.Sprintf(format, args...)}
 }

@@ -49,7 +49,7 @@ func (x *exchange) setQuota() {
 	}
 	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
-		x.failWith(err)
+		x.failAfterChange(err)
 		return
 	}
 	list := query.Quotas(v)

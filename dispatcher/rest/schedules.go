@@ -227,7 +227,7 @@ func (x *exchange) replySchedule(out api.ScheduleChange) {
 		out.Schedule, err = x.describeSchedule(v, s)
 	}
 	if err != nil {
-		x.failWith(err)
+		x.failAfterChange(err)
 		return
 	}
 	x.w.Header().Set("ETag", strconv.Quote(out.Revision))

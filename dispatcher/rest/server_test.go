@@ -179,6 +179,14 @@ func TestConcurrentRequestsAreLimited(t *testing.T) {
 	eventually(t, "slots are given back", func() bool { return s.inFlight.count() == 0 })
 }
 
+func TestARequestWithSeveralStepsTakesOneSlot(t *testing.T) {
+	cfg := testConfig()
+	cfg.Limits.MaxInFlight = 2
+	s := newServer(t, cfg, newNode())
+	wantEqual(t, "status", do(s, "POST", "/v1/drivers/dry-run?replace=true", minimal).Code, 200)
+	wantEqual(t, "slots in use afterwards", s.inFlight.count(), 0)
+}
+
 func TestASlowBodyHoldsNoSlotAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
