@@ -24,7 +24,7 @@ func newSubmit() *cobra.Command {
 		Short: "Submit a driver: a Spark application or a shell command",
 		Long: `Submits a Spark application or a shell command as a driver, and prints the driver's id.
 
-It takes the options of spark-submit. Put them before the jar or .py file, because everything after that is passed to
+It takes most options of spark-submit. Put them before the jar or .py file, because everything after that is passed to
 the application. If your files are on this machine, add --upload. Otherwise, the agents must be able to fetch them.
 
 If the connection fails, the command retries. A retry never submits the driver twice.

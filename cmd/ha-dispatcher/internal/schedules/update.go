@@ -64,7 +64,7 @@ func newScheduleUpdate() *cobra.Command {
 	c.Long = `Changes the settings of a schedule that you name, and keeps all others, including its secrets. It does not overwrite other
 changes that somebody makes at the same time. A change never starts a run by itself.
 
-The flags that describe the driver work before or after --. To remove a setting that is a text or a list, give its flag an
+The flags that describe the driver work before or after --. To remove an optional setting that is a text or a list, give its flag an
 empty value, as in --queue ''. For other properties, use --unset. --cron takes
 the same expressions as in 'schedule set', including L, W and #.
 

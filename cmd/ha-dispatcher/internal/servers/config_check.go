@@ -26,7 +26,7 @@ func newConfig() *cobra.Command {
 	var f serveFlags
 	check := &cobra.Command{
 		Use: "check FILE [flags of serve]", DisableFlagsInUseLine: true,
-		Short: "Report everything that is wrong with a configuration file",
+		Short: "Report what is wrong with a configuration file",
 		Long: `Checks a configuration file before you start a node with it. It reports settings that would prevent 'serve --config FILE'
 from starting, and certificates that others would reject.
 
