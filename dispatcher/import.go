@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // ErrImportOpen means that a new cluster is waiting for an import to complete.
@@ -104,6 +105,7 @@ type importing struct {
 	cmd   fsmpb.ImportDrivers
 	bytes int
 	out   []*ImportOutcome // for the drivers in cmd
+	begun bool             // an entry has been committed
 }
 
 // add adds a driver to the batch. If the batch is full, it flushes it first.
@@ -167,7 +169,12 @@ func (b *importing) propose(ctx context.Context) ([]*fsmpb.ImportResult, error) 
 func (b *importing) resolve(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.s.cfg.SubmitWait)
 	defer cancel()
-	return b.s.write(ctx, n, b.s.stamp("", ""), body)
+	r, err := b.s.write(ctx, n, b.s.stamp("", ""), body)
+	if err != nil && b.begun {
+		return nil, fmt.Errorf("%w: only some drivers were imported: %w", raftstore.ErrOutcomeUnknown, err)
+	}
+	b.begun = true
+	return r, err
 }
 
 // tryImport returns the expected result of Apply, based on this node's state.

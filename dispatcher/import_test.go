@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func toImport(n int, sub launch.Submission) (all []dispatcher.ImportedDriver) {
@@ -31,6 +32,13 @@ func TestALargeImportIsSplitAndFailsWithAnyOfItsEntries(t *testing.T) {
 		if _, err := svc.Import(t.Context(), "fw", part, false); !errors.Is(err, errBroken) {
 			t.Errorf("Import of %d drivers = %v, want the log's error", len(part), err)
 		}
+	}
+	log.BeforeNext(func() error {
+		log.BeforeNext(func() error { return errBroken })
+		return nil
+	})
+	if _, err := svc.Import(t.Context(), "fw", drivers, false); !errors.Is(err, raftstore.ErrOutcomeUnknown) {
+		t.Errorf("if the second entry fails, Import = %v, want an unknown outcome", err)
 	}
 	if _, err := svc.Import(t.Context(), "fw", drivers, false); err != nil || log.State.View().Len() != len(drivers) {
 		t.Errorf("%d of %d drivers were imported: %v", log.State.View().Len(), len(drivers), err)

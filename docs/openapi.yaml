@@ -175,7 +175,8 @@ paths:
         description: |
           Return only drivers that should have launched, started or ended by now: no known agent could ever run them,
           they are larger than a limit, they have been queued for 5 minutes and are not paused, `held` or `replacing`,
-          or Mesos has not confirmed a launch or kill for a minute. The first two checks cover at most 2,000 queued drivers.
+          or Mesos has not confirmed a launch or kill for a minute. For a kill, that minute follows the grace period.
+          The first two checks cover at most 2,000 queued drivers.
         schema: {type: boolean, default: false}
       - $ref: "#/components/parameters/Consistency"
     get:
@@ -3133,7 +3134,7 @@ components:
         registeredAt: {type: string, format: date-time}
         stoppedAt: {type: string, format: date-time}
         heardAt: {type: string, format: date-time, description: When a heartbeat of the driver was last committed.}
-        failoverTimeoutMs: {type: integer, format: int64, description: "Measured from `heardAt`, or from the latest change of leader if that is later."}
+        failoverTimeoutMs: {type: integer, format: int64, description: "Measured from the last heartbeat, which can be later than `heardAt`. A change of leader restarts it."}
         checkpoint: {type: boolean, description: "The executors survive a restart of their agent (`spark.mesos.executor.checkpoint`)."}
         fineGrained: {type: boolean, description: "The application launches tasks instead of executors (`spark.mesos.coarse=false`), so `live`, `running` and `draining` count tasks."}
         agentExecutors: {type: integer, description: "In fine-grained mode, the number of executors that run the tasks: one on each agent in use."}

@@ -71,7 +71,7 @@ func TestTheLeadersOwnTroubleEndsNoApplication(t *testing.T) {
 		fault func(*Config)
 		lasts time.Duration
 	}{
-		"it is deposed": {func(c *Config) { c.Clock, c.Log = time.Now, deposed{c.Log.(*fake.Log)} }, 75 * time.Second},
+		"it is deposed": {func(c *Config) { c.Clock, c.Log = time.Now, deposed{c.Log.(*fake.Log)} }, 2 * time.Minute},
 		"its clock jumps": {func(c *Config) {
 			began := time.Now()
 			c.Clock = func() time.Time {

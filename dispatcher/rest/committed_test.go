@@ -48,3 +48,16 @@ func TestACommittedChangeIsNotReportedAsNotExecuted(t *testing.T) {
 		wantEqual(t, c.path+": outcome", errorOf(t, w.Body.Bytes()).Outcome, api.OutcomeUnknown)
 	}
 }
+
+// incompleteImport loses its leader between the drivers and the completion.
+type incompleteImport struct{ *importing }
+
+func (incompleteImport) CompleteImport(context.Context, string) error { return raftstore.ErrNoLeader }
+
+func TestAPartialImportIsNotReportedAsNotExecuted(t *testing.T) {
+	s := newServer(t, testConfig(), incompleteImport{&importing{node: newNode()}})
+	for drivers, want := range map[string]api.Outcome{"": notExecuted, driverJSON("a"): outcomeUnknown} {
+		w := do(s, "POST", importPath, `{"frameworkId":"fw","complete":true,"drivers":[`+drivers+`]}`)
+		wantEqual(t, "outcome", errorOf(t, w.Body.Bytes()).Outcome, want)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Importer imports drivers from another dispatcher. If a Dispatcher implements
@@ -57,13 +58,13 @@ func (x *exchange) importDrivers() {
 	}
 	if recorder != nil && !q.DryRun {
 		if err := recorder.RecordLeftOut(x.r.Context(), q.FrameworkID, *q.LeftOut); err != nil {
-			x.failImport(err)
+			x.failImport(err, len(drivers) > 0)
 			return
 		}
 	}
 	if q.Complete && !q.DryRun && !refused {
 		if err := importer.CompleteImport(x.r.Context(), q.FrameworkID); err != nil {
-			x.failImport(err)
+			x.failImport(err, len(drivers) > 0 || recorder != nil)
 			return
 		}
 		out.Complete = true
@@ -89,13 +90,16 @@ func (x *exchange) importRecord() {
 	x.replyJSON(record)
 }
 
-// failImport reports a framework other than the cluster's as a conflict.
-func (x *exchange) failImport(err error) {
+// failImport reports a framework other than the cluster's as a conflict. begun says that an earlier step of the request
+// has succeeded.
+func (x *exchange) failImport(err error, begun bool) {
 	switch refused, ok := errors.AsType[*fsm.RefusedError](err); {
 	case ok && refused.Code == fsm.CodeFrameworkID:
 		x.fail(&failure{status: http.StatusConflict, message: refused.Error(), outcome: notExecuted})
 	case ok && refused.Code == fsm.CodeMalformed:
 		x.fail(badRequest("%s", refused.Message))
+	case !ok && begun:
+		x.failWith(errors.Join(raftstore.ErrOutcomeUnknown, err))
 	default:
 		x.failWith(err)
 	}

@@ -73,8 +73,8 @@ type AppStatus struct {
 	Expired      bool       `json:"expired,omitempty"`
 	RegisteredAt time.Time  `json:"registeredAt"`
 	StoppedAt    *time.Time `json:"stoppedAt,omitempty"`
-	HeardAt      time.Time  `json:"heardAt"` // time of the last heartbeat from its driver
-	// FailoverTimeoutMs counts from HeardAt.
+	HeardAt      time.Time  `json:"heardAt"` // when a heartbeat from its driver was last committed
+	// FailoverTimeoutMs counts from the last heartbeat, which can be later than HeardAt.
 	FailoverTimeoutMs int64          `json:"failoverTimeoutMs"`
 	Totals            []ProfileTotal `json:"totals"`
 	Hosts             []string       `json:"hosts,omitempty"` // preferred

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -109,10 +110,10 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 	if own == nil || offered.Leaf.Equal(own.Leaf) {
 		return nil
 	}
-	if time.Now().After(own.Leaf.NotAfter) || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
+	_, ca := f.Certificates()
+	if expired(own, ca) || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
 		return nil
 	}
-	_, ca := f.Certificates()
 	sameIssuer := ca != nil && signer(offered, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})) != nil
 	var voters int
 	var doubters []string
@@ -130,4 +131,10 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 	}
 	return fmt.Errorf("raftstore: no majority trusts the new certificate in %s yet; add its CA to the CA file of %s; %w",
 		f.cfg.CertFile, strings.Join(doubters, " and "), filewatch.ErrTryAgain)
+}
+
+// expired reports whether a certificate, an intermediate or their CA has expired. ca may be nil.
+func expired(cert *tls.Certificate, ca *x509.Certificate) bool {
+	chain, _ := x509.ParseCertificates(slices.Concat(cert.Certificate...))
+	return slices.ContainsFunc(append(chain, ca), func(c *x509.Certificate) bool { return c != nil && time.Now().After(c.NotAfter) })
 }
