@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
 // maxQuotaTexts is a little less than the log accepts, because release 0.3.0 cannot restore the longest quotas.
@@ -19,10 +20,11 @@ const maxQuotaTexts = 4000
 func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	if len(c.Queue)+len(c.User)+len(c.Note)+len(req.User) > maxQuotaTexts {
+	note := redact.Text(s.Redaction(), c.Note) // its readers know only the default pattern
+	if len(c.Queue)+len(c.User)+len(note)+len(req.User) > maxQuotaTexts {
 		return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: fmt.Sprintf("the name and the note can have %d bytes together; shorten the note", maxQuotaTexts)}
 	}
-	next := &fsm.Quota{Queue: c.Queue, User: c.User, Note: c.Note, ChangedBy: req.User}
+	next := &fsm.Quota{Queue: c.Queue, User: c.User, Note: note, ChangedBy: req.User}
 	keep := &fsmpb.QuotaFields{
 		Running: !take(&next.Running, c.Running), Cores: !take(&next.Cores, c.Cores), Paused: !take(&next.Paused, c.Paused),
 		TotalCores: !take(&next.TotalCores, c.TotalCores), TotalMemMib: !take(&next.TotalMemMib, c.TotalMemoryMiB),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,8 +17,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -434,4 +437,16 @@ func TestARefusalIsNotReportedAsASuccess(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTheNoteOfAPauseIsRedactedWithTheNodesPattern(t *testing.T) {
+	log := &fake.Log{State: fsm.New()}
+	svc := dispatcher.NewService(dispatcher.Config{Launch: launch.DispatcherConf{Redaction: regexp.MustCompile("pin")}}, log, log.State)
+	change := api.QuotaChange{Queue: "default", Paused: new(true), Note: "new pin=hunter33"}
+	if err := svc.SetQuota(t.Context(), change, dispatcher.Request{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := log.State.View().Quota("default", "").Note, "new pin="+redact.Mark; got != want {
+		t.Errorf("the stored note is %q, want %q", got, want)
+	}
 }

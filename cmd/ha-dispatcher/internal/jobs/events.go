@@ -99,6 +99,9 @@ func driverEvents(ctx context.Context, cl *client.Client, find finder, word stri
 		})
 	}
 	if err == nil && shown == 0 && ended {
+		if since > 0 {
+			return fmt.Errorf("%s has ended, and the servers have none of its events after number %d: leave out --since to see all", id, since)
+		}
 		err = fmt.Errorf("%s has ended, and the servers no longer have its events: 'ha-dispatcher status %[1]s' shows its attempts", id)
 	}
 	return err

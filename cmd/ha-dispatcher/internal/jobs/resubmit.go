@@ -36,8 +36,8 @@ also skip B if it succeeded. With --wait, the command waits for these earlier re
 There is one exception: if your filters match B but not A, which can happen with --since, B runs again although it
 succeeded. Add --failed to prevent that.
 
-To repeat jobs that have been resubmitted already, add --again. If the filters match both A
-and B, only B is resubmitted. But if B was resubmitted as C, and they match only A and C, the job runs twice.
+To repeat jobs that have been resubmitted already, add --again. Each job still runs only once: if the filters match both A
+and B, only B is resubmitted.
 ` + aboutDriverIDs,
 		Example: `  ha-dispatcher resubmit driver-20261217093000-0042
 
@@ -62,7 +62,7 @@ and B, only B is resubmitted. But if B was resubmitted as C, and they match only
 				var skipped []string
 				which.narrow = func(drivers []api.Summary) (open []api.Summary, err error) {
 					if again {
-						return oncePerJob(drivers), nil
+						return oncePerJob(c.Context(), cl, drivers)
 					}
 					open, skipped, err = which.withoutRepeats(c.Context(), cl, drivers, key != "")
 					return open, err

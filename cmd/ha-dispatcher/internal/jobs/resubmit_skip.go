@@ -3,7 +3,6 @@ package jobs
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,10 +20,31 @@ func idSet(drivers []api.Summary) map[string]bool {
 	return ids
 }
 
-// oncePerJob removes the drivers whose resubmission is selected as well.
-func oncePerJob(drivers []api.Summary) []api.Summary {
+// oncePerJob removes the drivers that lead to another selected one, through any number of resubmissions.
+func oncePerJob(ctx context.Context, cl *client.Client, drivers []api.Summary) (latest []api.Summary, err error) {
 	selected := idSet(drivers)
-	return slices.DeleteFunc(drivers, func(d api.Summary) bool { return selected[d.ResubmittedAs] })
+	repeated := make(map[string]bool) // bridges a resubmission whose record is gone
+	for _, d := range drivers {
+		repeated[d.ResubmissionOf] = true
+	}
+	for _, d := range drivers {
+		next := d.ResubmittedAs
+		for next != "" && !selected[next] && !repeated[next] {
+			later, err := cl.Get(ctx, next)
+			switch {
+			case cli.IsNotFound(err):
+				next = ""
+			case err != nil:
+				return nil, fmt.Errorf("look up the resubmissions of %s: %w", d.ID, err)
+			default:
+				next = later.ResubmittedAs
+			}
+		}
+		if next == "" {
+			latest = append(latest, d)
+		}
+	}
+	return latest, nil
 }
 
 // withoutRepeats splits the selected drivers into those to resubmit, and those that the same command may have dealt
