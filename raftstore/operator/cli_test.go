@@ -153,6 +153,10 @@ func investigateAPanic(t *testing.T, format uint32) {
 	offline(1, "copy its directory", "backup", filepath.Join(t.TempDir(), "backup"))
 	offline(1, "but not 999", "log", "-index", "999")
 	run(t, buggy, 1, "Use --encryption-key-file", "log", "-data-dir", dir)
+	// A recovery leaves a snapshot, whose key is checked before the log's.
+	sound := operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	run(t, sound, 0, "", "recover", "-yes", "-peers", "n1=127.0.0.1:7078", "-data-dir", dir, "-encryption-key-file", keys)
+	run(t, buggy, 1, "Use --encryption-key-file", "state", "-data-dir", dir)
 }
 
 func TestASurvivorIsBackedUpAndRecovered(t *testing.T) {

@@ -2,9 +2,12 @@ package operator
 
 import (
 	"cmp"
+	"errors"
 	"log/slog"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -17,6 +20,9 @@ type stoppedLog struct {
 
 func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
 	files, err := storage.OpenStopped(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
+	if missing, ok := errors.AsType[*errs.KeyError](err); ok {
+		return nil, (*raftstore.KeyError)(missing)
+	}
 	if err != nil {
 		return nil, err
 	}

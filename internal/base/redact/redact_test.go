@@ -162,3 +162,24 @@ func TestRedactHidesByKeyAndByValue(t *testing.T) {
 		t.Error("an empty pattern must redact nothing")
 	}
 }
+
+func TestOptionsOfOtherProgramsAndSentencesStayVisible(t *testing.T) {
+	for text, secret := range map[string]string{
+		"sshpass -e ssh -p 2222 h":                 "",
+		"sshpass -f file scp -p /data/in.csv h:":   "",
+		"docker run --name mongo -p 27017 mongo":   "",
+		"Authorization: denied by policy":          "",
+		"sshpass -p 123456 ssh -p 2222 h":          "123456",
+		"sshpass -e ssh h mongo -p 123456":         "123456",
+		"sshpass -e ssh h sshpass -p 123456 ssh i": "123456",
+		"Authorization: Bearer abcdef was invalid": "abcdef",
+	} {
+		want := text
+		if secret != "" {
+			want = strings.Replace(text, secret, Mark, 1)
+		}
+		if got := Text(DefaultPattern, text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -27,8 +27,8 @@ var (
 	shapes = []shape{
 		inField(begin("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
 		{begins: begin("orization", "ORIZATION"), re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
-		// Written exactly like a header, it may have any scheme or none.
-		{begins: begin("Authorization"),
+		// Written exactly like a header, it may have any scheme or none. Three plain words are a sentence instead.
+		{begins: begin("Authorization"), unless: regexp.MustCompile(`^Authorization: [A-Z]?[a-z]+ [a-z]{1,7} [a-z]+(?:[\s\x00.,]|$)`),
 			re: regexp.MustCompile(`\bAuthorization["'\\]*:[ "'\\]*(?:(?:Basic|Bearer)\x00|[A-Za-z-]+[ \\]+)?([^\s\x00"'\\,;]+)`)},
 		{begins: begin("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
 		inField(begin("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
@@ -42,7 +42,8 @@ var (
 	// commands match a command line up to the password, for programs in which an option such as -p takes one.
 	commands = []shape{
 		inCommand("-p", `mysql\w*|mariadb[\w-]*`, ``),
-		inCommand("-p", `sshpass|mongo\w*|cqlsh|beeline|(?:docker|podman|helm registry)[\s\x00]login`, `[\s\x00=]*`),
+		inCommand("-p", `sshpass`, `[\s\x00=]*`),
+		inCommand("-p", `mongo\w*|cqlsh|beeline|(?:docker|podman|helm registry)[\s\x00]login`, `[\s\x00=]*`),
 		inCommand("-a", `redis-cli`, `[\s\x00]*`),
 		inCommand("-w", `ldap\w+|beeline`, `[\s\x00]*`),
 		inCommand("-P", `sqlcmd|bcp|isql|unzip|zip`, `[\s\x00]*`),
@@ -60,13 +61,16 @@ var (
 	notAfterP = regexp.MustCompile(`^(?:[\d.:]+(?:/\w+)?(?:[\s\x00]|$)|[-/])`)
 	// notAPassword is narrower, for programs that are known to take one: a container's ports, the rest of a URL, or a long option.
 	notAPassword = regexp.MustCompile(`^(?:[\d.:]+:\d+(?:/\w+)?(?:[\s\x00]|$)|//|--[a-z])`)
+	// otherProgram matches a command line whose -p belongs to a program that sshpass runs, or follows a container's name.
+	otherProgram = regexp.MustCompile(`(?:sshpass.*[\s\x00/](?:ssh|scp|sftp|rsync)` +
+		`(?:[\s\x00]-\w+(?:[\s\x00][^\s\x00]+)?)*|--name[\s\x00][\w-]+)[\s\x00]-p[\s\x00]*$`)
 )
 
 type shape struct {
 	begins []beginning
 	also   string // every match contains this too
 	re     *regexp.Regexp
-	unless *regexp.Regexp // replaces notAPassword for a command
+	unless *regexp.Regexp // for a command, replaces notAPassword; otherwise, rules out a match that begins like this
 	field  bool           // no match contains white space, so only the fields with a marker are searched
 }
 
@@ -164,6 +168,9 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 	groups := func(shapes []shape) {
 		for i := range shapes {
 			for _, m := range shapes[i].in(text, bytes) {
+				if unless := shapes[i].unless; unless != nil && unless.MatchString(text[m[0]:]) {
+					continue
+				}
 				for i := 2; i < len(m); i += 2 {
 					if m[i] >= 0 {
 						secrets = append(secrets, span{m[i], m[i+1]})
@@ -182,14 +189,19 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 	}
 	s := scan{text: text}
 	for i := range commands {
-		unless := cmp.Or(commands[i].unless, notAPassword)
 		for _, m := range commands[i].in(text, bytes) {
-			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !unless.MatchString(text[from:]) {
+			if from := m[1]; from < len(text) && text[from] != ' ' && text[from] != 0 && !commands[i].takesOther(text, m) {
 				secrets = append(secrets, s.valueAt(from, endsAtBlank))
 			}
 		}
 	}
 	return secrets
+}
+
+// takesOther reports whether what follows a command's match is no password after all.
+func (s *shape) takesOther(text string, match []int) bool {
+	line, value := text[max(0, match[0]-len("--name")):match[1]], text[match[1]:]
+	return cmp.Or(s.unless, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
 }
 
 // inURLs finds user:password and signatures in all URLs in a text, which may be the tail of a URL, a list, a

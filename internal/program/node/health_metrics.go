@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
 // healthMetrics exports what this node would tell 'cluster health'.
@@ -57,7 +58,7 @@ func (h healthMetrics) Collect(out chan<- prometheus.Metric) {
 		if c.Leader != "" || m.ID == h.self { // a node that is cut off would blame all the others
 			gauge(memberHealthy, oneIf(m.Healthy), m.ID)
 			gauge(memberCannotLead, oneIf(m.CannotLead != ""), m.ID)
-			gauge(memberWarning, oneIf(m.Warning != "" || m.Healthy && m.Problem != "" && !m.Differs), m.ID)
+			gauge(memberWarning, oneIf(nodeadmin.WarnsOfMember(m.Warning) || (m.Healthy && m.Problem != "" && !m.Differs)), m.ID)
 		}
 	}
 }

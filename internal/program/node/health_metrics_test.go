@@ -9,12 +9,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
+	outage := raftstore.ErrOutage.Error() + ": Mesos is down" // which has an alert of its own
 	nodes := []api.ClusterNode{
-		{ID: "n1", Voter: true, Healthy: true}, {ID: "n2", Voter: true, Problem: "disk full"},
-		{ID: "n3", Voter: true, Healthy: true, Warning: "clock", CannotLead: "secret"},
+		{ID: "n1", Voter: true, Healthy: true, Warning: outage}, {ID: "n2", Voter: true, Problem: "disk full"},
+		{ID: "n3", Voter: true, Healthy: true, Warning: nodeadmin.JoinWarnings(outage, "clock"), CannotLead: "secret"},
 	}
 	for want, c := range map[string]api.Cluster{
 		"can_lose_nodes 0 has_leader 1 member_cannot_lead 0 0 1 member_healthy 1 0 1 member_warning 0 0 1 voters 3": {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 )
 
@@ -59,7 +59,6 @@ func (n *Node) reportUploads(ctx context.Context, members []api.ClusterNode) {
 		if m.LacksFiles = lacking[m.ID]; m.LacksFiles > 0 {
 			m.Problem = strings.TrimPrefix(m.Problem+"; it lacks uploaded files, so don't replace another disk or remove another node yet", "; ")
 		}
-		all := slices.Insert(n.uploads.Warnings(m.ID), 0, m.Warning)
-		m.Warning = strings.TrimPrefix(strings.Join(all, "; "), "; ")
+		m.Warning = nodeadmin.JoinWarnings(m.Warning, strings.Join(n.uploads.Warnings(m.ID), "; "))
 	}
 }

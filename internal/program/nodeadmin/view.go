@@ -57,7 +57,16 @@ func (m Member) Trouble() string {
 	return strings.TrimPrefix(m.Problem+"; it could not take over: "+m.CannotLead, "; ")
 }
 
+const warningSeparator = "; also, "
+
 // JoinWarnings combines those of a member's warnings that are not empty.
 func JoinWarnings(all ...string) string {
-	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), "; also, ")
+	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), warningSeparator)
+}
+
+// WarnsOfMember reports whether joined warnings say more than that another system has an outage.
+func WarnsOfMember(warnings string) bool {
+	return slices.ContainsFunc(strings.Split(warnings, warningSeparator), func(w string) bool {
+		return w != "" && !strings.HasPrefix(w, raftstore.ErrOutage.Error())
+	})
 }

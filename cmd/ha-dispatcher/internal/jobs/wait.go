@@ -63,9 +63,13 @@ func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.Client
 		}{d, s}
 	}
 	var err error
-	if cf.JSON {
+	switch {
+	case cf.JSON:
 		err = cli.PrintJSON(os.Stdout, s.reply)
-	} else if !a.follow {
+	case a.follow:
+	case a.wait:
+		_, err = fmt.Println(s.id)
+	default:
 		fmt.Println(s.id) // an error would make a script submit again
 	}
 	return cmp.Or(err, failure)
