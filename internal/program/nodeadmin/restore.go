@@ -82,7 +82,7 @@ func (b *Backup) Restore(to Target) error {
 	kept, err := b.keepPresentState(to.Save)
 	if err != nil {
 		return fmt.Errorf("nothing was restored, because the cluster's present state could not be saved first: %w\n"+
-			"If the cluster has a leader that you can reach, and you don't need that state, add --%s", err, DiscardFlag)
+			"Correct that, and try again. If only the saving fails, and you don't need that state, add --%s", err, DiscardFlag)
 	}
 	refused, err := to.Send()
 	if kept == "" {

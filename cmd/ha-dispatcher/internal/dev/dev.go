@@ -64,7 +64,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 	fl := c.Flags()
 	fl.IntVar(&o.Nodes, "nodes", 3, "number of nodes")
 	fl.IntVar(&o.Agents, "agents", 2, "number of agents in the small Mesos")
-	fl.IntVar(&o.Port, "port", 7077, "REST port of the first node; each additional node adds 10")
+	fl.IntVar(&o.Port, "port", 7077, "REST port of the first node, which uses the next port for Raft; each additional node adds 10")
 	fl.IntVar(&o.WebUIPort, "webui-port", 8081, "web UI port of the first node; each additional node adds 10")
 	fl.StringVar(&o.DataDir, "data-dir", "", "directory for all data (default: a temporary one, removed at the end)")
 	fl.StringVar(&o.MesosURL, "mesos", "", "URL of a Mesos to use instead of the small one")
