@@ -79,7 +79,7 @@ func New(cfg Config) (*Client, error) {
 	c.http = &http.Client{
 		Transport: &http.Transport{
 			DialContext:           dial.Over(cfg.Dialer, net.Dialer{Timeout: 3 * time.Second}),
-			TLSClientConfig:       cfg.TLS,
+			TLSClientConfig:       cfg.TLS.Clone(), // the transport changes it
 			TLSHandshakeTimeout:   5 * time.Second,
 			ExpectContinueTimeout: time.Second,
 			MaxIdleConnsPerHost:   16,

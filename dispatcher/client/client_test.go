@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -357,5 +358,21 @@ func TestADryRunIsRepeatedAfterALostResponse(t *testing.T) {
 	c := connect(t, Config{Servers: []string{serve(t, hangUp).URL, serve(t, reply{200, "{}"}).URL}})
 	if _, err := c.DryRun(t.Context(), api.CreateRequest{}); err != nil {
 		t.Error(err)
+	}
+}
+
+// Clients that share a configuration would otherwise race.
+func TestTheCallersTLSConfigIsNotChanged(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+	defer server.Close()
+	shared := &tls.Config{RootCAs: x509.NewCertPool()}
+	shared.RootCAs.AddCert(server.Certificate())
+	c, err := New(Config{Servers: []string{server.URL}, TLS: shared})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Cluster(t.Context()); err != nil || shared.NextProtos != nil {
+		t.Errorf("got %v and the protocols %q, want neither", err, shared.NextProtos)
 	}
 }
