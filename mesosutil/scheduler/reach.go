@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
 )
 
 // Reach calls the function Reach with the client's configuration. The client need not be running.
@@ -25,7 +26,8 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: c.TLS, DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
+		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
+		DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
 	}}
 	at := masters{scheme: scheme}
 	var failures []error

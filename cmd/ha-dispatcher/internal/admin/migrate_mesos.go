@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
@@ -152,5 +153,6 @@ func mesosHTTP() (c *http.Client, scheme string, err error) {
 	} else {
 		scheme = "http"
 	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure, Proxy: http.ProxyFromEnvironment}}, scheme, err
+	transport := &http.Transport{TLSClientConfig: mesostls.Compatible(secure), Proxy: http.ProxyFromEnvironment}
+	return &http.Client{Transport: transport}, scheme, err
 }

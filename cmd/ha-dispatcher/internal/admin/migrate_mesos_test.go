@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -77,4 +78,23 @@ func TestMigrateWarnsAboutAMistypedMasterPath(t *testing.T) {
 			t.Errorf("%q: got %v, want %d warnings", configured, got, want)
 		}
 	}
+}
+
+func TestMigrateSpeaksMesosDefaultCiphers(t *testing.T) {
+	master := httptest.NewUnstartedServer(http.NotFoundHandler())
+	master.TLS = &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}}
+	master.StartTLS()
+	defer master.Close()
+	t.Setenv("LIBPROCESS_SSL_ENABLED", "1")
+	t.Setenv("LIBPROCESS_SSL_VERIFY_CERT", "0")
+	c, _, err := mesosHTTP()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.CloseIdleConnections()
+	response, err := c.Get(master.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
 }
