@@ -165,14 +165,18 @@ func TestRedactHidesByKeyAndByValue(t *testing.T) {
 
 func TestOptionsOfOtherProgramsAndSentencesStayVisible(t *testing.T) {
 	for text, secret := range map[string]string{
-		"sshpass -e ssh -p 2222 h":                 "",
-		"sshpass -f file scp -p /data/in.csv h:":   "",
-		"docker run --name mongo -p 27017 mongo":   "",
-		"Authorization: denied by policy":          "",
-		"sshpass -p 123456 ssh -p 2222 h":          "123456",
-		"sshpass -e ssh h mongo -p 123456":         "123456",
-		"sshpass -e ssh h sshpass -p 123456 ssh i": "123456",
-		"Authorization: Bearer abcdef was invalid": "abcdef",
+		"sshpass -e ssh h mkdir -p /data":                     "",
+		"docker run --name mongo -d -p 27017 mongo":           "",
+		"beeline --name ann -p 123456":                        "123456",
+		`sshpass -e ssh -o Proxy="sshpass -p 123456 ssh j" h`: "123456",
+		"sshpass -e ssh -p 2222 h":                            "",
+		"sshpass -f file scp -p /data/in.csv h:":              "",
+		"docker run --name mongo -p 27017 mongo":              "",
+		"Authorization: denied by policy":                     "",
+		"sshpass -p 123456 ssh -p 2222 h":                     "123456",
+		"sshpass -e ssh h mongo -p 123456":                    "123456",
+		"sshpass -e ssh h sshpass -p 123456 ssh i":            "123456",
+		"Authorization: Bearer abcdef was invalid":            "abcdef",
 	} {
 		want := text
 		if secret != "" {

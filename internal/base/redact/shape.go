@@ -62,8 +62,7 @@ var (
 	// notAPassword is narrower, for programs that are known to take one: a container's ports, the rest of a URL, or a long option.
 	notAPassword = regexp.MustCompile(`^(?:[\d.:]+:\d+(?:/\w+)?(?:[\s\x00]|$)|//|--[a-z])`)
 	// otherProgram matches a command line whose -p belongs to a program that sshpass runs, or follows a container's name.
-	otherProgram = regexp.MustCompile(`(?:sshpass.*[\s\x00/](?:ssh|scp|sftp|rsync)` +
-		`(?:[\s\x00]-\w+(?:[\s\x00][^\s\x00]+)?)*|--name[\s\x00][\w-]+)[\s\x00]-p[\s\x00]*$`)
+	otherProgram = regexp.MustCompile(`^sshpass.*[\s\x00/](?:ssh|scp|sftp|rsync)[\s\x00]|^--name[\s\x00][\w-]+(?:[\s\x00]-\w+)+[\s\x00]*$`)
 )
 
 type shape struct {
@@ -201,6 +200,7 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 // takesOther reports whether what follows a command's match is no password after all.
 func (s *shape) takesOther(text string, match []int) bool {
 	line, value := text[max(0, match[0]-len("--name")):match[1]], text[match[1]:]
+	line = line[max(0, strings.LastIndex(line, "sshpass")):] // one may run another
 	return cmp.Or(s.unless, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
 }
 

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -110,10 +109,10 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 	if own == nil || offered.Leaf.Equal(own.Leaf) {
 		return nil
 	}
-	_, ca := f.Certificates()
-	if expired(own, ca) || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
+	if f.expired() || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
 		return nil
 	}
+	_, ca := f.Certificates()
 	sameIssuer := ca != nil && signer(offered, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})) != nil
 	var voters int
 	var doubters []string
@@ -133,8 +132,10 @@ func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCer
 		f.cfg.CertFile, strings.Join(doubters, " and "), filewatch.ErrTryAgain)
 }
 
-// expired reports whether a certificate, an intermediate or their CA has expired. ca may be nil.
-func expired(cert *tls.Certificate, ca *x509.Certificate) bool {
-	chain, _ := x509.ParseCertificates(slices.Concat(cert.Certificate...))
-	return slices.ContainsFunc(append(chain, ca), func(c *x509.Certificate) bool { return c != nil && time.Now().After(c.NotAfter) })
+// expired reports whether the certificate in use is rejected because it, an intermediate or their CA has expired.
+func (f *TLSFiles) expired() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](certs.CheckTrust(f.cert, f.roots))
+	return ok && invalid.Reason == x509.Expired
 }
