@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     container:
       image: golang:1.26-bookworm # Debian 12, as root
       # Tests create network namespaces and boot systemd-nspawn. --init reaps orphaned tasks.
