@@ -131,8 +131,11 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 // stayConnected maintains a connection to one member until ctx ends.
 func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 	backoff := time.Millisecond
+	var process string // the incarnation that answered last
+	var lost time.Time // when it was last found to be unreachable
 	for ctx.Err() == nil {
 		term := m.termLedBy(st.peer) // read before dialing, so that the result refers to this leader
+		dialed := time.Now()
 		dctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
 		conn, h, err := m.connect(dctx, st.peer)
 		cancel()
@@ -142,12 +145,17 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 			}
 			return
 		}
+		if err == nil && process != "" && h.Incarnation != process {
+			m.hangUp(st, lost) // after a reboot, connections to the old process stall as they do after a silence
+		}
 		m.recordDial(st, term, h, err)
 		if err == nil {
-			backoff = time.Millisecond
+			backoff, process = time.Millisecond, h.Incarnation
 			m.hangUpIfSilent(st, m.sendEchoes(ctx, st, conn))
+			lost = time.Now()
 			continue // redial at once to find out whether the process is still alive
 		}
+		lost = dialed
 		m.hangUpIfSilent(st, err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			backoff = min(backoff, MaxRedialRefused)
@@ -161,10 +169,13 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 // them again at ever longer intervals, so those connections would stay stalled long after the network is back.
 func (m *Monitor) hangUpIfSilent(st *Member, err error) {
 	if network.IsSilence(err) {
-		m.mux.HangUp(func(c network.Connection) bool {
-			return c.To == st.peer.ID && time.Since(c.Dialed) >= SilentAfter-EchoEvery
-		})
+		m.hangUp(st, time.Now().Add(-(SilentAfter - EchoEvery)))
 	}
+}
+
+// hangUp closes the connections that this node opened to a member before the given time.
+func (m *Monitor) hangUp(st *Member, before time.Time) {
+	m.mux.HangUp(func(c network.Connection) bool { return c.To == st.peer.ID && c.Dialed.Before(before) })
 }
 
 // Reconnected returns a channel that is closed when this node next connects to a member. It is nil for other nodes.

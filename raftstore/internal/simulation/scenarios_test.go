@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
 // scenario runs a script on three sound nodes with the default settings, under all checks of the simulation.
@@ -31,6 +32,34 @@ func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
 			w.Inject(fault, w.Follower(), 27*time.Second)
 			w.CheckServing(sim.ServeLimit, w.Hosts()...)
 		})
+	}
+}
+
+// The host is up only between the kernel's attempts to send it the forwarded commands. It is never silent for long.
+func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
+	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
+		w.Settle()
+		h := w.LeadingHost()
+		var faults sync.WaitGroup
+		faults.Go(func() {
+			w.Inject("power", h, 1450*time.Millisecond)
+			w.Sleep(1300 * time.Millisecond)
+			w.Inject("power", h, 400*time.Millisecond)
+		})
+		w.Sleep(time.Millisecond)
+		w.CheckServing(sim.ServeLimit, w.Others(h)...)
+		faults.Wait()
+		w.Sleep(liveness.EchoEvery) // the others notice the reboot by then
+		w.Settle()
+		handOver(w, h)
+		w.CheckServing(500*time.Millisecond, w.Hosts()...)
+	})
+}
+
+func handOver(w *sim.World, to *sim.Host) {
+	transfer := func(ctx context.Context, p *sim.Process) error { return p.Store.Transfer(ctx, to.ID) }
+	if err := w.Operate(w.LeadingHost(), "transfer", time.Second, transfer); err != nil {
+		w.Failf("%s does not take over: %v", to, err)
 	}
 }
 

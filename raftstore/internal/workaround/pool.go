@@ -11,7 +11,7 @@ import (
 const maxPool = 3
 
 // pastDeadConnections repeats a call until it has had a new connection. raft's idle connections break unnoticed when
-// the other node restarts, and it asks for each vote only once.
+// the other node restarts, and it sends the following requests only once.
 func pastDeadConnections(call func() error) (err error) {
 	for range maxPool + 1 {
 		err = call()
@@ -37,4 +37,9 @@ func (t Transport) RequestPreVote(
 		return errUnwritten
 	}
 	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, r) })
+}
+
+// TimeoutNow tells a successor to stand. At worst, a repeated request costs another election.
+func (t Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
+	return pastDeadConnections(func() error { return t.NetworkTransport.TimeoutNow(id, target, q, r) })
 }
