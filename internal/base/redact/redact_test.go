@@ -172,6 +172,8 @@ func TestOptionsOfOtherProgramsAndSentencesStayVisible(t *testing.T) {
 		"sshpass -e ssh -p 2222 h":                            "",
 		"sshpass -f file scp -p /data/in.csv h:":              "",
 		"docker run --name mongo -p 27017 mongo":              "",
+		"Authorization: access denied.":                       "",
+		"Authorization: Splunk hunter was sent":               "hunter",
 		"Authorization: denied by policy":                     "",
 		"sshpass -p 123456 ssh -p 2222 h":                     "123456",
 		"sshpass -e ssh h mongo -p 123456":                    "123456",

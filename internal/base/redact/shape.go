@@ -27,8 +27,8 @@ var (
 	shapes = []shape{
 		inField(begin("@"), `(?:^|[\s\x00="'])[\w.-]+:([^\s\x00:@/"']+)@[\w.-]+:\d{2,5}\b`),
 		{begins: begin("orization", "ORIZATION"), re: regexp.MustCompile(`(?i)\bauthorization\b[\])"'\\]*\s*(?:[:=,]|->)[\s\x00\\"']*(?:(?:basic|bearer|negotiate|digest|token|api-?key|ntlm)[\s\x00\\]+([^\s\x00"'\\,;]+)|([\w.~+/=-]{16,}))`)},
-		// Written exactly like a header, it may have any scheme or none. Three plain words are a sentence instead.
-		{begins: begin("Authorization"), unless: regexp.MustCompile(`^Authorization: [A-Z]?[a-z]+ [a-z]{1,7} [a-z]+(?:[\s\x00.,]|$)`),
+		// Written exactly like a header, it may have any scheme or none.
+		{begins: begin("Authorization"), unless: verdict,
 			re: regexp.MustCompile(`\bAuthorization["'\\]*:[ "'\\]*(?:(?:Basic|Bearer)\x00|[A-Za-z-]+[ \\]+)?([^\s\x00"'\\,;]+)`)},
 		{begins: begin("earer", "EARER"), re: regexp.MustCompile(`(?i)\bbearer\s+([\w.~+/=-]{16,})`)},
 		inField(begin("%40"), `(?i)%3A%2F%2F[^\s\x00%&]+%3A([^\s\x00&]+?)%40`), // a URL in a URL
@@ -39,6 +39,9 @@ var (
 		{begins: begin("aws_"), re: regexp.MustCompile(`\baws_s(?:ecret_access_key|ession_token)[\s\x00]+([^\s\x00=:]+)`)},
 		{begins: begin("PRIVATE KEY"), re: regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.*?)(?:-----END|$)`)},
 	}
+	// verdict matches a sentence that begins like a header, such as "Authorization: access denied".
+	verdict = regexp.MustCompile(`^Authorization: (?i:(?:[a-z]+ )?` +
+		`(?:denied|failed|refused|missing|required|invalid|is|not))\.?(?:[\s\x00,]|$)`)
 	// commands match a command line up to the password, for programs in which an option such as -p takes one.
 	commands = []shape{
 		inCommand("-p", `mysql\w*|mariadb[\w-]*`, ``),
@@ -54,7 +57,7 @@ var (
 		inCommand("--proxy-user", `curl`, userOf),
 		inCommand("-U", `smbclient`, `[\s\x00]*[^\s\x00%]+%`),
 		{begins: begin("-auth", "-credentials", "-login"), re: regexp.MustCompile(`--(?:[\w-]+-)?(?:auth|credentials|login)` + userOf)},
-		{begins: begin(" -p", "\x00-p"), unless: notAfterP,
+		{begins: begin(" -p", "\x00-p"), other: notAfterP,
 			re: regexp.MustCompile(`(?:^|[\s\x00])(?:-u|-U|--user|--username)[\s\x00=]+[^\s\x00-][^\s\x00]*[\s\x00]+-p[\s\x00]+`)},
 	}
 	// notAfterP matches what -p takes in other commands: ports and paths.
@@ -69,7 +72,8 @@ type shape struct {
 	begins []beginning
 	also   string // every match contains this too
 	re     *regexp.Regexp
-	unless *regexp.Regexp // for a command, replaces notAPassword; otherwise, rules out a match that begins like this
+	unless *regexp.Regexp // rules out a match that begins like this
+	other  *regexp.Regexp // for a command, replaces notAPassword
 	field  bool           // no match contains white space, so only the fields with a marker are searched
 }
 
@@ -201,7 +205,7 @@ func byShape(text string, bytes byteSet) (secrets []span) {
 func (s *shape) takesOther(text string, match []int) bool {
 	line, value := text[max(0, match[0]-len("--name")):match[1]], text[match[1]:]
 	line = line[max(0, strings.LastIndex(line, "sshpass")):] // one may run another
-	return cmp.Or(s.unless, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
+	return cmp.Or(s.other, notAPassword).MatchString(value) || (notAfterP.MatchString(value) && otherProgram.MatchString(line))
 }
 
 // inURLs finds user:password and signatures in all URLs in a text, which may be the tail of a URL, a list, a
