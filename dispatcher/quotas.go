@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -20,9 +21,13 @@ const maxQuotaTexts = 4000
 func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	note := redact.Text(s.Redaction(), c.Note) // its readers know only the default pattern
-	if len(c.Queue)+len(c.User)+len(note)+len(req.User) > maxQuotaTexts {
+	room := maxQuotaTexts - len(c.Queue) - len(c.User) - len(req.User)
+	if len(c.Note) > room {
 		return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: fmt.Sprintf("the name and the note can have %d bytes together; shorten the note", maxQuotaTexts)}
+	}
+	note := redact.Text(s.Redaction(), c.Note) // its readers know only the default pattern
+	if len(note) > room {                      // a mark can be longer than the secret
+		note = strings.ToValidUTF8(note[:room], "")
 	}
 	next := &fsm.Quota{Queue: c.Queue, User: c.User, Note: note, ChangedBy: req.User}
 	keep := &fsmpb.QuotaFields{

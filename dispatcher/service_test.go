@@ -449,4 +449,10 @@ func TestTheNoteOfAPauseIsRedactedWithTheNodesPattern(t *testing.T) {
 	if got, want := log.State.View().Quota("default", "").Note, "new pin="+redact.Mark; got != want {
 		t.Errorf("the stored note is %q, want %q", got, want)
 	}
+	for note, fits := range map[string]bool{strings.Repeat("pin=abc ", 490): true, "pin=" + strings.Repeat("x", 4000): false} {
+		change.Note = note
+		if err := svc.SetQuota(t.Context(), change, dispatcher.Request{}); (err == nil) != fits {
+			t.Errorf("a note of %d bytes before redaction: got %v, want it to fit: %t", len(note), err, fits)
+		}
+	}
 }
