@@ -90,6 +90,10 @@ func (s *Service) describeRuns(name string, sub launch.Submission) (*launch.Desc
 	seen := map[string]bool{}
 	example := mapTexts(sub, func(key, text string) string {
 		for _, p := range nearRunPlaceholder.FindAllString(text, -1) {
+			key := key
+			if key == launch.KeyAppName && strings.Contains(sub.Properties[launch.KeyCommand], p) { // the default name is the command
+				key = launch.KeyCommand
+			}
 			switch {
 			case runPlaceholder.MatchString(p):
 			case !seen[p] && len(seen) < 10 && text != "{{"+launch.DriverSecretVariable+"}}":

@@ -178,3 +178,13 @@ func TestAChangeOfAScheduleShowsNoSecretThatItRepeatsElsewhere(t *testing.T) {
 		}
 	})
 }
+
+func TestAMisspeltPlaceholderIsBlamedOnTheCommandThatNamesTheRun(t *testing.T) {
+	const text = "echo {{HA_DISPATCHER_DATE}}"
+	sub := launch.Submission{Properties: map[string]string{launch.KeyAppName: text, launch.KeyCommand: text}}
+	got, err := newStage(t, nil).svc.SetSchedule(t.Context(), "s", daily, sub, 0, dispatcher.Request{})
+	must(t, err)
+	if len(got) != 1 || got[0].Key != launch.KeyCommand {
+		t.Errorf("got %v, want one warning about the command", got)
+	}
+}
