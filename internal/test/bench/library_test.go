@@ -1,29 +1,23 @@
 package bench_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
 var records = flag.Int("records", 5000, "the largest number of records in TestRealLibrarySnapshots")
 
-// TestRealLibrarySnapshots measures snapshots and starts of a service with few or many records, and of the same
-// service on the last release.
+// TestRealLibrarySnapshots measures snapshots and starts of a service with few or many records.
 func TestRealLibrarySnapshots(t *testing.T) {
 	fixture.Require(t, os.Executable)
-	before := fixture.Require(t, func() (string, error) { return releasedShop(t) })
 	table := newTable(t, "library")
 	rows := [][]any{{"records", "`BackgroundSnapshots`", "longest delay of a command, ms", "a snapshot takes, s", "elections",
 		"peak memory, MiB", "an ordinary start", "the first start after a field was added"}}
@@ -34,21 +28,7 @@ func TestRealLibrarySnapshots(t *testing.T) {
 			})
 		}
 	}
-	t.Run("released", func(t *testing.T) {
-		cells := withRecords(t, *records, shopConfig{Program: before, Background: true})
-		rows = append(rows, append([]any{fmt.Sprintf("%d, with %s", *records, released.Last.Commit), "on"}, cells...))
-	})
 	table.publish(rows)
-}
-
-// releasedShop builds the service with the library of the last release.
-func releasedShop(t *testing.T) (string, error) {
-	source, err := os.ReadFile("libraryservice_test.go")
-	ok(t, err)
-	main := filepath.Join(t.TempDir(), "shop.go")
-	text := strings.Replace(string(source), "package bench_test", "package main", 1) + "\nfunc main() { serveLibrary() }\n"
-	ok(t, os.WriteFile(main, []byte(text), 0o600))
-	return released.Build(t.TempDir(), released.Last.Commit, main)
 }
 
 func withRecords(t *testing.T, n int, c shopConfig) (cells []any) {
@@ -116,7 +96,7 @@ func (c shopConfig) url() string { return "http://" + c.Client }
 func (c shopConfig) run(t *testing.T) int {
 	text, err := json.Marshal(c)
 	ok(t, err)
-	return run(t, []string{libraryNode + "=" + string(text)}, cmp.Or(c.Program, os.Args[0]))
+	return run(t, []string{libraryNode + "=" + string(text)}, os.Args[0])
 }
 
 func ask(url string, answer any) error {

@@ -16,14 +16,13 @@ import (
 )
 
 // libraryNode is the variable that makes this program a node of a service built on raftstore.Replicate.
-// It contains a shopConfig. This file is also built on its own; see releasedShop.
+// It contains a shopConfig.
 const libraryNode = "BENCH_LIBRARY_NODE"
 
 // orderBatch is the number of records that one command adds.
 const orderBatch = 1000
 
 type shopConfig struct {
-	Program              string // empty for this one
 	Dir, Peer, Client    string
 	Peers                []string
 	Background, NewField bool
