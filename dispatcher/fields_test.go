@@ -152,7 +152,7 @@ func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 	fill.Written(t, got, "Driver.ExecutorCores Driver.ExecutorMemMib "+ // only with executors from the nodes
 		"RestoredFromMs "+ // only after a restore
 		"Driver.IdPrefix Driver.Labels Driver.DriverId Driver.SubmittedMs Driver.Supersede Driver.NamedRun "+ // not used by schedules
-		"Paused Note NextMs QueuedMs WaitingMs Blocked Runs SuccessMs Missed Skipped MissedMs Restored DoubtfulMs "+
+		"Paused Note NextMs QueuedMs WaitingMs Blocked Runs SuccessMs Missed Skipped Refused MissedMs Restored DoubtfulMs "+
 		"Driver.Repeats Driver.Once Driver.Replace HandledMs Former DelayedMs UncertainMs Backfill Failures FailedRun FailedForMs OwnerRevoked") // set later
 }
 

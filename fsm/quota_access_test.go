@@ -99,4 +99,10 @@ func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
 	wantEqual(t, "Skipped", s.Skipped, 1)
 	wantEqual(t, "InProgress", s.Backfill.InProgress(), false)
 	wantSlice(t, "FailedMs", s.Backfill.FailedMs, backfill.TimesMs)
+	wantEqual(t, "Refused", s.Refused, 1)
+
+	n.set = commandset.RefusedRunsSince - 1
+	advance(startMs+2000, startMs+3000)
+	wantEqual(t, "Skipped with the earlier set", n.schedule("s").Skipped, 2)
+	wantEqual(t, "Refused with the earlier set", n.schedule("s").Refused, 1)
 }

@@ -42,7 +42,8 @@ type Schedule struct {
 
 	SuccessMs  int64  // when the latest successful run finished
 	Missed     uint64 // runs that no node was able to start
-	Skipped    uint64 // runs skipped because an earlier one was in progress
+	Skipped    uint64 // runs skipped because an earlier one was in progress or their queue refused them
+	Refused    uint64 `json:",omitempty"` // those of Skipped that their queue refused, since command set 10
 	MissedMs   int64  // the latest missed or skipped time
 	Restored   bool   // from an archive: runs may have happened that this state doesn't contain
 	DoubtfulMs int64  // the latest time of such a run; 0: none
@@ -234,7 +235,8 @@ func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,
 		Revision: s.Revision, User: s.User, ChangedMs: s.ChangedMs, Paused: s.Paused, Note: s.Note,
 		NextMs: s.NextMs, QueuedMs: s.QueuedMs, WaitingMs: s.WaitingMs, Blocked: s.Blocked, Runs: s.Runs,
-		SuccessMs: s.SuccessMs, Missed: s.Missed, Skipped: s.Skipped, MissedMs: s.MissedMs, Restored: s.Restored, DoubtfulMs: s.DoubtfulMs,
+		SuccessMs: s.SuccessMs, Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
+		MissedMs: s.MissedMs, Restored: s.Restored, DoubtfulMs: s.DoubtfulMs,
 		HandledMs: s.HandledMs, SinceMs: s.SinceMs, PhaseMs: s.PhaseMs, Former: s.Former, DelayedMs: s.DelayedMs, UncertainMs: s.UncertainMs, Backfill: backfillToPB(s.Backfill),
 		Failures: s.Failures, FailedRun: s.FailedRun, FailedForMs: s.FailedForMs, OwnerRevoked: s.OwnerRevoked, Outcomes: s.Outcomes,
 		RestoredFromMs: s.RestoredFromMs,
@@ -246,7 +248,8 @@ func scheduleFromPB(p *fsmpb.Schedule) *Schedule {
 		Name: p.Name, Cron: p.Cron, Timezone: p.Timezone, Overlap: p.Overlap, CatchUpMs: p.CatchUpMs, JitterMs: p.JitterMs, Keep: p.Keep, Driver: p.Driver,
 		Revision: p.Revision, User: p.User, ChangedMs: p.ChangedMs, Paused: p.Paused, Note: p.Note,
 		NextMs: p.NextMs, QueuedMs: p.QueuedMs, WaitingMs: p.WaitingMs, Blocked: p.Blocked, Runs: p.Runs,
-		SuccessMs: p.SuccessMs, Missed: p.Missed, Skipped: p.Skipped, MissedMs: p.MissedMs, Restored: p.Restored, DoubtfulMs: p.DoubtfulMs,
+		SuccessMs: p.SuccessMs, Missed: p.Missed, Skipped: p.Skipped, Refused: p.Refused,
+		MissedMs: p.MissedMs, Restored: p.Restored, DoubtfulMs: p.DoubtfulMs,
 		HandledMs: p.HandledMs, SinceMs: p.SinceMs, PhaseMs: p.PhaseMs, Former: p.Former, DelayedMs: p.DelayedMs, UncertainMs: p.UncertainMs, Backfill: backfillFromPB(p.Backfill),
 		Failures: p.Failures, FailedRun: p.FailedRun, FailedForMs: p.FailedForMs, OwnerRevoked: p.OwnerRevoked, Outcomes: p.Outcomes,
 		RestoredFromMs: p.RestoredFromMs,

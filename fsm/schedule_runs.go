@@ -55,7 +55,7 @@ func (t *txn) runDue(name string, ms int64) {
 	s, _ := t.records.schedules.Get(name)
 	next, live := *s, t.liveRuns(s)
 	if t.records.mayUse(s.Driver.Queue, s.Driver.User) != nil { // it must not replace a run that is in progress
-		t.skip(&next, ms)
+		t.skipRefused(&next, ms)
 		t.setSchedule(&next)
 		return
 	}
@@ -97,6 +97,14 @@ func (t *txn) skip(s *Schedule, ms int64) {
 		e := r.Put(ms, scheduleoutcome.Rule{})
 		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Skipped)
 	})
+}
+
+// skipRefused counts the run at ms as skipped because its queue has refused it.
+func (t *txn) skipRefused(s *Schedule, ms int64) {
+	t.skip(s, ms)
+	if t.set >= commandset.RefusedRunsSince {
+		s.Refused++
+	}
 }
 
 // startRuns starts pending runs, as far as the overlap rule and the room in the queue allow: first regular
@@ -145,7 +153,7 @@ func (t *txn) startRuns(name string) (first string) {
 				e.Outcome, e.Flags = cmp.Or(e.Outcome, scheduleoutcome.Failed), e.Flags|scheduleoutcome.BackfillFailed
 			})
 		case r.DriverId == "":
-			t.skip(&next, ms)
+			t.skipRefused(&next, ms)
 		default:
 			next.Runs = append(slices.Clip(s.Runs), r.DriverId)
 			first = cmp.Or(first, r.DriverId)

@@ -3334,7 +3334,7 @@ type Schedule struct {
 	Runs       []string `protobuf:"bytes,29,rep,name=runs,proto3" json:"runs,omitempty"`                                    // driver ids, oldest first
 	SuccessMs  int64    `protobuf:"varint,30,opt,name=success_ms,json=successMs,proto3" json:"success_ms,omitempty"`        // when the latest successful run finished
 	Missed     uint64   `protobuf:"varint,31,opt,name=missed,proto3" json:"missed,omitempty"`                               // runs missed because no node could start them
-	Skipped    uint64   `protobuf:"varint,32,opt,name=skipped,proto3" json:"skipped,omitempty"`                             // runs skipped because an earlier one was in progress
+	Skipped    uint64   `protobuf:"varint,32,opt,name=skipped,proto3" json:"skipped,omitempty"`                             // runs skipped because an earlier one was in progress or their queue refused them
 	MissedMs   int64    `protobuf:"varint,33,opt,name=missed_ms,json=missedMs,proto3" json:"missed_ms,omitempty"`           // the latest missed or skipped time
 	Restored   bool     `protobuf:"varint,34,opt,name=restored,proto3" json:"restored,omitempty"`                           // from an archive: runs may have happened that this state doesn't contain
 	DoubtfulMs int64    `protobuf:"varint,35,opt,name=doubtful_ms,json=doubtfulMs,proto3" json:"doubtful_ms,omitempty"`     // the latest time of such a run; 0: none
@@ -3352,6 +3352,7 @@ type Schedule struct {
 	OwnerRevoked   bool         `protobuf:"varint,45,opt,name=owner_revoked,json=ownerRevoked,proto3" json:"owner_revoked,omitempty"`         // the last token of its user was revoked
 	Outcomes       []byte       `protobuf:"bytes,47,opt,name=outcomes,proto3" json:"outcomes,omitempty"`                                      // see internal/base/scheduleoutcome; since command set 8
 	RestoredFromMs int64        `protobuf:"varint,48,opt,name=restored_from_ms,json=restoredFromMs,proto3" json:"restored_from_ms,omitempty"` // the time of the old state that it last went back to; since command set 9
+	Refused        uint64       `protobuf:"varint,49,opt,name=refused,proto3" json:"refused,omitempty"`                                       // those of skipped that their queue refused; since command set 10
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3641,6 +3642,13 @@ func (x *Schedule) GetOutcomes() []byte {
 func (x *Schedule) GetRestoredFromMs() int64 {
 	if x != nil {
 		return x.RestoredFromMs
+	}
+	return 0
+}
+
+func (x *Schedule) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
 	}
 	return 0
 }
@@ -9343,7 +9351,7 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\x04kind\x18\x04 \x01(\tR\x04kind\x12!\n" +
 	"\fignore_pause\x18\x05 \x01(\bR\vignorePause\x12\x18\n" +
 	"\amissing\x18\x06 \x01(\bR\amissing\x12\x16\n" +
-	"\x06period\x18\a \x01(\bR\x06period\"\xf3\b\n" +
+	"\x06period\x18\a \x01(\bR\x06period\"\x8d\t\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1a\n" +
@@ -9388,7 +9396,8 @@ const file_github_com_ha_dispatcher_ha_dispatcher_fsm_fsmpb_fsm_proto_rawDesc = 
 	"\bphase_ms\x18. \x01(\x03R\aphaseMs\x12#\n" +
 	"\rowner_revoked\x18- \x01(\bR\fownerRevoked\x12\x1a\n" +
 	"\boutcomes\x18/ \x01(\fR\boutcomes\x12(\n" +
-	"\x10restored_from_ms\x180 \x01(\x03R\x0erestoredFromMs\"V\n" +
+	"\x10restored_from_ms\x180 \x01(\x03R\x0erestoredFromMs\x12\x18\n" +
+	"\arefused\x181 \x01(\x04R\arefused\"V\n" +
 	"\vFormerTimes\x12\x12\n" +
 	"\x04cron\x18\x01 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x02 \x01(\tR\btimezone\x12\x17\n" +

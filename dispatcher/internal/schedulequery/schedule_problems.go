@@ -145,7 +145,11 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 		add(wording.LockedOut + "; allow the owner with 'ha-dispatcher queue allow', " +
 			"give it to another user with 'ha-dispatcher schedule give', or change its queue")
 	} else if n := oftenSkipped(s); n > 0 {
-		add("%d of its last %d times were skipped; run it less often, or change its overlap rule", n, lastTimes)
+		advice := "run it less often, or change its overlap rule"
+		if s.Refused > 0 {
+			advice += ", unless they are those that its queue refused"
+		}
+		add("%d of its last %d times were skipped; %s", n, lastTimes, advice)
 	}
 	if s.Blocked {
 		all = append(all, whyBlocked(v, s))

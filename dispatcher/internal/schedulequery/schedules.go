@@ -20,7 +20,7 @@ func Schedule(v *fsm.View, s *fsm.Schedule, r query.Redactor) api.Schedule {
 		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User, ChangedBy: s.User, ChangedAt: query.Time(s.ChangedMs),
 		ScheduleTimes: api.ScheduleTimes{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep)},
 		Paused:        s.Paused, Note: query.Text(r.Text(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
-		LastSuccessAt: query.OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped,
+		LastSuccessAt: query.OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
 		LastMissedAt: query.OptionalTime(s.MissedMs), DoubtfulAt: query.OptionalTime(s.DoubtfulMs),
 		AppName: query.Text(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: times(Uncertain(s)),
 		Waiting: times(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),

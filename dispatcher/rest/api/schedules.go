@@ -57,6 +57,8 @@ type Schedule struct {
 	Missed        uint64     `json:"missed"`  // runs that no node was able to start
 	Skipped       uint64     `json:"skipped"` // runs skipped because an earlier one was in progress or their queue refused them
 	LastMissedAt  *time.Time `json:"lastMissedAt,omitempty"`
+	// Refused counts those of Skipped that their queue refused, since the cluster has had command set 10.
+	Refused uint64 `json:"refused,omitempty"`
 	// DoubtfulAt is set after a restore. It is the time of a run that may have happened after the
 	// backup was made.
 	DoubtfulAt *time.Time `json:"doubtfulAt,omitempty"`

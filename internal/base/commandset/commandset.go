@@ -135,4 +135,6 @@ const (
 	FailureReasonsSince = 10
 	// ConflictAdviceSince: a conflicting registration is not told to stop the application, which would not free its id.
 	ConflictAdviceSince = 10
+	// RefusedRunsSince: a schedule counts the runs that its queue has refused.
+	RefusedRunsSince = 10
 )

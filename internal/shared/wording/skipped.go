@@ -10,11 +10,11 @@ import (
 // LockedOut begins the problem of a schedule whose queue refuses its runs. Released nodes send the same words.
 const LockedOut = "its runs are skipped, because its owner may not use its queue"
 
-// NotStarted counts the runs that a schedule has missed or skipped. Both causes of skipping share one counter.
-// Scripts parse this text, so it names the queue only while that refuses the runs.
+// NotStarted counts the runs that a schedule has missed or skipped.
+// Scripts parse this text, so it names the queue only if that has refused runs. Before command set 10, only the problem shows that.
 func NotStarted(s *api.Schedule) string {
 	text := fmt.Sprintf("%d missed, %d skipped because an earlier run was in progress", s.Missed, s.Skipped)
-	if s.Skipped > 0 && strings.Contains(s.Problem, LockedOut) {
+	if s.Refused > 0 || (s.Skipped > 0 && strings.Contains(s.Problem, LockedOut)) {
 		text += " or the queue refused them"
 	}
 	return text

@@ -16,4 +16,7 @@ func TestSkippedRunsNameAQueueThatRefusesThem(t *testing.T) {
 			t.Errorf("with the problem %q: got %q, want %q", problem, got, want)
 		}
 	}
+	if got := NotStarted(&api.Schedule{Missed: 1, Skipped: 2, Refused: 1}); got != released+" or the queue refused them" {
+		t.Errorf("after the owner was allowed again: got %q, which does not name the queue", got)
+	}
 }
