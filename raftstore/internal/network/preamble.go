@@ -129,7 +129,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 		return nil, err
 	}
 	if version > 1 {
-		if err := readAnswer(conn); err != nil {
+		if err := readAnswer(conn, m.id); err != nil {
 			if errors.Is(err, errs.ErrRemoved) {
 				m.handlers.Removed()
 			}
@@ -142,7 +142,8 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	return conn, conn.SetDeadline(time.Time{})
 }
 
-func readAnswer(conn net.Conn) error {
+// readAnswer returns the refusal that the node with this id has received, if any.
+func readAnswer(conn io.Reader, id string) error {
 	var n [1]byte
 	if _, err := io.ReadFull(conn, n[:]); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
@@ -156,6 +157,9 @@ func readAnswer(conn net.Conn) error {
 	}
 	for _, known := range []error{errs.ErrWrongCluster, errs.ErrWrongNode, errs.ErrUntrusted, errs.ErrRemoved} {
 		if why, ok := strings.CutPrefix(string(text), known.Error()+": "); ok {
+			if errors.Is(known, errs.ErrRemoved) && !strings.HasPrefix(why, id+" ") {
+				break // the other node reports its own removal
+			}
 			return fmt.Errorf("%w: %w: %s", errs.ErrRefused, known, why)
 		}
 	}
