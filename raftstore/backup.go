@@ -85,7 +85,7 @@ func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
 func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
 	for {
 		disturbed, applied := s.applier.disturbed.Load(), s.applier.applied.get()
-		err := s.node.Await(ctx, func() raft.Future { return s.node.Raft.Snapshot() })
+		err := s.node.Await(ctx, func() error { return s.node.Wait(s.node.Raft.Snapshot()) })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}

@@ -65,7 +65,7 @@ func (s *Store) shutdown(ctx context.Context) error {
 	close(s.node.Closing)
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
-	s.node.Leadership.End()
+	s.node.Leadership.Close()
 	waitFor(ctx, stuckLimit, &s.leader.tasks)
 
 	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft.

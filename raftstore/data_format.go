@@ -66,7 +66,7 @@ func (s *Store) convert(ctx context.Context) error {
 	if at == 0 || at == s.conversion.done.Load() {
 		return nil
 	}
-	if s.node.SnapshotIndex() < at {
+	if s.storage.Snapshots.LatestIndex() < at {
 		if !s.node.Gate.Enter() {
 			return ErrClosed
 		}

@@ -158,3 +158,6 @@ func (l limitedLog) StoreLogs(entries []*raft.Log) error {
 	}
 	return l.LogStore.StoreLogs(entries)
 }
+
+// IsChangingMembers reports whether the node has begun to write a change of members that is not committed.
+func (s *Store) IsChangingMembers() bool { return !s.raftLog.MembersCommitted() }

@@ -17,17 +17,17 @@ func (s *Store) fail(err error) {
 	})
 }
 
-// stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or
-// continue with bad data. It is used for a damaged log, for example.
+// stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or continue with
+// bad data. It is used for a damaged log, and for a write that must not fail but is still failing when the node closes.
+// While raft starts, it makes Open return err.
 func (s *Store) stop(err error) {
-	s.fail(err)
-	s.abort(err)
-}
-
-// abort exits one of raft's goroutines. While raft starts, it makes Open return err.
-func (s *Store) abort(err error) {
 	if s.node.Raft == nil {
 		panic(unreadable{err}) // for openRaft
+	}
+	select {
+	case <-s.node.Stopped:
+	default:
+		s.fail(err)
 	}
 	runtime.Goexit()
 }

@@ -4,18 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
 // ErrNoneAble means that no other node is able to lead.
 var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
+
+// maxTransferStep limits how long a step of a handover refuses commands. The election timeout grows with the slowest disk, which
+// may be neither the leader's nor its successor's.
+const maxTransferStep = 5 * time.Second
 
 // ableLimit is how long to wait for each node's answer.
 const ableLimit = 5 * time.Second
@@ -72,24 +77,48 @@ func (s *Store) askAble(ctx context.Context, p raftnode.Peer, duties []string) (
 
 // A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
 // followers' commands. Raft only notices when outgoing ones break. So each node counts the voters that it is
-// connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
-// such handover raises the leader's count, so leadership can't go around in circles.
+// connected to both ways, including itself, and the leader hands over to a node with a higher count. It also hands over if
+// its disk is much slower than those of a majority, because every commit waits for the leader's own sync. The disk counts
+// first, and each handover improves one of the two, so leadership can't go around in circles.
+
+// votersWhere returns the ids of the other voters that meet a condition.
+func (s *Store) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
+	for _, srv := range s.node.Voters() {
+		if st, other := s.liveness.Member(string(srv.ID)); other && meets(&st) {
+			ids = append(ids, string(srv.ID))
+		}
+	}
+	return ids
+}
 
 // reachableVoters returns how many voters this node could serve as the leader.
 func (s *Store) reachableVoters() int {
-	n := 0
-	for _, srv := range s.node.Voters() {
-		if st, _ := s.liveness.Member(string(srv.ID)); string(srv.ID) == s.cfg.NodeID || st.Up && st.Connects() {
-			n++
-		}
+	n := len(s.votersWhere((*liveness.Member).Linked))
+	if s.node.IsVoter(s.cfg.NodeID) {
+		n++
 	}
 	return n
 }
 
-// couldServeMore reports whether the voter that sent this reply could lead, and would serve more nodes than
-// this one.
-func (s *Store) couldServeMore(id string, r wire.Reply) bool {
-	return r.Reach > s.reachableVoters() && r.Reach > len(s.node.Voters())/2 && r.Detail == "" && s.node.IsVoter(id)
+// fasterMajority returns the voters whose disks are much faster than this node's, if they form a majority.
+func (s *Store) fasterMajority() []string {
+	own := s.storage.Log.Syncs.Median() // one slow sync is no reason to move
+	faster := s.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.SyncTime) })
+	if len(faster) < s.node.Quorum() {
+		return nil
+	}
+	return faster
+}
+
+// leadsBetter reports whether the member that sent this reply would be a better leader than this node.
+func (s *Store) leadsBetter(id string, r wire.Reply) bool {
+	if r.Reach < s.node.Quorum() || r.Detail != "" || !s.node.IsVoter(id) {
+		return false
+	}
+	if slices.Contains(s.fasterMajority(), id) {
+		return true
+	}
+	return r.Reach > s.reachableVoters() && !election.MuchSlower(r.SyncTime, s.storage.Log.Syncs.Median())
 }
 
 // yield transfers leadership to p, unless only this node is able to lead.
@@ -104,12 +133,16 @@ func (s *Store) yield(p raftnode.Peer) {
 	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
+	why := "that is connected to more members"
+	if slices.Contains(s.fasterMajority(), p.ID) {
+		why = "whose disk is much faster"
+	}
 	duties := s.duties.names()
 	_, err := s.askAble(ctx, p, duties)
 	if err == nil || s.able(ctx, duties) != nil {
 		err = s.transferLocal(ctx, p.ID)
 	}
-	s.log.Warn("raftstore: handing leadership to a node that is connected to more members", "to", p.ID, "error", err)
+	s.log.Warn("raftstore: handing leadership to a node "+why, "to", p.ID, "error", err)
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has stepped down or been replaced. If toID is
@@ -153,77 +186,10 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	}
 	to, err := s.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = s.node.Await(ctx, func() raft.Future { return s.transport.Transfer(to) })
+		err = s.node.Await(ctx, func() error { return s.transport.Transfer(to, min(s.election.Timeout(), maxTransferStep)) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)
 	}
 	return err
-}
-
-// diskFailed hands leadership over after a failed write. raft steps down by
-// itself when it gets the error, but without naming a successor. So this does
-// what a leader does in a transfer: it tells the follower with the longest log to
-// stand at once.
-func (s *Store) diskFailed(err error) {
-	term, led := s.node.Raft.CurrentTerm(), s.IsLeader()
-	level := slog.LevelError
-	if s.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
-		level = slog.LevelDebug
-	}
-	s.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
-	if !led || !s.node.Gate.Enter() {
-		return
-	}
-	end := s.node.Position()
-	if w := s.node.PendingWrite(); w != nil { // it counts in a vote
-		end.Index = w.Last()
-	}
-	s.node.Background.Go(func() {
-		defer s.node.Gate.Leave()
-		// The followers may still be writing the same entries. One that lacks them would not get the others' votes.
-		time.Sleep(min(2*s.storage.Log.Syncs.Expected(), s.cfg.Profile.Heartbeat/2))
-		best := s.election.Successor(context.Background(), term, end)
-		var err error
-		if best == s.cfg.NodeID {
-			err = s.standAgain(term)
-		} else if addr := s.node.AddrOf(best); addr != "" {
-			err = s.timeoutNow(raftnode.Peer{ID: best, Addr: addr})
-		}
-		if err != nil {
-			s.log.Warn("raftstore: could not hand leadership over after a disk failure", "to", best, "error", err)
-		}
-	})
-}
-
-// standAgain begins an election if this node's disk recovers before raft's own timer is due.
-func (s *Store) standAgain(term uint64) error {
-	ctx, cancel := context.WithTimeout(s.node.Gate.Open, s.cfg.Profile.Heartbeat)
-	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && !s.election.IsOver(term) {
-		if s.node.PendingWrite() == nil && s.storage.Problem() == "" {
-			return s.inbox.Call(s.timeoutNowRequest(), nil).Error
-		}
-	}
-	return nil
-}
-
-func (s *Store) timeoutNow(p raftnode.Peer) error {
-	return s.transport.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), s.timeoutNowRequest(), &raft.TimeoutNowResponse{})
-}
-
-// timeoutNowRequest returns the message that makes a node stand for election at once.
-func (s *Store) timeoutNowRequest() *raft.TimeoutNowRequest {
-	return &raft.TimeoutNowRequest{RPCHeader: s.node.Header()}
-}
-
-// takeOver replaces the dead leader of a term, unless another node does.
-func (s *Store) takeOver(term uint64) {
-	if s.membership.Replaying() {
-		return
-	}
-	s.election.TakeOver(term, func() error {
-		s.metrics.takeovers.Inc()
-		return s.inbox.Call(s.timeoutNowRequest(), nil).Error
-	})
 }

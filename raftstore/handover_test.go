@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -92,11 +94,11 @@ func TestALeaderWhoseTaskFailsHandsOver(t *testing.T) {
 	})
 }
 
-// raft refuses the entry that begins the new leadership while it tries to hand over.
+// The entry that begins a new epoch is refused during a handover.
 func TestALeaderServesAgainIfItsFirstEntryIsRefused(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		handover := g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
-		g.node.RenewEpoch()
+		g.node.Leadership.RenewEpoch()
 		g.want("a command during the handover", g.do("x"), ErrNotLeader)
 		g.want("the handover", handover(), ErrNotTransferred)
 		g.want("a read", g.read(), nil)
@@ -142,5 +144,48 @@ func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
 		g.n3.play(s)
 		time.Sleep(4 * liveness.EchoEvery)
 		g.must(g.successors() == c.want, "it has handed over to %q, want %q", g.successors(), c.want)
+	})
+}
+
+func TestAHandoverThatHasFailedHoldsUpNoCommand(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{timeoutNow: g.hang})
+		g.want("the handover", g.Transfer(g.ctx(), "n2"), ErrNotTransferred)
+		g.want("the next command", g.do("x"), nil)
+	})
+}
+
+func TestAHandoverLetsTheCommandsInFlightFinish(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.play(storesAfter(func() { time.Sleep(20 * time.Millisecond) }))
+		command := g.begin(func() error { return g.do("x") })
+		g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
+		time.Sleep(10 * time.Millisecond)
+		g.must(g.successors() == "", "it has told %s to campaign before that node had the whole log", g.successors())
+		g.want("the command", command(), nil)
+		g.wantText("a second handover", g.Transfer(g.ctx(), "n3"), "in progress")
+		g.until("n2 to be told", func() bool { return g.successors() == "n2" })
+	})
+}
+
+func TestANodeDefersToAnotherOnlyUntilADeadline(t *testing.T) {
+	const canvassing, leading = 5, 6 // see package election
+	eachCase(t, asLeader, map[string]int{"a candidate": canvassing, "a leader": leading}, func(g *rig, stage int) {
+		g.n2.play(reports(func(r *wire.Reply) { r.Stage, r.LedTerm = stage, 1000 }))
+		g.open()
+		time.Sleep(5 * LAN.Heartbeat)
+		g.must(!g.IsLeader(), "it has not deferred at all")
+		time.Sleep(10 * LAN.Heartbeat)
+		g.must(g.IsLeader(), "it still defers to a node from which no leader has come")
+	})
+}
+
+func TestCallsCountAsStalledOnlyIfNoAnswerArrives(t *testing.T) {
+	eachCase(t, asFollower, map[string]time.Duration{"late": 2 * liveness.EchoEvery, "lost": time.Hour}, func(g *rig, delay time.Duration) {
+		g.n2.play(reports(func(*wire.Reply) { retry.Sleep(g.t.Context(), delay) }))
+		time.Sleep(10 * liveness.EchoEvery)
+		r, err := g.n3.call("Position", wire.Request{})
+		g.want("a poll", err, nil)
+		g.must(slices.Contains(r.Stalled, "n2") == (delay == time.Hour), "it says that its calls to %v stall", r.Stalled)
 	})
 }

@@ -17,46 +17,47 @@ import (
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	tasks     sync.WaitGroup        // RunWhileLeader calls
-	restoring longlock.Mutex        // held during RestoreSnapshot, and while this node yields leadership
-	stamps    stampFence            // closed while a restore replaces the state
-	stall     atomic.Pointer[stall] // nil unless commits are stalled
+	tasks     sync.WaitGroup          // RunWhileLeader calls
+	restoring longlock.Mutex          // held during RestoreSnapshot, and while this node yields leadership
+	stamps    stampFence              // closed while a restore replaces the state
+	stall     atomic.Pointer[stall]   // nil unless commits are stalled
+	gaveWay   atomic.Pointer[gaveWay] // the latest time that this node stepped down because of a stall
 }
 
-// watchLeadership is the only goroutine that drains raft's LeaderCh, so it must
-// never block.
-func (s *Store) watchLeadership(events <-chan raft.Observation) {
-	leads := false
+// observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
+func (s *Store) observe(o *raft.Observation) bool {
+	switch o.Data.(type) {
+	case raft.RaftState, raft.LeaderObservation:
+		s.node.Observe(o.Data)
+		defer s.node.Leadership.Wake()
+		s.liveness.Refresh()
+	}
+	s.election.Observe(o.Data)
+	return false // no channel waits for it
+}
+
+// watchLeadership adapts the node to each change of its leadership, until it stops.
+func (s *Store) watchLeadership() {
+	was := new(raftnode.View)
 	for {
+		_, _, changed := s.node.Leadership.Watch()
+		now := s.node.Leadership.View()
 		s.noteLeader()
-		select {
-		case leads = <-s.node.Raft.LeaderCh():
-			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))
-			if !leads {
-				s.transport.SteppedDown()
-				s.node.Leadership.Stop()
-				continue
-			}
-			// true after true means that leadership was lost and regained in between.
+		if now.Term != was.Term {
 			s.metrics.terms.Inc()
-			s.beginEpoch()
-		case <-s.node.Renewals:
-			if leads && s.IsLeader() {
-				s.beginEpoch()
-			}
-		case <-events:
-			s.node.Leadership.Wake()
-			s.liveness.Refresh()
+		}
+		if leads := now.State.Leads(); leads != was.State.Leads() {
+			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))
+		}
+		if now != was && !now.State.Leads() {
+			s.transport.SteppedDown()
+		}
+		was = now
+		select {
+		case <-changed:
 		case <-s.node.Stopped:
-			s.node.Leadership.End()
 			return
 		}
-	}
-}
-
-func (s *Store) beginEpoch() {
-	if ep := s.node.Leadership.Begin(); ep != nil {
-		s.node.Background.Go(func() { s.confirmLeadership(ep) })
 	}
 }
 
@@ -75,7 +76,7 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 			// AwaitFounders fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
 			if s.membership.AwaitFounders(ep.Ctx) {
 				s.log.Info("raftstore: leading", "term", term)
-				s.node.Leadership.Confirm(ep, term)
+				s.node.Leadership.Confirm(ep)
 			}
 			return
 		}

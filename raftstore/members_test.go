@@ -64,7 +64,7 @@ func TestAVoterIsNotAdmittedWhileItsDemotionFails(t *testing.T) {
 // raft shows the demotion at once. It then steps down, a moment before the epoch ends.
 func TestAVoterIsNotAdmittedIfItsDemotionMayBeUndone(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.node.Leadership.Stop()
+		g.node.Leadership.Revoke(g.ctx())
 		go g.membership.MaintainMembers(&raftnode.Epoch{Ctx: g.t.Context()})
 		before := g.n3.count("Admit")
 		g.n2.play(script{append: func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) { g.hang() }})

@@ -173,7 +173,7 @@ func (s *Store) connectParts(listening time.Time) {
 
 	watch := liveness.Config{
 		Profile: profile, Hello: s.hello, OnHello: s.observeHello, OnPoll: s.election.NoteSpeed,
-		CouldServeMore: s.couldServeMore, Yield: s.yield,
+		LeadsBetter: s.leadsBetter, Yield: s.yield,
 	}
 	if !s.cfg.DisableCrashDetector {
 		watch.TakeOver = s.takeOver
@@ -226,17 +226,22 @@ func (s *Store) openRaft() (err error) {
 			panic(why)
 		}
 	}()
-	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.abort), Coordinator: s.election}
+	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.stop), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	log := workaround.StubbingLog{Log: s.raftLog} // raft must call it directly
 	snapshots := workaround.PacedSnapshots{SnapshotStore: s.storage.Snapshots.OnlyLatest()}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, log, votes, snapshots, transport)
+	end, err := s.raftLog.End()
+	if err != nil {
+		return fmt.Errorf("raftstore: start raft: %w", err)
+	}
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, snapshots, transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
 	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped) // not earlier, or Open would wait for the disk without a limit
 	base := format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()}
+	s.node.SetPosition(end.Max(base))
 	s.inbox = workaround.NewInbox(s.transport, s.raftLog, s.storage.Snapshots, base)
+	s.checkRaft()
 	return nil
 }
 
@@ -264,14 +269,8 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 
 // start begins to serve. Nothing can fail from here on.
 func (s *Store) start() {
-	events := make(chan raft.Observation, 16)
-	s.node.Raft.RegisterObserver(raft.NewObserver(events, false, func(o *raft.Observation) bool {
-		switch o.Data.(type) {
-		case raft.LeaderObservation, raft.RaftState:
-			return true
-		}
-		return false
-	}))
+	s.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { s.node.Background.Go(func() { s.confirmLeadership(ep) }) }
+	s.node.Raft.RegisterObserver(raft.NewObserver(nil, false, s.observe))
 	s.election.Start()
 	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
 	s.node.Background.Go(s.node.AwaitFutures)
@@ -284,7 +283,7 @@ func (s *Store) start() {
 	s.node.Background.Go(s.watchCommits)
 	s.node.Background.Go(s.watchApply)
 	s.node.Background.Go(s.checkRegularly)
-	s.node.Background.Go(func() { s.watchLeadership(events) })
+	s.node.Background.Go(s.watchLeadership)
 	s.node.Background.Go(s.liveness.Run)
 	if s.mux.TLS != nil {
 		s.node.Background.Go(s.watchCertificates)

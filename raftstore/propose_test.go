@@ -158,23 +158,6 @@ func TestACommandWaitsForTheEndOfARestore(t *testing.T) {
 	})
 }
 
-func TestTheFenceOfARestoreOutlastsASuspension(t *testing.T) {
-	asLeader(t, func(g *rig) {
-		var archive bytes.Buffer
-		g.want("the backup", g.SaveSnapshot(g.ctx(), &archive), nil)
-		g.play(storesAfter(func() { time.Sleep(30 * time.Millisecond) }))
-		restored := g.begin(func() error { return g.RestoreSnapshot(g.ctx(), &archive) })
-		g.until("the last step of the restore", g.leader.stamps.isClosed)
-		synctest.Wait()
-		resume := g.node.Suspend()
-		g.want("the restore", restored(), ErrOutcomeUnknown)
-		synctest.Wait()
-		g.must(g.leader.stamps.isClosed(), "a command could be stamped before the restore, and follow it")
-		resume()
-		g.until("the fence to open", func() bool { return !g.leader.stamps.isClosed() })
-	})
-}
-
 // endsWithEOF is a Transport whose connections report io.EOF, whichever side has closed them.
 type endsWithEOF struct{ Transport }
 

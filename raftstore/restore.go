@@ -81,7 +81,7 @@ func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer Traile
 // replaceState appends the state to the log and then replaces the cluster's state with it.
 func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset uint64) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore.
-	defer s.node.RenewEpoch()
+	defer s.node.Leadership.RenewEpoch()
 	parts := &partWriter{ctx: ctx, s: s, term: term}
 	if _, err := state.WriteTo(parts); err != nil {
 		return err
@@ -107,7 +107,6 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 		s.fenceUntilNextEpoch()
 		return errs.Unknown(ctx.Err())
 	case err != nil:
-		s.fenceUntilNextEpoch() // a leader that is only suspended may yet commit the entry
 		return s.node.ProposeError(err)
 	case errors.Is(refused, errNoParts):
 		return s.node.NotLeader()
@@ -203,8 +202,7 @@ func (w *partWriter) flush() error {
 	term, err := w.s.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryPart}})
 	w.buf = nil // the log cache keeps it
 	switch {
-	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost),
-		errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
 		return w.s.node.NotLeader()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-
-	"github.com/hashicorp/raft"
 )
 
 // stampFence keeps a command that was stamped before a restore from being appended after it. Its log time may be far
@@ -46,16 +44,10 @@ func (f *stampFence) pass(ticket uint64, add func()) bool {
 
 // fenceUntilNextEpoch is for a restore whose entry may still be applied. That has happened by the next epoch.
 func (s *Store) fenceUntilNextEpoch() {
-	s.node.Leadership.Stop() // an epoch may have begun before the entry
+	s.node.Leadership.RenewEpoch() // an epoch may have begun before the entry
 	s.leader.stamps.close()
 	s.node.Background.Go(func() {
 		defer s.leader.stamps.open()
-		for {
-			_, _, changed := s.node.Leadership.Watch()
-			_, _, err := s.node.WaitConfirmed(context.Background())
-			if err == nil || s.node.Raft.State() != raft.Leader || s.node.WaitChange(context.Background(), changed) != nil {
-				return
-			}
-		}
+		_, _, _ = s.node.WaitConfirmed(context.Background()) // after an error, this node appends nothing more in this term
 	})
 }

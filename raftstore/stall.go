@@ -18,7 +18,7 @@ type stall struct {
 }
 
 // watchCommits detects when entries are pending but none gets committed. Heartbeats don't depend on commits,
-// so such a leader would stay in office and look healthy.
+// so raft would keep such a leader, and it would look healthy.
 func (s *Store) watchCommits() {
 	tick := time.NewTicker(liveness.EchoEvery)
 	defer tick.Stop()
@@ -29,8 +29,8 @@ func (s *Store) watchCommits() {
 		case <-s.node.Stopped:
 			return
 		}
-		committed := s.node.Raft.CommitIndex()
-		if !s.IsLeader() || committed != last || committed >= s.node.Raft.LastIndex() {
+		view, committed := s.node.Leadership.View(), s.node.Raft.CommitIndex()
+		if !view.State.Leads() || committed != last || committed >= s.node.Raft.LastIndex() {
 			last, since = committed, time.Now()
 			if s.leader.stall.Swap(nil) != nil {
 				s.log.Info("raftstore: commits are no longer stalled")
@@ -42,6 +42,7 @@ func (s *Store) watchCommits() {
 			if s.leader.stall.Swap(&current) == nil {
 				s.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
 			}
+			s.giveWay(view.Term, current)
 		}
 	}
 }
@@ -49,7 +50,7 @@ func (s *Store) watchCommits() {
 // whyNotCommitted describes which voters lack the entry at index.
 func (s *Store) whyNotCommitted(index uint64) string {
 	var lack []string
-	if s.node.DurableIndex() < index {
+	if s.node.Position().Index < index {
 		lack = append(lack, s.cfg.NodeID)
 	}
 	for _, v := range s.node.Voters() {
@@ -97,7 +98,9 @@ func (s *Store) watchApply() {
 // applyProblem describes a stall that watchApply has found, or returns "".
 func (s *Store) applyProblem() string {
 	if st := s.applier.stall.Load(); st != nil {
-		return fmt.Sprintf("it has applied no command since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
+		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.why)
 	}
 	return ""
 }
+
+func timeOfDay(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }

@@ -39,10 +39,11 @@ type standIn struct {
 
 // script changes the answers of a standIn. Each function is optional, and may block.
 type script struct {
-	connect func() error
-	hello   func(*liveness.Hello)
-	append  func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse)
-	calls   replies
+	connect    func() error
+	hello      func(*liveness.Hello)
+	append     func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse)
+	calls      replies
+	timeoutNow func()
 	// abstains keeps the real node from beginning a term, which it tries right after a restart.
 	abstains bool
 	// refusedSnapshots is how many snapshots it refuses before it stores one.
@@ -174,7 +175,9 @@ func (p *standIn) answerRaft(rpc raft.RPC) any {
 	case *raft.RequestVoteRequest:
 		return &raft.RequestVoteResponse{Term: q.Term, Granted: true}
 	case *raft.TimeoutNowRequest:
-		p.receive("TimeoutNow")
+		if s := p.receive("TimeoutNow"); s.timeoutNow != nil {
+			s.timeoutNow()
+		}
 		return &raft.TimeoutNowResponse{}
 	case *raft.AppendEntriesRequest:
 		r := &raft.AppendEntriesResponse{Term: q.Term, LastLog: q.PrevLogEntry, Success: true}

@@ -94,13 +94,13 @@ type Status struct {
 
 // Status describes this node and what it knows about the others.
 func (s *Store) Status() Status {
-	addr, id := s.node.LeaderWithID()
+	leader := s.node.ReportedLeader()
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID: s.cfg.NodeID, Role: role(s.node.State()), Ready: ep != nil,
+		NodeID: s.cfg.NodeID, Role: s.role(), Ready: ep != nil,
 		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
-		LastIndex: s.node.DurableIndex(), SnapshotAt: s.node.SnapshotIndex(), Restores: s.applier.restored.Load(),
-		LeaderID: string(id), LeaderAddr: string(addr),
+		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restored.Load(),
+		LeaderID: leader.ID, LeaderAddr: leader.Addr,
 	}
 	s.applier.metadata.Load().Show(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
 	if st.Role != Leader {
@@ -176,18 +176,15 @@ func (s *Store) member(srv raft.Server) Member {
 func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
 
 // LeaderID returns Status().LeaderID at a fraction of the cost.
-func (s *Store) LeaderID() string {
-	_, id := s.node.LeaderWithID()
-	return string(id)
-}
+func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
 
 // problem returns why this node can't write its log, commit or apply what it has written, or
 // take a snapshot, or "".
 func (s *Store) problem() string {
 	if st := s.leader.stall.Load(); st != nil {
-		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", st.since.UTC().Format("15:04:05 UTC"), st.why)
+		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.why)
 	}
-	if why := cmp.Or(s.storage.Problem(), s.applyProblem()); why != "" {
+	if why := cmp.Or(s.storage.Problem(), s.applyProblem(), s.gaveWayProblem()); why != "" {
 		return why
 	}
 	if err := s.applier.snapshotErr.Load(); err != nil {
@@ -214,16 +211,16 @@ func (s *Store) leaderless() string {
 	if lost == nil || time.Since(*lost) < leaderlessLimit || s.LeaderID() != "" {
 		return ""
 	}
-	return "it has had no leader since " + lost.UTC().Format("15:04:05 UTC")
+	return "it has had no leader since " + timeOfDay(*lost)
 }
 
-func role(st raft.RaftState) Role {
-	switch st {
-	case raft.Leader:
+func (s *Store) role() Role {
+	switch state := s.node.Raft.State(); {
+	case s.IsLeader():
 		return Leader
-	case raft.Candidate:
+	case state == raft.Candidate:
 		return Candidate
-	case raft.Shutdown:
+	case state == raft.Shutdown:
 		return Stopped
 	}
 	return Follower

@@ -2,6 +2,8 @@ package raftstore
 
 import (
 	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
@@ -21,5 +23,15 @@ func (s *Store) warning() string {
 	if w := s.formatWarning(); w != "" {
 		all = append(all, w)
 	}
+	all = append(all, s.raftWarnings...)
 	return strings.Join(all, "; also, ")
+}
+
+// checkRaft reports what does not work with the version of hashicorp/raft that the program has chosen.
+func (s *Store) checkRaft() {
+	for _, loss := range workaround.Missing(s.node.Raft) {
+		warning := "with this version of hashicorp/raft, " + loss + "; build the program with v1.7.3"
+		s.log.Warn("raftstore: " + warning)
+		s.raftWarnings = append(s.raftWarnings, warning)
+	}
 }

@@ -22,7 +22,7 @@ const (
 	claiming                // it will stand unless another node has a better claim
 	saving                  // it stands, and is writing its term and its vote
 	canvassing              // it is waiting for votes
-	leading
+	leading                 // only reported, and taken from the node's leadership
 )
 
 // Config connects a Coordinator to the rest of the node.
@@ -38,18 +38,20 @@ type Coordinator struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	mu         sync.Mutex
-	started    bool
-	role       raft.RaftState
-	stage      stage
-	bid        *bid          // the current one, or nil
-	round      *preVoteRound // the latest one
-	denials    int           // of votes, while it is canvassing
-	lastLeader string
-	ledTerm    uint64 // the term in which lastLeader led
-	askedTerm  uint64 // the highest in which another node has asked for a vote
-	failures   failures
-	speeds     map[string]speed // of the other members
+	mu           sync.Mutex
+	started      bool
+	role         raft.RaftState
+	stage        stage
+	bid          *bid          // the current one, or nil
+	round        *preVoteRound // the latest one
+	denials      int           // of votes, while it is canvassing
+	lastLeader   string
+	ledTerm      uint64 // the term in which lastLeader led
+	askedTerm    uint64 // the highest in which another node has asked for a vote
+	failures     failures
+	waitingSince time.Time        // for its turn; zero once it has campaigned or knows a leader
+	deferUntil   time.Time        // see DeferCandidacy
+	speeds       map[string]speed // of the other members
 }
 
 // bid is one attempt to stand for election.
@@ -66,17 +68,14 @@ func New(node *raftnode.Node, peers *peerrpc.Client, cfg Config) *Coordinator {
 
 // Start must be called once raft exists, and before its timers run.
 func (c *Coordinator) Start() {
-	c.node.Raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		c.observe(o.Data) // on raft's own goroutine, so the coordinator is never behind
-		return false
-	}))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.started = true
 	c.adaptTimeout()
 }
 
-func (c *Coordinator) observe(event any) {
+// Observe must be called for each of raft's observations, on the goroutine that makes it, so that the coordinator is never behind.
+func (c *Coordinator) Observe(event any) {
 	switch e := event.(type) {
 	case raft.RaftState:
 		c.roleChanged(e)
@@ -102,7 +101,7 @@ func (c *Coordinator) leaderKnown(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastLeader, c.ledTerm = id, c.node.Raft.CurrentTerm()
-	c.failures = failures{}
+	c.failures, c.waitingSince = failures{}, time.Time{}
 	c.endBid()
 	c.adaptTimeout()
 }
@@ -133,9 +132,6 @@ func (c *Coordinator) endBid() {
 		c.bid = nil
 	}
 	c.stage = following
-	if c.role == raft.Leader {
-		c.stage = leading
-	}
 }
 
 // abandon ends a bid, unless it has ended already.
@@ -164,4 +160,7 @@ func (c *Coordinator) Describe(r *wire.Reply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r.Stage, r.LedTerm = int(c.stage), c.ledTerm
+	if c.node.IsLeader() {
+		r.Stage = int(leading)
+	}
 }

@@ -74,9 +74,9 @@ func (c *Coordinator) roundOf(q *raft.RequestPreVoteRequest) *preVoteRound {
 	if c.round != nil && c.round.request == q {
 		return c.round
 	}
-	if c.role != raft.Candidate || c.node.Raft.CurrentTerm() >= q.Term || c.majority() < 2 {
+	if c.role != raft.Candidate || c.node.Raft.CurrentTerm() >= q.Term || c.node.Quorum() < 2 {
 		return nil
 	}
-	c.round = &preVoteRound{request: q, bid: c.beginBid(q.Term), majority: c.majority(), decided: make(chan struct{})}
+	c.round = &preVoteRound{request: q, bid: c.beginBid(q.Term), majority: c.node.Quorum(), decided: make(chan struct{})}
 	return c.round
 }

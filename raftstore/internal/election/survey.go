@@ -95,7 +95,7 @@ func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Pos
 			best = r
 		}
 	}
-	if len(reports)+1 == c.majority() && len(reports) > 0 && best.log.Before(end) {
+	if len(reports)+1 == c.node.Quorum() && len(reports) > 0 && best.log.Before(end) {
 		return c.node.ID
 	}
 	return best.id

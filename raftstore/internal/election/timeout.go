@@ -68,6 +68,9 @@ func (c *Coordinator) slowest() speed {
 	return worst
 }
 
+// MuchSlower reports whether a disk is too slow for a leader, given that another one is available.
+func MuchSlower(sync, other time.Duration) bool { return sync > slowSync && sync > 4*other }
+
 // Timeout returns how long an election may take now. It is never shorter than the profile says.
 func (c *Coordinator) Timeout() time.Duration {
 	c.mu.Lock()

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,12 +38,26 @@ func (c *Coordinator) beginTakeOver(term uint64) *bid {
 	return c.beginBid(term + 1)
 }
 
+// deferral is the longest time for which a node leaves the election to others, besides the time that its disk would need.
+func (c *Coordinator) deferral() time.Duration { return 10 * c.cfg.Heartbeat }
+
+// DeferCandidacy keeps this node from campaigning for a while. A leader that steps down has the longest log, so it would win again.
+func (c *Coordinator) DeferCandidacy() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.deferUntil = time.Now().Add(c.deferral())
+}
+
 // awaitTurn waits until this node may stand, and returns false if the bid ends first. backed means that a majority
 // has granted its pre-vote.
 //
 // A node announces its claim before it asks the others for theirs. So of two nodes that claim at the same time, at
 // least one sees the other.
 func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
+	c.mu.Lock()
+	deferred := time.Until(c.deferUntil)
+	c.mu.Unlock()
+	retry.Sleep(b.ctx, deferred) // if the bid has ended, so does the loop
 	t := turn{id: c.node.ID, backed: backed, began: time.Now(), savingSince: make(map[string]time.Time)}
 	now := claiming
 	for pause := time.Millisecond; c.advance(b, now); {
@@ -71,17 +86,17 @@ type situation struct {
 	majority int
 	ledTerm  uint64
 	patience time.Duration
+	overdue  bool // it has waited for long enough, over all of its bids
 }
 
 func (c *Coordinator) situation() situation {
-	s := situation{log: c.node.Position(), majority: c.majority(), patience: c.patience()}
+	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.ledTerm = c.ledTerm
+	c.waitingSince = cmp.Or(c.waitingSince, time.Now())
+	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > c.deferral()+s.patience
 	return s
 }
-
-func (c *Coordinator) majority() int { return len(c.node.Voters())/2 + 1 }
 
 // turn is what a node remembers while it waits.
 type turn struct {
@@ -94,6 +109,9 @@ type turn struct {
 // next returns saving if nothing keeps this node from standing, claiming if a node with a worse claim has yet to
 // withdraw it, and waiting if this node must give way.
 func (t *turn) next(s situation, others []report) stage {
+	if s.overdue && t.backed { // whatever the others say, no leader has come of it
+		return saving
+	}
 	patient := time.Since(t.began) < s.patience
 	votes := 1 // its own
 	var contested, overtakes bool

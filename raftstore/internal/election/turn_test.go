@@ -37,7 +37,7 @@ func TestANodeStandsOnlyIfItCanWinAndDisturbsNoOther(t *testing.T) {
 func TestARequestForAVoteEndsTheNodesOwnBid(t *testing.T) {
 	c := New(raftnode.New("n1", nil, nil), nil, Config{})
 	b := c.beginBid(2)
-	c.observe(raft.RequestVoteRequest{Term: 2})
+	c.Observe(raft.RequestVoteRequest{Term: 2})
 	if c.advance(b, saving) || c.beginTakeOver(1) != nil {
 		t.Error("it would stand against the candidate")
 	}

@@ -1,6 +1,8 @@
 package election
 
 import (
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
@@ -41,6 +43,7 @@ func (c *Coordinator) advanceCandidate(to stage) bool {
 		c.endBid()
 	}
 	c.stage, c.denials = to, 0
+	c.waitingSince = time.Time{}
 	return true
 }
 
@@ -62,7 +65,7 @@ func (c *Coordinator) voteDenied(term uint64) {
 		return
 	}
 	c.denials++
-	if len(c.node.Voters())-c.denials < c.majority() {
+	if len(c.node.Voters())-c.denials < c.node.Quorum() {
 		c.stage = waiting
 	}
 }

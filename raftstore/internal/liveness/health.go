@@ -29,9 +29,12 @@ type Member struct {
 	reported string
 	behind   uint64
 	late     time.Time
+	Reach    int // how many voters it could serve; 0 if unknown
+	SyncTime time.Duration
 	better   int // consecutive polls in which it would have been a better leader
 	clock    clockReading
 	echoes   echoes
+	calls    calls
 	Warning  string
 	Fitness  *wire.Fitness // nil for an earlier release
 	standing standing
@@ -39,6 +42,14 @@ type Member struct {
 
 // Connects reports whether the member can connect to this node.
 func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter }
+
+// Linked reports whether this node and the member could serve each other: both can connect, and their calls do not stall.
+func (st *Member) Linked() bool {
+	return st.Up && st.Connects() && !st.CallsStall() && !st.calls.theirsStall
+}
+
+// CouldVote reports whether the member answers, has its data, and has reported no problem. It may be behind.
+func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.reported == "" }
 
 // CannotWrite reports whether the member has said that it cannot write its log.
 func (st *Member) CannotWrite() bool { return strings.Contains(st.reported, errs.CannotWrite) }
@@ -64,6 +75,8 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
 	case !st.Connects():
 		return true, fmt.Sprintf("it cannot connect to %s at %s", self.ID, self.Addr)
+	case time.Since(st.calls.stalled) < flapsWithin:
+		return true, fmt.Sprintf("calls from %s to it stall, although small packets arrive; check the MTU between them", self.ID)
 	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:

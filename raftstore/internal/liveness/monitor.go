@@ -51,9 +51,9 @@ type Config struct {
 	Hello   func(to string) Hello // describes this node
 	OnHello func(Hello)           // receives each description of another node
 
-	// CouldServeMore reports whether a member would be a better leader than this one. If it stays so, Yield is called.
-	CouldServeMore func(id string, r wire.Reply) bool
-	Yield          func(to raftnode.Peer)
+	// LeadsBetter reports whether a member would be a better leader than this one. If it stays so, Yield is called.
+	LeadsBetter func(id string, r wire.Reply) bool
+	Yield       func(to raftnode.Peer)
 
 	// OnPoll receives each member's answer to the Position call, and how long it took.
 	OnPoll func(id string, r wire.Reply, took time.Duration)

@@ -2,6 +2,8 @@ package liveness
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,6 +48,7 @@ func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64
 	before, _ := m.Member(st.peer.ID)
 	asked := time.Now()
 	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true})
+	m.checkCalls(st, errors.Is(err, context.DeadlineExceeded))
 	if err != nil {
 		return
 	}
@@ -53,10 +56,11 @@ func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64
 	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
 	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
 	m.recordFitness(ctx, &before, asked, r)
-	better := m.node.IsLeader() && m.cfg.CouldServeMore(st.peer.ID, r)
+	better := m.node.IsLeader() && m.cfg.LeadsBetter(st.peer.ID, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st.reported = r.Detail
+	st.reported, st.Reach = r.Detail, r.Reach
+	st.SyncTime, st.calls.theirsStall = r.SyncTime, slices.Contains(r.Stalled, m.node.ID)
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	if st.better++; !better {
 		st.better = 0

@@ -147,7 +147,7 @@ func (m *Manager) watchStanding() {
 	for {
 		ep, _, changed := m.node.Leadership.Watch()
 		if listens, objection := m.review(); ep != nil && (listens || objection != nil) {
-			m.node.RenewEpoch() // the next one waits in AwaitStanding
+			m.node.Leadership.RenewEpoch() // the next one waits in AwaitStanding
 		}
 		m.callWanted()
 		if len(m.openRecoveries()) > 0 {

@@ -30,9 +30,10 @@ type Client struct {
 }
 
 type connection struct {
-	addr   string
-	client *rpc.Client
-	closed bool // by this node, so running calls fail like calls that were never sent
+	addr     string
+	client   *rpc.Client
+	closed   bool // by this node, so running calls fail like calls that were never sent
+	progress atomic.Uint64
 }
 
 // NewClient returns a client without connections.
@@ -165,6 +166,14 @@ func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*conn
 	return c.dial(ctx, p)
 }
 
+// Progress returns a number that changes while answers arrive from p, or a large request is moving to it.
+func (c *Client) Progress(p raftnode.Peer) uint64 {
+	if pc := c.open(p); pc != nil {
+		return pc.progress.Load()
+	}
+	return 0
+}
+
 // open returns the connection to p, or nil.
 func (c *Client) open(p raftnode.Peer) *connection {
 	c.mu.Lock()
@@ -181,7 +190,7 @@ func (c *Client) dial(ctx context.Context, p raftnode.Peer) (*connection, error)
 		return nil, err
 	}
 	fresh := &connection{addr: p.Addr}
-	fresh.client = rpc.NewClient(&rpcConn{conn, func() {
+	fresh.client = rpc.NewClient(&rpcConn{progressConn{conn, &fresh.progress}, func() {
 		conn.Close() // net/rpc doesn't close it
 		c.drop(p.ID, fresh)
 	}})

@@ -2,13 +2,15 @@ package peerrpc
 
 import (
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
-// writeLimit is how long a peer may refuse to read before its connection is closed.
-const writeLimit = 4 * time.Second
+// writeLimit is how long a peer may refuse to read before its connection is closed. It leaves the liveness monitor
+// the time to notice the stall first.
+const writeLimit = 8 * time.Second
 
 // rpcConn reports the end of input at once; net/rpc would first wait for running
 // calls. It also closes a connection whose peer has stopped reading.
@@ -30,4 +32,22 @@ func (c *rpcConn) Write(p []byte) (written int, err error) {
 		c.Close()
 	}
 	return written, err
+}
+
+// progressConn counts the signs that a connection is moving. A small write is none, because the kernel buffers it in any case.
+type progressConn struct {
+	net.Conn
+	progress *atomic.Uint64
+}
+
+func (c progressConn) Read(p []byte) (int, error) {
+	defer c.progress.Add(1)
+	return c.Conn.Read(p)
+}
+
+func (c progressConn) Write(p []byte) (int, error) {
+	if len(p) == network.WriteChunk {
+		defer c.progress.Add(1)
+	}
+	return c.Conn.Write(p)
 }

@@ -30,12 +30,16 @@ type NotApplied struct{}
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
-	abandoned := *n.abandoned.Load() // first, so that a suspension after the check closes it
-	if n.suspended.Load() != nil {
+	// These two come before the check of the state, so that whoever changes the state afterward finds this entry.
+	abandoned := *n.abandoned.Load()
+	n.inFlight.Add(1)
+	view := n.Leadership.View()
+	if view.State != Leading {
+		n.inFlight.Add(-1)
 		then(nil, raft.ErrNotLeader)
 		return
 	}
-	p := pending{n.Raft.CurrentTerm(), n.Raft.ApplyLog(l, enqueueLimit), abandoned, then}
+	p := pending{view.Term, n.Raft.ApplyLog(l, enqueueLimit), abandoned, then}
 	select {
 	case n.futures <- p:
 	default: // the caller may be a callback, and so the channel's only reader
@@ -46,6 +50,9 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 		}()
 	}
 }
+
+// Idle reports whether every entry from Enqueue has its outcome.
+func (n *Node) Idle() bool { return n.inFlight.Load() == 0 }
 
 // AwaitFutures waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
@@ -61,12 +68,15 @@ func (n *Node) AwaitFutures() {
 	})
 	for p := range n.futures {
 		err := waitUntil(p.future, p.abandoned)
-		if errors.Is(err, raft.ErrRaftShutdown) && !n.hasStopped() { // the node is only suspended
+		n.inFlight.Add(-1)
+		view := n.Leadership.View()
+		if errors.Is(err, raft.ErrRaftShutdown) && view.State != Closed { // the future was abandoned
 			err = raft.ErrLeadershipLost
 		}
-		if errors.Is(err, raft.ErrLeadershipLost) {
-			p.then(nil, cmp.Or(n.Resigned(p.term), err))
-		} else if err != nil {
+		if errors.Is(err, raft.ErrLeadershipLost) && view.Term == p.term {
+			err = cmp.Or(view.Cause, err)
+		}
+		if err != nil {
 			p.then(nil, err)
 		} else if _, halted := p.future.Response().(NotApplied); halted {
 			p.then(nil, raft.ErrRaftShutdown)
@@ -76,17 +86,9 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-func (n *Node) hasStopped() bool {
-	select {
-	case <-n.Stopped:
-		return true
-	default:
-		return false
-	}
-}
-
-// abandonFutures gives the entries from Enqueue an unknown outcome, even those that only wait to be applied.
-func (n *Node) abandonFutures() {
+// AbandonFutures gives the entries from Enqueue an unknown outcome, even those that only wait to be applied. It is for a node
+// that has stepped down while the disk holds raft up.
+func (n *Node) AbandonFutures() {
 	if old := n.abandoned.Load(); old != &n.Stopped && n.abandoned.CompareAndSwap(old, new(make(chan struct{}))) {
 		close(*old)
 	}
@@ -97,10 +99,20 @@ func (n *Node) abandonFutures() {
 func (n *Node) Wait(f raft.Future) error { return waitUntil(f, n.Stopped) }
 
 func waitUntil(f raft.Future, end chan struct{}) error {
-	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
-		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(end))
+	if field := ShutdownChOf(f); field != nil {
+		*field = end
 	}
 	return f.Error()
+}
+
+// ShutdownChOf returns the field that ends the wait for a future. It is nil if the future has none, like one that has failed at once.
+func ShutdownChOf(f raft.Future) (field *chan struct{}) {
+	if v := reflect.Indirect(reflect.ValueOf(f)); v.CanAddr() && v.Kind() == reflect.Struct {
+		if v = v.FieldByName("ShutdownCh"); v.CanSet() {
+			field, _ = v.Addr().Interface().(*chan struct{})
+		}
+	}
+	return field
 }
 
 // CloseFutures makes AwaitFutures end. The gate must be idle.
@@ -132,7 +144,7 @@ func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 // ProposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
 func (n *Node) ProposeError(err error) error {
 	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrNotLeader):
 		return n.NotLeader()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: the leader is not accepting commands; not executed", errs.ErrNoLeader)
@@ -143,13 +155,13 @@ func (n *Node) ProposeError(err error) error {
 	return errs.Unknown(err)
 }
 
-// Await makes a request to raft and waits for its future. Even the request may block.
-func (n *Node) Await(ctx context.Context, request func() raft.Future) error {
+// Await runs a request that returns raft's errors, and waits for it until ctx ends. The request goes on in any case.
+func (n *Node) Await(ctx context.Context, request func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
-	n.Background.Go(func() { done <- n.Wait(request()) })
+	n.Background.Go(func() { done <- request() })
 	select {
 	case err := <-done:
 		switch {

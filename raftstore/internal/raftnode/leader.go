@@ -3,74 +3,71 @@ package raftnode
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// State returns raft's state, except that a leader that is suspended or has resigned is a follower.
-func (n *Node) State() raft.RaftState {
-	state := n.Raft.State()
-	if state == raft.Leader && (n.suspended.Load() != nil || n.Resigned(n.Raft.CurrentTerm()) != nil) {
-		return raft.Follower
-	}
-	return state
-}
-
-// LeaderWithID is raft's method, except that a leader that is suspended or has resigned knows only its successor.
-func (n *Node) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if next := n.suspended.Load(); next != nil {
-		return next.addr, next.id
-	}
-	addr, id := n.Raft.LeaderWithID()
-	if string(id) == n.ID && n.Resigned(n.Raft.CurrentTerm()) != nil {
-		return "", ""
-	}
-	return addr, id
-}
-
-// Suspend ends this node's leadership while raft's main goroutine is held up, and so cannot step down. After resume,
-// a new epoch begins, unless raft then learns of another leader.
-func (n *Node) Suspend() (resume func()) {
-	n.suspended.Store(&successor{term: n.Raft.CurrentTerm()})
-	n.abandonFutures()
-	n.RenewEpoch()
-	return func() {
-		n.suspended.Store(nil)
-		n.RenewEpoch()
+// Observe follows raft's state. It must be called for each of raft's observations, on the goroutine that makes it.
+func (n *Node) Observe(observation any) {
+	switch observation {
+	case raft.Leader:
+		n.Leadership.fire(elected, n.Raft.CurrentTerm(), nil)
+	case raft.Follower, raft.Candidate:
+		n.Leadership.fire(deposed, n.Raft.CurrentTerm(), nil)
 	}
 }
 
-// successor is the latest leader that a suspended one has heard from. At first, it has only the node's own term.
-type successor struct {
-	term uint64
-	id   raft.ServerID
-	addr raft.ServerAddress
+// StepDown gives up the leadership of a term, and returns false if that has ended already. The proposals that are under
+// way fail with cause, and an unknown outcome.
+func (n *Node) StepDown(term uint64, cause error) bool {
+	if !n.Leadership.fire(stepDown, term, cause) {
+		return false
+	}
+	// Raft cannot be told to step down, but does so when the log refuses this entry. If it does not get that far, its lease runs out.
+	n.Raft.Barrier(time.Millisecond)
+	return true
 }
 
-// NoteHeartbeat tells a suspended leader where to forward its requests.
+// BeginTransfer makes the leader of a term refuse proposals until abort is called. ok is false unless the state was Leading.
+func (n *Node) BeginTransfer(term uint64) (abort func(), ok bool) {
+	return func() { n.Leadership.fire(abortTransfer, term, nil) }, n.Leadership.fire(beginTransfer, term, nil)
+}
+
+// NoteHeartbeat tells a node that is stepping down where to forward its requests.
 func (n *Node) NoteHeartbeat(q *raft.AppendEntriesRequest) {
-	if known := n.suspended.Load(); known != nil && q.Term > known.term {
-		n.suspended.CompareAndSwap(known, &successor{q.Term, raft.ServerID(q.ID), raft.ServerAddress(q.Addr)})
-		n.Leadership.Wake()
-	}
-}
-
-// RenewEpoch ends the current epoch, and asks for a new one if this node still leads.
-func (n *Node) RenewEpoch() {
-	n.Leadership.Stop()
-	select {
-	case n.Renewals <- struct{}{}:
-	default:
+	l := &n.Leadership
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if view := *l.View(); view.State == SteppingDown && q.Term > max(view.Term, view.successorTerm) {
+		view.successor, view.successorTerm = Peer{string(q.ID), string(q.Addr)}, q.Term
+		l.view.Store(&view)
+		l.wakeLocked()
 	}
 }
 
 // IsLeader reports whether this node believes that it is the leader.
-func (n *Node) IsLeader() bool { return n.Raft != nil && n.State() == raft.Leader }
+func (n *Node) IsLeader() bool { return n.Leadership.View().State.Leads() }
 
 // LeadsIn reports whether this node still believes that it is the leader of a term that it has won.
-func (n *Node) LeadsIn(term uint64) bool { return n.IsLeader() && n.Raft.CurrentTerm() == term }
+func (n *Node) LeadsIn(term uint64) bool {
+	view := n.Leadership.View()
+	return view.State.Leads() && view.Term == term
+}
+
+// ReportedLeader returns the leader as far as this node knows, with the address that the leader has given. It is zero if there is none.
+func (n *Node) ReportedLeader() Peer {
+	addr, id := n.Raft.LeaderWithID()
+	switch view := n.Leadership.View(); {
+	case view.State.Leads():
+		return Peer{n.ID, n.Addr}
+	case string(id) == n.ID:
+		return view.successor
+	}
+	return Peer{string(id), string(addr)}
+}
 
 // Header returns the header for a message to another node's raft.
 func (n *Node) Header() raft.RPCHeader {
@@ -79,9 +76,9 @@ func (n *Node) Header() raft.RPCHeader {
 
 // Leader returns the leader as far as this node knows. Its ID is empty if there is none.
 func (n *Node) Leader() Peer {
-	addr, id := n.LeaderWithID()
+	leader := n.ReportedLeader()
 	// The address that a leader reports may be wrong. The one in the member list has been verified.
-	return Peer{string(id), cmp.Or(n.AddrOf(string(id)), string(addr))}
+	return Peer{leader.ID, cmp.Or(n.AddrOf(leader.ID), leader.Addr)}
 }
 
 // NotLeader returns the error for a call that only the leader can serve.
@@ -110,11 +107,11 @@ func (n *Node) WaitChange(ctx context.Context, changed <-chan struct{}) error {
 func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {
 	for {
 		ep, term, changed := n.Leadership.Watch()
-		if !n.IsLeader() {
-			return nil, 0, n.NotLeader()
-		}
-		if ep != nil && term == n.Raft.CurrentTerm() {
+		if ep != nil {
 			return ep, term, nil
+		}
+		if state := n.Leadership.View().State; !state.Leads() && state != Closed {
+			return nil, 0, n.NotLeader()
 		}
 		if err := n.WaitChange(ctx, changed); err != nil {
 			return nil, 0, err
@@ -124,8 +121,8 @@ func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {
 
 // Deposed reports whether a node other than id is known to lead.
 func (n *Node) Deposed(id string) bool {
-	_, leader := n.LeaderWithID()
-	return leader != "" && string(leader) != id
+	leader := n.ReportedLeader().ID
+	return leader != "" && leader != id
 }
 
 // UntilDeposed returns a context that ends with ctx or as soon as a node other

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/hashicorp/raft"
 
@@ -39,6 +40,9 @@ func (n *Node) Voters() (out []raft.Server) {
 	}
 	return out
 }
+
+// Quorum returns how many voters make a majority.
+func (n *Node) Quorum() int { return len(n.Voters())/2 + 1 }
 
 // IsVoter reports whether id is a member with a vote.
 func (n *Node) IsVoter(id string) bool {
@@ -93,8 +97,11 @@ func (n *Node) change(epoch context.Context, request func() raft.Future) error {
 	if epoch.Err() != nil {
 		return n.NotLeader()
 	}
+	if n.Leadership.View().State == Transferring {
+		return fmt.Errorf("raftstore: %w", raft.ErrLeadershipTransferInProgress)
+	}
 	future := request() // not in the background, where it could outlast the next decision
-	err := n.Await(epoch, func() raft.Future { return future })
+	err := n.Await(epoch, func() error { return n.Wait(future) })
 	if errors.Is(err, context.Canceled) { // the caller's own context has not ended
 		return errs.Unknown(raft.ErrLeadershipLost)
 	}

@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"log/slog"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,6 @@ type Node struct {
 	Log        *slog.Logger
 	Raft       *raft.Raft // nil until the node has opened its files
 	Leadership Leadership
-	Renewals   chan struct{} // see RenewEpoch
 	// RedirectTo returns a raftstore.NotLeaderError.
 	RedirectTo func(leader Peer) error
 	Gate       Gate           // running calls; closed first
@@ -28,9 +26,9 @@ type Node struct {
 
 	futures       chan pending                  // read by AwaitFutures
 	abandoned     atomic.Pointer[chan struct{}] // ends the wait for the futures so far
-	suspended     atomic.Pointer[successor]     // nil unless it is
+	inFlight      atomic.Int32                  // entries from Enqueue that have no outcome yet
 	write         atomic.Pointer[Write]         // the pending one
-	resigned      atomic.Pointer[resignation]   // the latest
+	position      atomic.Pointer[format.Position]
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration
@@ -41,31 +39,21 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 	n := &Node{
 		ID: id, Log: log, RedirectTo: redirectTo,
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
-		futures: make(chan pending, 1024), Renewals: make(chan struct{}, 1),
+		futures: make(chan pending, 1024),
 	}
 	n.abandoned.Store(new(make(chan struct{})))
+	n.SetPosition(format.Position{})
 	n.Gate.init()
 	n.Leadership.init()
 	return n
 }
 
-// SnapshotIndex returns the index of the latest snapshot.
-func (n *Node) SnapshotIndex() uint64 { return number(n.Raft.Stats()["last_snapshot_index"]) }
+// Position returns the durable end of this node's log, or its snapshot if that is later. A truncation changes it only
+// with the append that follows.
+func (n *Node) Position() format.Position { return *n.position.Load() }
 
-// Position returns the durable end of this node's log, or its snapshot if that is later.
-func (n *Node) Position() format.Position {
-	st := n.Raft.Stats() // one call, so that the numbers are consistent
-	log := format.Position{Term: number(st["last_log_term"]), Index: number(st["last_log_index"])}
-	log.Index = n.durablePart(log.Index) // the term stays, because the first entry of a term is never pending
-	snap := format.Position{Term: number(st["last_snapshot_term"]), Index: number(st["last_snapshot_index"])}
-	return log.Max(snap)
-}
-
-// number parses one of raft's statistics, which are strings.
-func number(text string) uint64 {
-	n, _ := strconv.ParseUint(text, 10, 64)
-	return n
-}
+// SetPosition must be called at the start, and whenever an append is durable.
+func (n *Node) SetPosition(p format.Position) { n.position.Store(&p) }
 
 // Reconfigure changes some of raft's settings while it runs.
 func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {

@@ -21,7 +21,7 @@ func (haltedMachine) Apply(*raft.Log) any { return NotApplied{} }
 
 var errRedirected = errors.New("not the leader")
 
-// withLeader runs a test in virtual time, with a node that has elected itself but has no epoch yet.
+// withLeader runs a test in virtual time, with a node that has elected itself, but has yet to confirm its epoch.
 func withLeader(t *testing.T, test func(t *testing.T, n *Node)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New("n1", slog.New(slog.DiscardHandler), func(Peer) error { return errRedirected })
@@ -33,6 +33,10 @@ func withLeader(t *testing.T, test func(t *testing.T, n *Node)) {
 		n.Raft, err = raft.NewRaft(cfg, haltedMachine{}, store, store, raft.NewInmemSnapshotStore(), transport)
 		wantError(t, "starting raft", err, nil)
 		defer n.Raft.Shutdown()
+		n.Raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+			n.Observe(o.Data)
+			return false
+		}))
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}}}
 		wantError(t, "founding", n.Raft.BootstrapCluster(members).Error(), nil)
 		<-n.Raft.LeaderCh()
@@ -49,43 +53,19 @@ func wantError(t *testing.T, what string, got, want error) {
 	}
 }
 
-// raft can lose a term and win another before the node hears of either. Another node may have led in between.
-func TestTheLeadershipOfAnEarlierTermConfirmsNothing(t *testing.T) {
-	withLeader(t, func(t *testing.T, n *Node) {
-		earlier := n.Raft.CurrentTerm() - 1
-		n.Leadership.Confirm(n.Leadership.Begin(), earlier)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, _, err := n.WaitConfirmed(ctx)
-		wantError(t, "WaitConfirmed", err, context.DeadlineExceeded)
-		if n.LeadsIn(earlier) || !n.LeadsIn(earlier+1) {
-			t.Error("it must lead in the current term, and only in that")
-		}
-	})
-}
-
 func TestAnEpochThatHasEndedRunsNoTaskAndChangesNoMembers(t *testing.T) {
 	withLeader(t, func(t *testing.T, n *Node) {
-		first, second := n.Leadership.Begin(), n.Leadership.Begin()
+		first := n.Leadership.epoch
+		n.Leadership.RenewEpoch()
 		if first.Ctx.Err() == nil || n.Leadership.Enter(first) {
 			t.Error("the tasks of an epoch can run beside those of the next")
 		}
 		wantError(t, "its change", n.AddNonvoter(first.Ctx, Peer{"n2", "n2"}), errRedirected)
-		n.Leadership.End()
-		if second.Ctx.Err() == nil || n.Leadership.Begin() != nil {
-			t.Error("tasks can run on a node that is closing")
-		}
-	})
-}
-
-func TestASuspendedLeaderBeginsANewEpochWhenItResumes(t *testing.T) {
-	withLeader(t, func(t *testing.T, n *Node) {
-		resume := n.Suspend()
-		<-n.Renewals // the store ignores this one, because the node does not lead
-		resume()
-		if !n.IsLeader() || len(n.Renewals) == 0 {
-			t.Error("it would never serve again in this term")
-		}
+		n.Leadership.Confirm(first)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _, err := n.WaitConfirmed(ctx)
+		wantError(t, "WaitConfirmed after a late confirmation", err, context.DeadlineExceeded)
 	})
 }
 
@@ -101,11 +81,11 @@ func TestAnEntryThatWasNotAppliedIsNotAcknowledged(t *testing.T) {
 
 func TestNoCallerWaitsForAnEntryThatRaftHasLeftInItsQueue(t *testing.T) {
 	withLeader(t, func(t *testing.T, n *Node) {
+		n.Leadership.Close()
 		close(n.Stopped)
 		wantError(t, "the shutdown", n.Raft.Shutdown().Error(), nil)
 		for range 50 { // raft queues or refuses each at random
-			_, err := n.Commit(t.Context(), raft.Log{})
-			wantError(t, "the entry", err, raft.ErrRaftShutdown)
+			wantError(t, "the entry", n.Wait(n.Raft.ApplyLog(raft.Log{}, 0)), raft.ErrRaftShutdown)
 		}
 	})
 }
@@ -122,19 +102,19 @@ func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
 			raft.ErrRaftShutdown:   errs.ErrOutcomeUnknown,
 		} {
 			wantError(t, "a command", n.ProposeError(cause), want)
-			wantError(t, "a request", n.Await(t.Context(), func() raft.Future { return failedFuture{cause} }), want)
+			wantError(t, "a request", n.Await(t.Context(), func() error { return cause }), want)
 		}
 		wantError(t, "a full queue", n.ProposeError(raft.ErrEnqueueTimeout), errs.ErrNoLeader)
 
-		epoch := n.Leadership.Begin()
+		epoch := n.Leadership.epoch
 		wantError(t, "a change whose epoch ends", n.change(epoch.Ctx, func() raft.Future {
-			n.Leadership.Stop()
+			n.Leadership.RenewEpoch()
 			return failedFuture{}
 		}), errs.ErrOutcomeUnknown)
 
-		hangs := func() raft.Future {
+		hangs := func() error {
 			<-t.Context().Done()
-			return failedFuture{}
+			return nil
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -1,11 +1,10 @@
 package raftnode
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // Write is an append of a leader that raft takes for stored, but that may not be on the disk yet.
@@ -29,17 +28,6 @@ func (n *Node) BeginWrite(entries []*raft.Log) *Write {
 // PendingWrite returns nil if raft's whole log is durable.
 func (n *Node) PendingWrite() *Write { return n.write.Load() }
 
-// DurableIndex is raft's LastIndex without the pending write.
-func (n *Node) DurableIndex() uint64 { return n.durablePart(n.Raft.LastIndex()) }
-
-// durablePart takes the pending write off an index that raft has reported before the call.
-func (n *Node) durablePart(last uint64) uint64 {
-	if w := n.PendingWrite(); w != nil {
-		return min(last, w.First()-1)
-	}
-	return last
-}
-
 // First returns the index of the first entry.
 func (w *Write) First() uint64 { return w.Entries[0].Index }
 
@@ -48,21 +36,17 @@ func (w *Write) Last() uint64 { return w.Entries[len(w.Entries)-1].Index }
 
 // Finish reports that the entries are durable.
 func (w *Write) Finish() {
+	w.node.SetPosition(format.Position{Term: w.Entries[0].Term, Index: w.Last()})
 	w.node.write.Store(nil)
 	close(w.durable)
 }
 
-// Fail ends the leadership, because the write has failed or is overdue. The write stays pending. Calls must not overlap.
+// Fail reports that the write has failed or is overdue. The write stays pending. Calls must not overlap.
 func (w *Write) Fail(err error) {
-	if w.err != nil {
-		return
+	if w.err == nil {
+		w.err = err
+		close(w.failed)
 	}
-	w.err = err
-	w.node.resigned.Store(&resignation{w.Entries[0].Term, err})
-	w.node.RenewEpoch()
-	close(w.failed)
-	// raft steps down when the log refuses this entry. If it does not get that far, its lease runs out.
-	w.node.Raft.Barrier(time.Millisecond)
 }
 
 // Await returns nil once the write is durable, or an error once it has failed or the node stops. w may be nil.
@@ -91,18 +75,4 @@ func (w *Write) AwaitDurable() bool {
 	case <-w.node.Stopped:
 		return false
 	}
-}
-
-// resignation is the end of a leadership whose write has failed.
-type resignation struct {
-	term uint64
-	why  error
-}
-
-// Resigned returns the error of the write that has ended this node's leadership in a term, or nil.
-func (n *Node) Resigned(term uint64) error {
-	if r := n.resigned.Load(); r != nil && r.term == term {
-		return r.why
-	}
-	return nil
 }

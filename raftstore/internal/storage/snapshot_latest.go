@@ -30,6 +30,14 @@ func (s LatestSnapshot) List() ([]*raft.SnapshotMeta, error) {
 	return list[:min(len(list), 1)], err
 }
 
+// LatestIndex returns the index of the latest snapshot, or 0.
+func (s *SnapshotStore) LatestIndex() uint64 {
+	if id := s.latest.Load(); id != nil {
+		return parseSnapshotID(*id).index
+	}
+	return 0
+}
+
 // noteLatest must be called after a snapshot has been added, and before older ones are removed.
 func (s *SnapshotStore) noteLatest() {
 	s.naming.Lock()

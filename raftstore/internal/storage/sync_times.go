@@ -29,20 +29,23 @@ func (s *SyncTimes) record(took time.Duration, syncs int) {
 // Expected returns how long the next sync is likely to take. That is the median, or the latest one
 // if that was slower and is recent.
 func (s *SyncTimes) Expected() time.Duration {
+	median := s.Median()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.count == 0 {
-		return 0
-	}
-	latest := s.recent[(s.count-1)%len(s.recent)]
-	all := s.recent // a copy
-	known := all[:min(s.count, len(all))]
-	slices.Sort(known)
-	median := known[len(known)/2]
 	if time.Since(s.last) > outlierLasts {
 		return median
 	}
-	return max(latest, median)
+	return max(s.recent[(s.count-1)%len(s.recent)], median)
+}
+
+// Median returns the median of the latest syncs, or 0 before the first.
+func (s *SyncTimes) Median() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.recent // a copy
+	known := all[:min(max(s.count, 1), len(all))]
+	slices.Sort(known)
+	return known[len(known)/2]
 }
 
 // boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.

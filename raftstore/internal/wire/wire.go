@@ -53,6 +53,8 @@ type Reply struct {
 	Warning    string   // what needs attention on the callee
 	CannotLead string   // why it could not take over
 	Fitness    *Fitness // if the request asks for it
+
+	Stalled []string // Position, since release 0.8.0: the voters to which the callee's calls have stalled lately
 }
 
 // Fitness is what the nodes compare, to tell whether one could take the place of another.

@@ -7,6 +7,18 @@ import (
 // fullAppend is raft's usual number of entries in a message.
 const fullAppend = 64
 
+// prepare completes the entries of an append that raft wants to send, and waits until the follower may have them.
+func (t Transport) prepare(to follower, q *raft.AppendEntriesRequest) (err error) {
+	for i, entry := range q.Entries {
+		if q.Entries[i], err = Unstub(t.cfg.Log, entry); err != nil {
+			return err
+		}
+	}
+	t.awaitChange(to, q)
+	t.fill(to, q)
+	return nil
+}
+
 // fill adds entries for a follower that is catching up. If commands may be large, raft may read only a few entries at a
 // time, however small they are, and each message costs the follower a sync. raft continues after the last entry in q.
 func (t Transport) fill(to follower, q *raft.AppendEntriesRequest) {

@@ -35,10 +35,27 @@ type follower struct {
 // insist calls send until that returns true, or raft has no use for the answer any more.
 func (t Transport) insist(to follower, send func() (done bool)) {
 	for pause := 10 * time.Millisecond; !send() && t.replicatesTo(to); pause = min(2*pause, maxPause) {
-		t.failing.Store(to.id, true)
+		t.noteFailure(to.id)
 		t.pause(to, pause)
 	}
 	t.failing.Delete(to.id)
+}
+
+// failures is a series of messages to a follower that have all failed.
+type failures struct{ first, last time.Time }
+
+func (t Transport) noteFailure(id raft.ServerID) {
+	now := time.Now()
+	series, _ := t.failing.LoadOrStore(id, failures{now, now})
+	t.failing.Store(id, failures{series.(failures).first, now})
+}
+
+// CannotReplicate reports whether the appends to a follower keep failing. A large one that is still moving does not fail, because
+// the timeout applies to each chunk. Nor does one reset count, since its failures all happen at the same moment.
+func (t Transport) CannotReplicate(id raft.ServerID) bool {
+	found, _ := t.failing.Load(id)
+	series, _ := found.(failures)
+	return series.last.Sub(series.first) >= t.cfg.Timeout && time.Since(series.last) < 2*t.cfg.Timeout+t.cfg.storeTime()
 }
 
 // pause ends early if the follower is reached anew, or the node stops.
@@ -56,8 +73,7 @@ func (t Transport) replicatesTo(f follower) bool {
 		return false
 	default:
 	}
-	r := t.node.Raft
-	return r.State() == raft.Leader && r.CurrentTerm() == f.term && t.node.AddrOf(string(f.id)) == string(f.addr)
+	return t.node.LeadsIn(f.term) && t.node.AddrOf(string(f.id)) == string(f.addr)
 }
 
 // AppendEntries sends a heartbeat once. It repeats an append until the follower has stored it, or asks for other entries.
@@ -68,7 +84,9 @@ func (t Transport) AppendEntries(
 	if q.PrevLogEntry == 0 && len(q.Entries) == 0 {
 		return t.sendAppend(to, q, r)
 	}
-	t.fill(to, q)
+	if err := t.prepare(to, q); err != nil {
+		return err
+	}
 	t.insist(to, func() bool {
 		err = t.sendInParts(to, q, r)
 		return err == nil && !couldNotStore(q, r)

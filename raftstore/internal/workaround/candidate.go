@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // concede prepares a candidate for a leader's append. If it stands because of TimeoutNow, raft lets it take the winner's
@@ -21,10 +22,30 @@ func (in *Inbox) concede(q *raft.AppendEntriesRequest) {
 	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); !ok || !r.Success {
 		return
 	}
-	flag := reflect.ValueOf(in.raft).Elem().FieldByName("candidateFromLeadershipTransfer")
-	if flag.IsValid() && flag.Type() == reflect.TypeFor[atomic.Bool]() { // a program may have chosen another version of raft
-		(*atomic.Bool)(flag.Addr().UnsafePointer()).Store(false)
+	if flag := transferFlag(in.raft); flag != nil {
+		flag.Store(false)
 	}
+}
+
+// transferFlag returns raft's private flag, or nil if this version of raft has none.
+func transferFlag(r *raft.Raft) *atomic.Bool {
+	flag := reflect.ValueOf(r).Elem().FieldByName("candidateFromLeadershipTransfer")
+	if !flag.IsValid() || flag.Type() != reflect.TypeFor[atomic.Bool]() {
+		return nil
+	}
+	return (*atomic.Bool)(flag.Addr().UnsafePointer())
+}
+
+// Missing checks the two fields that raft's API does not promise, because a program may have chosen another version of raft.
+// For each that is missing, it says what is lost.
+func Missing(r *raft.Raft) (losses []string) {
+	if transferFlag(r) == nil {
+		losses = append(losses, "a node that has lost an election may serve no reads until its election timeout")
+	}
+	if raftnode.ShutdownChOf(r.GetConfiguration()) == nil {
+		losses = append(losses, "commands may wait for a failed disk until their contexts end, and Close may take five seconds")
+	}
+	return losses
 }
 
 // voterID returns the id that raft should see in a request for a vote. raft refuses a candidate that has no vote in this

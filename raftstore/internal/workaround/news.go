@@ -2,7 +2,6 @@ package workaround
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,7 +22,6 @@ type news struct {
 	// maxSilence ends the rest of a follower that has not answered for this long. Appends then keep up the leader's
 	// lease, in case the connection of the heartbeats hangs.
 	maxSilence time.Duration
-	transfers  atomic.Int32 // of leadership, under way
 
 	mu      sync.Mutex
 	end     uint64 // of the latest append to this node's log
@@ -109,7 +107,7 @@ func (p *pipeline) awaitNews(q *raft.AppendEntriesRequest) (needed bool) {
 		switch {
 		case !t.leads(q.Term) || end > q.PrevLogEntry:
 			return false
-		case q.LeaderCommitIndex > p.told || t.news.transfers.Load() > 0:
+		case q.LeaderCommitIndex > p.told:
 			return true
 		case left <= 0 && p.unanswered.Load() == 0:
 			return true

@@ -71,7 +71,7 @@ func TestAHeldAppendDoesNotCarryTheCommitIndexOfALaterLeader(t *testing.T) {
 	})
 }
 
-func TestEmptyAppendsHoldUpNeitherNewsNorATransfer(t *testing.T) {
+func TestAnEmptyAppendHoldsUpNoNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 50 * time.Millisecond
 		trans, pipe := connectTo(t, func(q *raft.AppendEntriesRequest) bool {
@@ -96,8 +96,6 @@ func TestEmptyAppendsHoldUpNeitherNewsNorATransfer(t *testing.T) {
 		if told := send(raft.AppendEntriesRequest{PrevLogEntry: 1}); told != 1 {
 			t.Errorf("the message after an entry has the commit index %d, want 1", told)
 		}
-		trans.news.transfers.Add(1)
-		send(raft.AppendEntriesRequest{PrevLogEntry: 1})
 		if took := time.Since(began); took != roundTrip {
 			t.Errorf("the messages took %v, want %v", took, roundTrip)
 		}

@@ -2,10 +2,10 @@ package workaround
 
 import (
 	"errors"
-	"runtime"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -62,7 +62,7 @@ func (l *Log) Run() {
 // awaitDurable waits for the pending write, however often that fails. If the node stops first, it ends the calling goroutine.
 func (l *Log) awaitDurable() {
 	if !l.node.PendingWrite().AwaitDurable() {
-		runtime.Goexit()
+		l.stop(errs.ErrClosed)
 	}
 }
 

@@ -40,7 +40,9 @@ type pipeline struct {
 
 // AppendEntries returns no future for an empty append that it drops. raft only uses those from Consumer.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.transport.fill(follower{p.id, p.addr, q.Term}, q)
+	if err := p.transport.prepare(follower{p.id, p.addr, q.Term}, q); err != nil {
+		return nil, err
+	}
 	limitAppend(q) // raft looks at q afterwards and sends the rest next
 	needed := len(q.Entries) > 0 || p.awaitNews(q)
 	if !p.transport.leads(q.Term) { // or the commit index could be a later leader's
@@ -60,6 +62,9 @@ func (p *pipeline) pump() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
+			if f.Error() != nil {
+				p.transport.noteFailure(p.id)
+			}
 			p.transport.news.answered(p.id, f.Request(), f.Response().Success)
 			if p.transport.acknowledged(p.id, f.Request(), f.Response()) != nil {
 				f.Response().Success = false

@@ -2,9 +2,12 @@ package workaround
 
 import (
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // maxPool is how many idle connections raft keeps to each node.
@@ -39,7 +42,14 @@ func (t Transport) RequestPreVote(
 	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, r) })
 }
 
-// TimeoutNow tells a successor to stand. At worst, a repeated request costs another election.
-func (t Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
-	return pastDeadConnections(func() error { return t.NetworkTransport.TimeoutNow(id, target, q, r) })
+// StartElection tells a successor to campaign at once. At worst, a repeated request costs another election.
+func (t Transport) StartElection(p raftnode.Peer) error {
+	q := &raft.TimeoutNowRequest{RPCHeader: t.node.Header()}
+	err := pastDeadConnections(func() error {
+		return t.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), q, new(raft.TimeoutNowResponse))
+	})
+	if err != nil {
+		return fmt.Errorf("failed to make TimeoutNow RPC to %s: %w", p.ID, err)
+	}
+	return nil
 }

@@ -3,7 +3,6 @@ package workaround
 import (
 	"bytes"
 	"fmt"
-	"runtime"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,27 +16,15 @@ const maxQueuedData = 1 << 10
 // stubMark is the extensions of a stub. No entry has this kind, so a stub is never taken for an empty command.
 var stubMark = []byte{0xff}
 
-// StubbingLog is a Log that gives raft stubs for its queue. The state machine must pass each entry through Unstub.
-type StubbingLog struct{ *Log }
-
-var _ raft.MonotonicLogStore = StubbingLog{}
-
-// GetLog reads an entry, or its stub.
-func (l StubbingLog) GetLog(index uint64, entry *raft.Log) error {
-	err := l.Log.GetLog(index, entry)
-	if err == nil && entry.Type == raft.LogCommand && len(entry.Data) > maxQueuedData && readsForQueue() {
+// stub drops the data of a large command that raft may be reading for its queue: one that is committed, but not queued yet.
+// A leader may read the same entry for a follower at that moment, so Transport.prepare undoes this.
+func (l *Log) stub(entry *raft.Log) {
+	if entry.Type != raft.LogCommand || len(entry.Data) <= maxQueuedData || l.node.Raft == nil {
+		return
+	}
+	if entry.Index > l.applied() && entry.Index <= l.node.Raft.CommitIndex() {
 		entry.Data, entry.Extensions = nil, stubMark
 	}
-	return err
-}
-
-// readsForQueue reports whether the caller of GetLog fills raft's queue. Only the stack can tell, because a leader may
-// read the same entry for a follower at the same moment. Any caller that is not recognized gets the whole entry.
-func readsForQueue() bool {
-	var caller [1]uintptr
-	runtime.Callers(3, caller[:]) // skips Callers, this function and GetLog
-	frame, _ := runtime.CallersFrames(caller[:]).Next()
-	return frame.Function == "github.com/hashicorp/raft.(*Raft).processLogs"
 }
 
 // Unstub returns the entry that a stub stands for, and any other entry as it is.

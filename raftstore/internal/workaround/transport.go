@@ -23,7 +23,7 @@ type Transport struct {
 	news          *news
 	confirmations *confirmations
 	pins          *pins
-	failing       *sync.Map // has the ids of the followers whose messages are being repeated
+	failing       *sync.Map // the failures of each follower whose messages are being repeated
 }
 
 // Config connects a Transport to the rest of the node.
@@ -45,10 +45,15 @@ type Config struct {
 	HangUp func(id string)
 }
 
+// storeTime is how long a follower may take to store the largest message.
+func (c Config) storeTime() time.Duration {
+	return storage.TimeFor(max(appendBytes, c.MaxCommandBytes))
+}
+
 // NewTransport returns a node's transport.
 func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: chunkedStream{cfg.Stream, storage.TimeFor(max(appendBytes, cfg.MaxCommandBytes))}, MaxPool: maxPool, Timeout: cfg.Timeout,
+		Stream: chunkedStream{cfg.Stream, cfg.storeTime()}, MaxPool: maxPool, Timeout: cfg.Timeout,
 		Logger: telemetry.RaftLogger(node.Log), MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{

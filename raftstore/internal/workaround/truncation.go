@@ -3,7 +3,6 @@ package workaround
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -21,7 +20,7 @@ type Log struct {
 	raft.LogStore
 	node *raftnode.Node
 	dir  *storage.Dir
-	stop func(error) // stops the node and doesn't return
+	stop func(error) // stops the node, unless it is stopping already, and ends the calling goroutine
 	news *news
 	pins *pins
 
@@ -35,7 +34,7 @@ type Log struct {
 	marker atomic.Pointer[raft.Log]
 }
 
-// NewLog wraps a node's log. stop stops the node and doesn't return.
+// NewLog wraps a node's log. stop is for the errors that raft could not handle, and must not return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
 		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, news: t.news, pins: t.pins,
@@ -46,6 +45,16 @@ func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	return l
 }
 
+// End reads the position of the last entry. It is zero if the log is empty.
+func (l *Log) End() (format.Position, error) {
+	var entry raft.Log
+	last, err := l.LastIndex()
+	if err == nil && last > 0 {
+		err = l.GetLog(last, &entry)
+	}
+	return format.Position{Term: entry.Term, Index: entry.Index}, err
+}
+
 func (l *Log) applied() uint64 { return l.node.Raft.AppliedIndex() }
 
 var _ raft.MonotonicLogStore = (*Log)(nil)
@@ -54,7 +63,7 @@ var _ raft.MonotonicLogStore = (*Log)(nil)
 // could remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
 func (l *Log) IsMonotonic() bool { return true }
 
-// GetLog reads an entry. At the marker's index, it returns one that conflicts with the marker.
+// GetLog reads an entry, or its stub. At the marker's index, it returns one that conflicts with the marker.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	if m := l.marker.Load(); m != nil && index == m.Index {
 		*entry = raft.Log{Index: index} // no entry has term 0
@@ -64,7 +73,11 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 		*entry = *w.Entries[index-w.First()]
 		return nil
 	}
-	return l.LogStore.GetLog(index, entry)
+	err := l.LogStore.GetLog(index, entry)
+	if err == nil {
+		l.stub(entry)
+	}
+	return err
 }
 
 // DeleteRange deletes entries. Except for a compaction, it retries until the disk works or the node stops.
@@ -88,7 +101,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	switch applied := l.applied(); {
 	case last <= applied: // a caller may be waiting for a snapshot, so this goroutine must go on
 	case err != nil:
-		runtime.Goexit()
+		l.stop(err)
 	case first > applied:
 		l.truncated.Store(true)
 	}
@@ -106,7 +119,10 @@ func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{e
 
 // StoreLogs appends entries. After a truncation, it retries until the disk works or the node stops.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
-	if entries[0] == l.marker.Load() {
+	last := entries[len(entries)-1]
+	end := format.Position{Term: last.Term, Index: last.Index}
+	if last == l.marker.Load() {
+		l.node.SetPosition(end)
 		return nil
 	}
 	if first := entries[0].Index; first > l.applied()+1 {
@@ -114,35 +130,40 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 			l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", first))
 		}
 	}
-	if err := l.store(entries); err != nil {
+	deferred, err := l.store(entries)
+	if err != nil {
 		return err
 	}
-	l.news.appended(entries[len(entries)-1].Index)
+	if !deferred {
+		l.node.SetPosition(end)
+	}
+	l.news.appended(end.Index)
 	return nil
 }
 
-func (l *Log) store(entries []*raft.Log) error {
+// store picks the way to write entries. deferred means that they have become the pending write.
+func (l *Log) store(entries []*raft.Log) (deferred bool, _ error) {
 	changesMembers := l.noteChanges(entries)
-	leads := l.node.Raft.State() == raft.Leader // even if it has resigned
+	own := l.node.Raft.State() == raft.Leader // raft has made these entries, even if the node has stepped down
 	switch {
 	case l.truncated.Swap(false):
 		l.mustStore("replace the end of the log", entries)
-		return nil
-	case changesMembers && leads:
+		return false, nil
+	case changesMembers && own:
 		l.storeOwnChange(entries)
-		return nil
+		return false, nil
 	}
 	if err := l.node.PendingWrite().Await(); err != nil {
-		return err
+		return false, err
 	}
-	if err := l.node.Resigned(entries[0].Term); leads && err != nil {
-		return err
+	if view := l.node.Leadership.View(); view.State == raftnode.SteppingDown {
+		return false, view.Cause // which makes raft step down
 	}
-	if leads && l.mayDefer(entries) {
+	if own && l.mayDefer(entries) {
 		l.storeLater(entries)
-		return nil
+		return true, nil
 	}
-	return l.LogStore.StoreLogs(entries)
+	return false, l.LogStore.StoreLogs(entries)
 }
 
 // mustStore repeats an append until it succeeds. If the node stops first, it ends the calling goroutine.
@@ -155,6 +176,6 @@ func (l *Log) mustStore(what string, entries []*raft.Log) {
 		return err
 	})
 	if err != nil {
-		runtime.Goexit()
+		l.stop(err)
 	}
 }

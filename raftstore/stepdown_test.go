@@ -1,0 +1,301 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
+)
+
+// promisedLimit is how soon a sound majority must serve, according to docs/promises.md.
+const promisedLimit = 15 * time.Second
+
+var largeCommand = strings.Repeat("x", 2000)
+
+// poorLinks decides the fate of what one node writes on the connections that it dials. Addresses stand for the nodes.
+type poorLinks struct {
+	dropsLarge sync.Map     // its keys are the addresses that lose large packets, which they send or receive
+	perKiB     atomic.Int64 // a time.Duration that sending takes, beyond the first KiB
+}
+
+type poorTransport struct {
+	raftstore.Transport
+	links *poorLinks
+	from  string
+}
+
+func (t poorTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := t.Transport.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return &poorConn{Conn: conn, poorTransport: t, to: addr}, nil
+}
+
+type poorConn struct {
+	net.Conn
+	poorTransport
+	to    string
+	stuck atomic.Bool // TCP delivers nothing after a packet that never arrives
+}
+
+func (c *poorConn) Write(p []byte) (int, error) {
+	_, here := c.links.dropsLarge.Load(c.from)
+	_, there := c.links.dropsLarge.Load(c.to)
+	if (here || there) && len(p) > 1400 {
+		c.stuck.Store(true)
+	}
+	if c.stuck.Load() {
+		return len(p), nil
+	}
+	time.Sleep(time.Duration(int64(len(p)>>10) * c.links.perKiB.Load()))
+	return c.Conn.Write(p)
+}
+
+// withPoorLinks runs a test in virtual time, on a cluster that its first node leads.
+func withPoorLinks(t *testing.T, nodes int, test func(t *testing.T, c *cluster, links *poorLinks)) {
+	inVirtualTime(t, func(t *testing.T) {
+		links := new(poorLinks)
+		c := virtualCluster(t, storetest.Options{Nodes: nodes, Tune: func(cfg *raftstore.Config) {
+			cfg.Transport = poorTransport{cfg.Transport, links, cfg.AdvertiseAddr}
+		}})
+		c.Leader()
+		c.Nodes[0].Lead()
+		time.Sleep(3 * time.Second)
+		test(t, c, links)
+	})
+}
+
+// proposeWithin repeats a command until it succeeds, and returns the last error if that takes longer than limit.
+func proposeWithin(n *node, command string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	for {
+		_, err := n.Store().Propose(ctx, []byte(command))
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func wantServed(t *testing.T, n *node, command string, limit time.Duration) {
+	t.Helper()
+	if err := proposeWithin(n, command, limit); err != nil {
+		t.Fatalf("%s did not commit %d bytes within %v, with the leader %q: %v", n.ID, len(command), limit, n.Store().LeaderID(), err)
+	}
+}
+
+func wantTerm(t *testing.T, n *node, want uint64) {
+	t.Helper()
+	if st := n.Store().Status(); st.Term != want {
+		t.Fatalf("%s is in term %d with the leader %q, want term %d", n.ID, st.Term, st.LeaderID, want)
+	}
+}
+
+func TestALeaderThatCannotReplicateGivesWay(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		sick, term := c.Nodes[0], c.Nodes[0].Store().Status().Term
+		links.dropsLarge.Store(sick.Addr, true)
+		own := make(chan error, 1)
+		go func() { own <- proposeOnce(sick, largeCommand) }()
+		time.Sleep(time.Millisecond)
+		wantServed(t, c.Nodes[1], "small", promisedLimit)
+		if err := <-own; !errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("the command that was stuck returned %v, want an unknown outcome", err)
+		}
+		wantServed(t, c.Nodes[1], largeCommand, time.Second)
+		if m := sick.Store().Status().Members[0]; m.Healthy || !strings.Contains(m.Problem, "MTU") {
+			t.Errorf("the former leader reports itself as %+v, want a problem that names the MTU", m)
+		}
+		time.Sleep(time.Minute)
+		wantTerm(t, c.Nodes[1], term+1)
+
+		links.dropsLarge.Delete(sick.Addr)
+		time.Sleep(promisedLimit)
+		if m := c.Leader().Store().Status().Members[0]; !m.Healthy {
+			t.Errorf("after the repair, the former leader is reported as %+v", m)
+		}
+	})
+}
+
+func proposeOnce(n *node, command string) error {
+	_, err := n.Store().Propose(context.Background(), []byte(command))
+	return err
+}
+
+func TestALeaderThatLargeCommandsCannotReachHandsOver(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		links.dropsLarge.Store(c.Nodes[0].Addr, true)
+		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+		wantServed(t, c.Nodes[2], largeCommand, time.Second)
+
+		// The sick node's own commands stall with each leader, but must not keep leadership moving.
+		go func() { _ = proposeWithin(c.Nodes[0], largeCommand, 3*time.Minute) }() // it cannot succeed
+		time.Sleep(time.Minute)
+		term := c.Nodes[1].Store().Status().Term
+		time.Sleep(2 * time.Minute)
+		wantTerm(t, c.Nodes[1], term)
+		wantServed(t, c.Nodes[1], largeCommand, time.Second)
+	})
+}
+
+func TestTwoSickLeadersInARowGiveWayInTime(t *testing.T) {
+	withPoorLinks(t, 5, func(t *testing.T, c *cluster, links *poorLinks) {
+		for range 2 {
+			sick := c.Leader()
+			links.dropsLarge.Store(sick.Addr, true)
+			go func() { _ = proposeOnce(sick, largeCommand) }() // it cannot succeed
+			began := time.Now()
+			c.Until(sick.ID+" to step down", func() bool { return !sick.Store().IsLeader() })
+			if took := time.Since(began); took > promisedLimit/2 {
+				t.Fatalf("%s took %v to step down, want at most %v", sick.ID, took, promisedLimit/2)
+			}
+		}
+		wantServed(t, c.Leader(), largeCommand, time.Second)
+	})
+}
+
+func TestALeaderThatCannotReplicateStaysIfTheOthersFormNoMajority(t *testing.T) {
+	for name, fault := range map[string]func(*cluster){
+		"one is down":      func(c *cluster) { c.Nodes[2].Crash() },
+		"they are cut off": func(c *cluster) { c.Network.Cut(c.Nodes[1].Addr, c.Nodes[2].Addr) },
+		"one cannot write": func(c *cluster) {
+			c.Nodes[2].Disk.Fail(syscall.ENOSPC)
+			c.Nodes[0].Propose([]byte("small"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+				fault(c)
+				time.Sleep(5 * time.Second)
+				leader := c.Nodes[0]
+				links.dropsLarge.Store(leader.Addr, true)
+				term := leader.Store().Status().Term
+				_ = proposeWithin(leader, largeCommand, time.Minute) // it cannot succeed
+				wantTerm(t, leader, term)
+				if !leader.Store().IsLeader() {
+					t.Error("the leader has stepped down, and so serves no reads")
+				}
+			})
+		})
+	}
+}
+
+func TestALeaderStaysWhileALargeCommandIsMoving(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		term := c.Nodes[0].Store().Status().Term
+		links.perKiB.Store(int64(20 * time.Millisecond))
+		time.AfterFunc(3*time.Second, func() { // one accident is no reason either
+			c.Network.Reset(c.Nodes[0].Addr, c.Nodes[1].Addr)
+			c.Network.Reset(c.Nodes[0].Addr, c.Nodes[2].Addr)
+		})
+		if err := proposeOnce(c.Nodes[0], strings.Repeat("x", 1000<<10)); err != nil {
+			t.Fatalf("a command that needs 20 s for each link: %v", err)
+		}
+		wantTerm(t, c.Nodes[0], term)
+	})
+}
+
+func TestAttemptsToGiveWayBackOffIfAllNodesShareTheFault(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		term := c.Nodes[0].Store().Status().Term
+		var clients sync.WaitGroup
+		for _, n := range c.Nodes {
+			links.dropsLarge.Store(n.Addr, true)
+			clients.Go(func() {
+				for end := time.Now().Add(3 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+					ctx, cancel := context.WithDeadline(context.Background(), end)
+					_, _ = n.Store().ProposeLocal(ctx, []byte(largeCommand)) // it cannot succeed
+					cancel()
+				}
+			})
+		}
+		clients.Wait()
+		if elections := c.Nodes[0].Store().Status().Term - term; elections < 3 || elections > 6 {
+			t.Errorf("there were %d elections in three minutes, want 3 to 6", elections)
+		}
+		links.dropsLarge.Clear()
+		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+	})
+}
+
+func TestALeaderWhoseDiskGetsSlowHandsOver(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		term := c.Nodes[0].Store().Status().Term
+		for _, sync := range []time.Duration{200, 900, 2000, 2800} { // each is within the deadline that the one before has set
+			c.Nodes[0].Disk.Slow(sync * time.Millisecond)
+			wantServed(t, c.Nodes[1], "x", promisedLimit)
+		}
+		for began := time.Now(); time.Since(began) < promisedLimit; time.Sleep(100 * time.Millisecond) {
+			wantServed(t, c.Nodes[1], "x", promisedLimit)
+		}
+		wantServed(t, c.Nodes[1], "x", 100*time.Millisecond)
+		wantTerm(t, c.Nodes[1], term+1)
+	})
+}
+
+func TestALeaderWithASlowDiskStaysUnlessAMajorityIsFaster(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		term := c.Nodes[0].Store().Status().Term
+		c.Nodes[0].Disk.Slow(300 * time.Millisecond)
+		c.Nodes[1].Disk.Slow(300 * time.Millisecond)
+		for range 50 {
+			wantServed(t, c.Nodes[0], "x", time.Second)
+		}
+		wantTerm(t, c.Nodes[0], term)
+	})
+}
+
+func TestALeaderWhoseDiskFillsDuringAChangeOfMembersHoldsNoElectionUp(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		spare := c.Add()
+		if err := c.Nodes[0].Store().Join(c.Ctx(), raftstore.Peer{ID: spare.ID, Addr: spare.Addr}, false); err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes[0].Disk.Fail(syscall.ENOSPC)
+		if err := c.Nodes[0].Store().Remove(c.Ctx(), spare.ID); errors.Is(err, context.DeadlineExceeded) {
+			t.Fatal(err)
+		}
+		wantServed(t, c.Nodes[1], "x", time.Second)
+		for _, n := range c.Nodes[1:3] {
+			n.Crash()
+		}
+		for _, n := range c.Nodes[1:3] {
+			n.Start()
+		}
+		wantServed(t, c.Nodes[1], "x", 2*time.Second)
+	})
+}
+
+func TestTheSurvivorsElectALeaderIfOnlyTheDepartingNodeCouldGetAChange(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *raftstore.Store, raftstore.Peer) error{
+		"a removal":  func(ctx context.Context, s *raftstore.Store, p raftstore.Peer) error { return s.Remove(ctx, p.ID) },
+		"a demotion": func(ctx context.Context, s *raftstore.Store, p raftstore.Peer) error { return s.Join(ctx, p, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPoorLinks(t, 4, func(t *testing.T, c *cluster, _ *poorLinks) {
+				leader, store := c.Nodes[0], c.Nodes[0].Store()
+				departing := raftstore.Peer{ID: c.Nodes[3].ID, Addr: c.Nodes[3].Addr}
+				leader.Disk.Slow(20 * time.Millisecond)
+				go func() { _ = change(context.Background(), store, departing) }() // the leader dies meanwhile
+				for !store.IsChangingMembers() {
+					time.Sleep(time.Millisecond)
+				}
+				c.Network.Cut(leader.Addr, c.Nodes[1].Addr)
+				c.Network.Cut(leader.Addr, c.Nodes[2].Addr)
+				time.Sleep(50 * time.Millisecond)
+				leader.Crash()
+				wantServed(t, c.Nodes[1], "x", 3*time.Second)
+			})
+		})
+	}
+}
