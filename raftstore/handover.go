@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"math/rand/v2"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,10 +17,6 @@ import (
 
 // ErrNoneAble means that no other node is able to lead.
 var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
-
-// maxTransferStep limits how long a step of a handover refuses commands. The election timeout grows with the slowest disk, which
-// may be neither the leader's nor its successor's.
-const maxTransferStep = 5 * time.Second
 
 // ableLimit is how long to wait for each node's answer.
 const ableLimit = 5 * time.Second
@@ -100,25 +96,30 @@ func (s *Store) reachableVoters() int {
 	return n
 }
 
-// fasterMajority returns the voters whose disks are much faster than this node's, if they form a majority.
-func (s *Store) fasterMajority() []string {
+// diskIsSlow reports whether a majority of the voters has much faster disks than this node.
+func (s *Store) diskIsSlow() bool {
 	own := s.storage.Log.Syncs.Median() // one slow sync is no reason to move
 	faster := s.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.SyncTime) })
-	if len(faster) < s.node.Quorum() {
-		return nil
-	}
-	return faster
+	return len(faster) >= s.node.Quorum()
 }
 
-// leadsBetter reports whether the member that sent this reply would be a better leader than this node.
-func (s *Store) leadsBetter(id string, r wire.Reply) bool {
-	if r.Reach < s.node.Quorum() || r.Detail != "" || !s.node.IsVoter(id) {
-		return false
+// betterLeader returns a voter that would be a better leader than this node, by its latest report, or "".
+func (s *Store) betterLeader() string {
+	if !s.IsLeader() {
+		return ""
 	}
-	if slices.Contains(s.fasterMajority(), id) {
-		return true
+	own, reach := s.storage.Log.Syncs.Median(), s.reachableVoters()
+	slow, quorum := s.diskIsSlow(), s.node.Quorum()
+	better := s.votersWhere(func(st *liveness.Member) bool {
+		if !st.CouldVote() || st.Reach < quorum || election.MuchSlower(st.SyncTime, own) {
+			return false
+		}
+		return st.Reach > reach || (slow && election.MuchSlower(own, st.SyncTime))
+	})
+	if len(better) == 0 {
+		return ""
 	}
-	return r.Reach > s.reachableVoters() && !election.MuchSlower(r.SyncTime, s.storage.Log.Syncs.Median())
+	return better[rand.N(len(better))] // the first may be unable to do the leader's work
 }
 
 // yield transfers leadership to p, unless only this node is able to lead.
@@ -134,7 +135,7 @@ func (s *Store) yield(p raftnode.Peer) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
 	why := "that is connected to more members"
-	if slices.Contains(s.fasterMajority(), p.ID) {
+	if s.diskIsSlow() {
 		why = "whose disk is much faster"
 	}
 	duties := s.duties.names()
@@ -186,7 +187,7 @@ func (s *Store) transferAway(ctx context.Context, toID string) error {
 	}
 	to, err := s.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = s.node.Await(ctx, func() error { return s.transport.Transfer(to, min(s.election.Timeout(), maxTransferStep)) })
+		err = s.node.Await(ctx, func() error { return s.transferTo(to) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)

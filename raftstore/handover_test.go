@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 	"errors"
-	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -157,13 +155,13 @@ func TestAHandoverThatHasFailedHoldsUpNoCommand(t *testing.T) {
 
 func TestAHandoverLetsTheCommandsInFlightFinish(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.play(storesAfter(func() { time.Sleep(20 * time.Millisecond) }))
+		g.syncTime.Store(int64(20 * time.Millisecond))
 		command := g.begin(func() error { return g.do("x") })
 		g.begin(func() error { return g.Transfer(g.ctx(), "n2") })
 		time.Sleep(10 * time.Millisecond)
-		g.must(g.successors() == "", "it has told %s to campaign before that node had the whole log", g.successors())
-		g.want("the command", command(), nil)
+		g.must(g.successors() == "", "it has told %s to campaign, which leaves the command with an unknown outcome", g.successors())
 		g.wantText("a second handover", g.Transfer(g.ctx(), "n3"), "in progress")
+		g.want("the command", command(), nil)
 		g.until("n2 to be told", func() bool { return g.successors() == "n2" })
 	})
 }
@@ -180,12 +178,12 @@ func TestANodeDefersToAnotherOnlyUntilADeadline(t *testing.T) {
 	})
 }
 
-func TestCallsCountAsStalledOnlyIfNoAnswerArrives(t *testing.T) {
-	eachCase(t, asFollower, map[string]time.Duration{"late": 2 * liveness.EchoEvery, "lost": time.Hour}, func(g *rig, delay time.Duration) {
-		g.n2.play(reports(func(*wire.Reply) { retry.Sleep(g.t.Context(), delay) }))
+func TestCallsThatAreAnsweredLateHaveNotStalled(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.n2.play(reports(func(*wire.Reply) { time.Sleep(2 * liveness.EchoEvery) }))
 		time.Sleep(10 * liveness.EchoEvery)
 		r, err := g.n3.call("Position", wire.Request{})
 		g.want("a poll", err, nil)
-		g.must(slices.Contains(r.Stalled, "n2") == (delay == time.Hour), "it says that its calls to %v stall", r.Stalled)
+		g.must(len(r.Stalled) == 0, "it says that its calls to %v stall", r.Stalled)
 	})
 }

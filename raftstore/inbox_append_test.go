@@ -128,12 +128,13 @@ func TestRaftDoesNotGoOnIfItsNodeStopsDuringAFailingTruncation(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n2.replicate(raft.Log{})
 		g.diskFull.Store(true)
-		log, end := workaround.NewLog(g.transport, g.storage, nil), g.Status().LastIndex
+		log, end := workaround.NewLog(g.transport, g.storage, g.stop), g.Status().LastIndex
 		go func() {
 			err := log.DeleteRange(end, end)
 			g.t.Errorf("the truncation has returned %v", err)
 		}()
 		synctest.Wait()
 		g.Crash()
+		g.want("its reason for stopping", g.Err(), nil)
 	})
 }

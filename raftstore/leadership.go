@@ -158,7 +158,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	backoff := 100 * time.Millisecond
 	for {
 		ep, term, changed := s.node.Leadership.Watch()
-		if ep == nil || !s.node.Leadership.Enter(ep) {
+		if ep == nil || !ep.Tasks.Enter() {
 			if err := s.node.WaitChange(ctx, changed); err != nil {
 				return err
 			}
@@ -178,7 +178,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 
 // runEpoch calls lead and waits for the epoch to end. It returns false if lead fails before that.
 func (s *Store) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
-	defer s.node.Leadership.Leave()
+	defer ep.Tasks.Leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ep.Ctx, cancel)()

@@ -173,7 +173,6 @@ func (s *Store) connectParts(listening time.Time) {
 
 	watch := liveness.Config{
 		Profile: profile, Hello: s.hello, OnHello: s.observeHello, OnPoll: s.election.NoteSpeed,
-		LeadsBetter: s.leadsBetter, Yield: s.yield,
 	}
 	if !s.cfg.DisableCrashDetector {
 		watch.TakeOver = s.takeOver
@@ -228,12 +227,11 @@ func (s *Store) openRaft() (err error) {
 	}()
 	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.stop), Coordinator: s.election}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	snapshots := workaround.PacedSnapshots{SnapshotStore: s.storage.Snapshots.OnlyLatest()}
 	end, err := s.raftLog.End()
 	if err != nil {
 		return fmt.Errorf("raftstore: start raft: %w", err)
 	}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, snapshots, transport)
+	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots.OnlyLatest(), transport)
 	if err != nil {
 		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
 	}
@@ -280,7 +278,7 @@ func (s *Store) start() {
 	s.node.Background.Go(s.watchSetAside)
 	s.node.Background.Go(s.tendDataDir)
 	s.node.Background.Go(s.verifyRegularly)
-	s.node.Background.Go(s.watchCommits)
+	s.node.Background.Go(s.watchProgress)
 	s.node.Background.Go(s.watchApply)
 	s.node.Background.Go(s.checkRegularly)
 	s.node.Background.Go(s.watchLeadership)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // stall describes why, and since when, a node can't commit or apply its entries.
@@ -17,25 +18,21 @@ type stall struct {
 	why   string
 }
 
-// watchCommits detects when entries are pending but none gets committed. Heartbeats don't depend on commits,
-// so raft would keep such a leader, and it would look healthy.
-func (s *Store) watchCommits() {
-	tick := time.NewTicker(liveness.EchoEvery)
-	defer tick.Stop()
-	last, since := uint64(0), time.Now()
-	for {
-		select {
-		case <-tick.C:
-		case <-s.node.Stopped:
-			return
-		}
+// betterChecks is in how many checks in a row another node must be the better leader, because nodes don't all notice a
+// failure at the same time.
+const betterChecks = 3
+
+// watchProgress checks once a second whether this node should go on leading. Heartbeats don't depend on commits, so raft would
+// keep a leader that commits nothing, or does so slowly, or that the others' commands cannot reach.
+func (s *Store) watchProgress() {
+	last, since, outdone := uint64(0), time.Now(), 0
+	for retry.Sleep(s.node.Gate.Open, liveness.EchoEvery) {
 		view, committed := s.node.Leadership.View(), s.node.Raft.CommitIndex()
 		if !view.State.Leads() || committed != last || committed >= s.node.Raft.LastIndex() {
 			last, since = committed, time.Now()
 			if s.leader.stall.Swap(nil) != nil {
 				s.log.Info("raftstore: commits are no longer stalled")
 			}
-			continue
 		}
 		if time.Since(since) > liveness.SilentAfter {
 			current := stall{since, s.whyNotCommitted(committed + 1)}
@@ -43,6 +40,12 @@ func (s *Store) watchCommits() {
 				s.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
 			}
 			s.giveWay(view.Term, current)
+		}
+		outdone++
+		if better := s.betterLeader(); better == "" {
+			outdone = 0
+		} else if outdone%betterChecks == 0 {
+			s.node.Background.Go(func() { s.yield(raftnode.Peer{ID: better, Addr: s.node.AddrOf(better)}) })
 		}
 	}
 }

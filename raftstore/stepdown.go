@@ -93,17 +93,22 @@ func (s *Store) canReplicateToMajority() bool {
 	return reached >= s.node.Quorum()
 }
 
-// othersFormMajority reports whether a majority of the voters is sound without this node, and one of them is connected to a majority.
+// othersFormMajority reports whether another voter is connected to a sound majority without this node. This node may be unable
+// to reach some of those itself.
 func (s *Store) othersFormMajority() bool {
-	quorum := s.node.Quorum()
-	couldWin := func(st *liveness.Member) bool {
-		reach := st.Reach
-		if st.Linked() { // it has counted this node
-			reach--
+	sound := len(s.votersWhere((*liveness.Member).CouldVote))
+	unsound := len(s.votersWhere(func(st *liveness.Member) bool { return st.Up })) - sound
+	couldWin := s.votersWhere(func(st *liveness.Member) bool {
+		votes := st.Reach - unsound
+		switch {
+		case st.Reach == 0: // not even its answers to polls get through
+			votes = sound
+		case st.Linked(): // it has counted this node
+			votes--
 		}
-		return st.CouldVote() && (reach >= quorum || st.Reach == 0) // not even its answers to polls may get through
-	}
-	return len(s.votersWhere((*liveness.Member).CouldVote)) >= quorum && len(s.votersWhere(couldWin)) > 0
+		return st.CouldVote() && votes >= s.node.Quorum()
+	})
+	return len(couldWin) > 0
 }
 
 // nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.

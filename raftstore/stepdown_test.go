@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync"
@@ -145,6 +146,25 @@ func TestALeaderThatLargeCommandsCannotReachHandsOver(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		wantTerm(t, c.Nodes[1], term)
 		wantServed(t, c.Nodes[1], largeCommand, time.Second)
+		if seen := fmt.Sprint(c.Nodes[0].Store().Status().Members); !strings.Contains(seen, "MTU") {
+			t.Errorf("the sick node sees the members %s, want a problem that names the MTU", seen)
+		}
+
+		// After the repair, the links count again, so the next leader with this fault finds a successor.
+		links.dropsLarge.Clear()
+		time.Sleep(promisedLimit)
+		links.dropsLarge.Store(c.Leader().Addr, true)
+		wantServed(t, c.Nodes[0], largeCommand, promisedLimit)
+	})
+}
+
+func TestALeaderGivesWayToAMajorityThatItCannotSeeWhole(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		sick := c.Nodes[0]
+		c.Network.Cut(sick.Addr, c.Nodes[1].Addr)
+		links.dropsLarge.Store(sick.Addr, true)
+		go func() { _ = proposeOnce(sick, largeCommand) }() // it cannot succeed
+		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
 	})
 }
 

@@ -40,7 +40,6 @@ type Coordinator struct {
 
 	mu           sync.Mutex
 	started      bool
-	role         raft.RaftState
 	stage        stage
 	bid          *bid          // the current one, or nil
 	round        *preVoteRound // the latest one
@@ -78,7 +77,9 @@ func (c *Coordinator) Start() {
 func (c *Coordinator) Observe(event any) {
 	switch e := event.(type) {
 	case raft.RaftState:
-		c.roleChanged(e)
+		if e != raft.Candidate {
+			c.stopCampaigning()
+		}
 	case raft.LeaderObservation:
 		if e.LeaderID != "" {
 			c.leaderKnown(string(e.LeaderID))
@@ -88,13 +89,10 @@ func (c *Coordinator) Observe(event any) {
 	}
 }
 
-func (c *Coordinator) roleChanged(role raft.RaftState) {
+func (c *Coordinator) stopCampaigning() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.role = role
-	if role != raft.Candidate {
-		c.endBid()
-	}
+	c.endBid()
 }
 
 func (c *Coordinator) leaderKnown(id string) {

@@ -74,7 +74,7 @@ func (c *Coordinator) roundOf(q *raft.RequestPreVoteRequest) *preVoteRound {
 	if c.round != nil && c.round.request == q {
 		return c.round
 	}
-	if c.role != raft.Candidate || c.node.Raft.CurrentTerm() >= q.Term || c.node.Quorum() < 2 {
+	if c.node.Raft.State() != raft.Candidate || c.node.Raft.CurrentTerm() >= q.Term || c.node.Quorum() < 2 {
 		return nil
 	}
 	c.round = &preVoteRound{request: q, bid: c.beginBid(q.Term), majority: c.node.Quorum(), decided: make(chan struct{})}

@@ -32,7 +32,7 @@ func (c *Coordinator) TakeOver(term uint64, stand func() error) {
 func (c *Coordinator) beginTakeOver(term uint64) *bid {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.role != raft.Follower || c.askedTerm > term || c.node.Raft.CurrentTerm() != term {
+	if c.askedTerm > term || c.node.Raft.State() != raft.Follower || c.node.Raft.CurrentTerm() != term {
 		return nil
 	}
 	return c.beginBid(term + 1)

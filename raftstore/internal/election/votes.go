@@ -36,7 +36,7 @@ func (v Votes) SetUint64(key []byte, value uint64) error {
 func (c *Coordinator) advanceCandidate(to stage) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.role != raft.Candidate {
+	if c.node.Raft.State() != raft.Candidate {
 		return false
 	}
 	if c.stage < saving { // it stands out of turn, so a bid must not withdraw it

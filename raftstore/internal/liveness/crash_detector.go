@@ -18,9 +18,7 @@ import (
 // 0. Only the leader's death matters here.
 func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 	term := m.node.Raft.CurrentTerm()
-	addr, id := m.node.Raft.LeaderWithID()
-	if m.cfg.TakeOver == nil || (raftnode.Peer{ID: string(id), Addr: string(addr)}) != p ||
-		m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
+	if m.cfg.TakeOver == nil || m.node.ReportedLeader() != p || m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
 		return 0
 	}
 	return term

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
@@ -26,18 +27,18 @@ type Member struct {
 	reconnected chan struct{} // closed and replaced with each new connection
 	// Results of the latest poll: reported is the member's own account of its problem, behind is how many entries
 	// it lacked of those committed a poll earlier, and late is when it first fell behind.
-	reported string
-	behind   uint64
-	late     time.Time
-	Reach    int // how many voters it could serve; 0 if unknown
-	SyncTime time.Duration
-	better   int // consecutive polls in which it would have been a better leader
-	clock    clockReading
-	echoes   echoes
-	calls    calls
-	Warning  string
-	Fitness  *wire.Fitness // nil for an earlier release
-	standing standing
+	reported        string
+	behind          uint64
+	late            time.Time
+	Reach           int // how many voters it could serve; 0 if unknown
+	SyncTime        time.Duration
+	clock           clockReading
+	echoes          echoes
+	stalls          *peerrpc.StallDetector // of this node's calls to it
+	theirCallsStall bool                   // it says so of its calls to this node
+	Warning         string
+	Fitness         *wire.Fitness // nil for an earlier release
+	standing        standing
 }
 
 // Connects reports whether the member can connect to this node.
@@ -45,8 +46,11 @@ func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter
 
 // Linked reports whether this node and the member could serve each other: both can connect, and their calls do not stall.
 func (st *Member) Linked() bool {
-	return st.Up && st.Connects() && !st.CallsStall() && !st.calls.theirsStall
+	return st.Up && st.Connects() && !st.CallsStall() && !st.theirCallsStall
 }
+
+// CallsStall reports whether this node's calls to the member stall, although echoes return.
+func (st *Member) CallsStall() bool { return st.stalls.Stalled() }
 
 // CouldVote reports whether the member answers, has its data, and has reported no problem. It may be behind.
 func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.reported == "" }
@@ -75,8 +79,8 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
 	case !st.Connects():
 		return true, fmt.Sprintf("it cannot connect to %s at %s", self.ID, self.Addr)
-	case time.Since(st.calls.stalled) < flapsWithin:
-		return true, fmt.Sprintf("calls from %s to it stall, although small packets arrive; check the MTU between them", self.ID)
+	case st.CallsStall() || st.theirCallsStall:
+		return true, fmt.Sprintf("calls between it and %s stall, although small packets arrive; check the MTU between them", self.ID)
 	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:

@@ -51,10 +51,6 @@ type Config struct {
 	Hello   func(to string) Hello // describes this node
 	OnHello func(Hello)           // receives each description of another node
 
-	// LeadsBetter reports whether a member would be a better leader than this one. If it stays so, Yield is called.
-	LeadsBetter func(id string, r wire.Reply) bool
-	Yield       func(to raftnode.Peer)
-
 	// OnPoll receives each member's answer to the Position call, and how long it took.
 	OnPoll func(id string, r wire.Reply, took time.Duration)
 
@@ -122,7 +118,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			continue
 		}
 		cctx, cancel := context.WithCancel(ctx)
-		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{})}
+		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), stalls: &peerrpc.StallDetector{Client: m.peers, Peer: p}}
 		m.members[id] = st
 		wg.Go(func() { m.stayConnected(cctx, st) })
 	}

@@ -36,19 +36,16 @@ func (l *LogPositions) Of(id string) format.Position {
 	return l.logs[id]
 }
 
-// betterPolls is for how many consecutive polls another node must be the better leader, because nodes don't all
-// notice a failure at the same time.
-const betterPolls = 3
-
 // pollPosition records the member's log position, so that data loss is detected if it comes back with a
 // shorter log, and compares the position with the commit index of the previous poll.
-func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64) {
-	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
+func (m *Monitor) pollPosition(connected context.Context, st *Member, committed uint64) {
+	ctx, cancel := context.WithTimeout(connected, EchoEvery)
 	defer cancel()
 	before, _ := m.Member(st.peer.ID)
 	asked := time.Now()
 	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true})
-	m.checkCalls(st, errors.Is(err, context.DeadlineExceeded))
+	after, _ := m.Member(st.peer.ID)
+	st.stalls.NotePoll(connected, errors.Is(err, context.DeadlineExceeded) && after.echoes.due.IsZero())
 	if err != nil {
 		return
 	}
@@ -56,17 +53,11 @@ func (m *Monitor) pollPosition(ctx context.Context, st *Member, committed uint64
 	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
 	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
 	m.recordFitness(ctx, &before, asked, r)
-	better := m.node.IsLeader() && m.cfg.LeadsBetter(st.peer.ID, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st.reported, st.Reach = r.Detail, r.Reach
-	st.SyncTime, st.calls.theirsStall = r.SyncTime, slices.Contains(r.Stalled, m.node.ID)
+	st.SyncTime, st.theirCallsStall = r.SyncTime, slices.Contains(r.Stalled, m.node.ID)
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
-	if st.better++; !better {
-		st.better = 0
-	} else if st.better%betterPolls == 0 {
-		m.node.Background.Go(func() { m.cfg.Yield(st.peer) })
-	}
 	switch {
 	case r.Index >= committed:
 		st.behind, st.late = 0, time.Time{}

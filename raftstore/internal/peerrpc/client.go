@@ -166,14 +166,6 @@ func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*conn
 	return c.dial(ctx, p)
 }
 
-// Progress returns a number that changes while answers arrive from p, or a large request is moving to it.
-func (c *Client) Progress(p raftnode.Peer) uint64 {
-	if pc := c.open(p); pc != nil {
-		return pc.progress.Load()
-	}
-	return 0
-}
-
 // open returns the connection to p, or nil.
 func (c *Client) open(p raftnode.Peer) *connection {
 	c.mu.Lock()

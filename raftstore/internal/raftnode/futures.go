@@ -18,10 +18,9 @@ const enqueueLimit = 10 * time.Second
 
 // pending is an entry that raft has accepted.
 type pending struct {
-	term      uint64
-	future    raft.ApplyFuture
-	abandoned chan struct{}
-	then      func(result any, err error)
+	view   *View // in which it was proposed
+	future raft.ApplyFuture
+	then   func(result any, err error)
 }
 
 // NotApplied is the result of each entry once the node has halted.
@@ -30,16 +29,12 @@ type NotApplied struct{}
 // Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
 // must be inside the gate.
 func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
-	// These two come before the check of the state, so that whoever changes the state afterward finds this entry.
-	abandoned := *n.abandoned.Load()
-	n.inFlight.Add(1)
 	view := n.Leadership.View()
 	if view.State != Leading {
-		n.inFlight.Add(-1)
 		then(nil, raft.ErrNotLeader)
 		return
 	}
-	p := pending{view.Term, n.Raft.ApplyLog(l, enqueueLimit), abandoned, then}
+	p := pending{view, n.Raft.ApplyLog(l, enqueueLimit), then}
 	select {
 	case n.futures <- p:
 	default: // the caller may be a callback, and so the channel's only reader
@@ -51,30 +46,16 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 	}
 }
 
-// Idle reports whether every entry from Enqueue has its outcome.
-func (n *Node) Idle() bool { return n.inFlight.Load() == 0 }
-
 // AwaitFutures waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
 func (n *Node) AwaitFutures() {
-	ended := make(chan struct{})
-	defer close(ended)
-	n.Background.Go(func() {
-		select {
-		case <-n.Stopped:
-			close(*n.abandoned.Swap(&n.Stopped))
-		case <-ended:
-		}
-	})
 	for p := range n.futures {
-		err := waitUntil(p.future, p.abandoned)
-		n.inFlight.Add(-1)
-		view := n.Leadership.View()
-		if errors.Is(err, raft.ErrRaftShutdown) && view.State != Closed { // the future was abandoned
+		err := waitUntil(p.future, p.view.abandoned)
+		if errors.Is(err, raft.ErrRaftShutdown) || errors.Is(err, raft.ErrLeadershipLost) {
 			err = raft.ErrLeadershipLost
-		}
-		if errors.Is(err, raft.ErrLeadershipLost) && view.Term == p.term {
-			err = cmp.Or(view.Cause, err)
+			if now := n.Leadership.View(); now.Term == p.view.Term || now.State == Closed {
+				err = cmp.Or(now.Cause, err)
+			}
 		}
 		if err != nil {
 			p.then(nil, err)
@@ -83,14 +64,6 @@ func (n *Node) AwaitFutures() {
 		} else {
 			p.then(p.future.Response(), nil)
 		}
-	}
-}
-
-// AbandonFutures gives the entries from Enqueue an unknown outcome, even those that only wait to be applied. It is for a node
-// that has stepped down while the disk holds raft up.
-func (n *Node) AbandonFutures() {
-	if old := n.abandoned.Load(); old != &n.Stopped && n.abandoned.CompareAndSwap(old, new(make(chan struct{}))) {
-		close(*old)
 	}
 }
 

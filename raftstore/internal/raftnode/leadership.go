@@ -2,8 +2,11 @@ package raftnode
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
+
+	"github.com/hashicorp/raft"
 )
 
 // State is the one answer to the question whether this node leads. Raft's own state is only an input to it.
@@ -46,6 +49,8 @@ type View struct {
 	Term  uint64 // the latest term that this node has won
 	Cause error  // why the node gave that term up, or nil
 
+	// abandoned ends the wait for the proposals so far. It is closed when raft may never answer them: when the node steps down or closes.
+	abandoned chan struct{}
 	// A node in SteppingDown learns the next leader from its heartbeats, because raft may be unable to.
 	successor     Peer
 	successorTerm uint64
@@ -58,27 +63,36 @@ type View struct {
 //  3. There is an epoch only while the state leads, and its context ends in the transition that ends the leadership.
 //  4. An event that names an earlier term changes nothing, so a late caller cannot end a later leadership.
 type Leadership struct {
-	// OnEpoch is called with each new epoch, and must not block. Optional.
+	// OnEpoch is called with each new epoch, and must not block.
 	OnEpoch func(*Epoch)
 
 	view atomic.Pointer[View] // replaced under mu
 
 	mu      sync.Mutex
 	changed chan struct{}
-	epoch   *Epoch
-	tasks   int // leader tasks that are still running, also those of earlier epochs
+	epoch   *Epoch // the latest, which may have ended
 }
 
 // Epoch is a period in which the leader's tasks may run. Each election begins one, and so does a restore within a term.
 type Epoch struct {
+	// Tasks closes when the epoch ends. It becomes idle once the tasks of this epoch and of all earlier ones have returned.
+	Tasks     Gate
 	Ctx       context.Context // ends with the epoch
-	cancel    context.CancelFunc
-	confirmed bool // an entry of the epoch is committed, and applied on this node
+	confirmed bool            // an entry of the epoch is committed, and applied on this node
+}
+
+func newEpoch() *Epoch {
+	ep := new(Epoch)
+	ep.Tasks.init()
+	ep.Ctx = ep.Tasks.Open
+	return ep
 }
 
 func (l *Leadership) init() {
 	l.changed = make(chan struct{})
-	l.view.Store(&View{})
+	l.view.Store(&View{abandoned: make(chan struct{})})
+	l.epoch = newEpoch()
+	l.epoch.Tasks.Close()
 }
 
 // View returns the current state. It takes no lock.
@@ -93,12 +107,13 @@ func (l *Leadership) fire(e event, term uint64, cause error) bool {
 	if !allowed || term < was.Term {
 		return false
 	}
-	view := View{State: next, Term: was.Term, Cause: was.Cause}
+	view := View{State: next, Term: was.Term, Cause: was.Cause, abandoned: was.abandoned}
 	switch e {
 	case elected:
-		view = View{State: next, Term: term}
-	case stepDown:
-		view.Cause = cause
+		view.Term, view.Cause = term, nil
+	case stepDown, shutDown:
+		view.Cause, view.abandoned = cause, make(chan struct{})
+		defer close(was.abandoned) // after the waiters can see the cause
 	}
 	l.view.Store(&view)
 	if next.Leads() != was.State.Leads() {
@@ -110,28 +125,29 @@ func (l *Leadership) fire(e event, term uint64, cause error) bool {
 
 // replaceEpoch ends the current epoch, and may begin another. The caller holds mu.
 func (l *Leadership) replaceEpoch(begin bool) {
-	if l.epoch != nil {
-		l.epoch.cancel()
-		l.epoch = nil
-	}
+	last := l.epoch
+	last.Tasks.Close()
 	if !begin {
 		return
 	}
-	l.epoch = &Epoch{}
-	l.epoch.Ctx, l.epoch.cancel = context.WithCancel(context.Background())
-	if l.OnEpoch != nil {
-		l.OnEpoch(l.epoch)
-	}
+	next := newEpoch()
+	next.Tasks.Enter()
+	go func() {
+		<-last.Tasks.Idle
+		next.Tasks.Leave()
+	}()
+	l.epoch = next
+	l.OnEpoch(next)
 }
 
 // Close ends the leadership for good.
-func (l *Leadership) Close() { l.fire(shutDown, ^uint64(0), nil) }
+func (l *Leadership) Close() { l.fire(shutDown, math.MaxUint64, raft.ErrRaftShutdown) }
 
 // Watch returns the current epoch and its term if the epoch is confirmed, and a channel that is closed at the next change.
 func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.epoch != nil && l.epoch.confirmed {
+	if l.epoch.confirmed && l.epoch.Ctx.Err() == nil {
 		ep, term = l.epoch, l.View().Term
 	}
 	return ep, term, l.changed
@@ -167,37 +183,12 @@ func (l *Leadership) RenewEpoch() {
 
 // Revoke ends the current epoch, and waits until no task runs or ctx ends. The node serves nothing until RenewEpoch.
 func (l *Leadership) Revoke(ctx context.Context) {
-	for ctx.Err() == nil {
-		l.mu.Lock()
-		l.replaceEpoch(false)
-		l.wakeLocked()
-		tasks, changed := l.tasks, l.changed
-		l.mu.Unlock()
-		if tasks == 0 {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// Enter registers a leader task. It returns false if ep has ended.
-func (l *Leadership) Enter(ep *Epoch) bool {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.epoch != ep {
-		return false
+	l.replaceEpoch(false)
+	idle := l.epoch.Tasks.Idle
+	l.mu.Unlock()
+	select {
+	case <-idle:
+	case <-ctx.Done():
 	}
-	l.tasks++
-	return true
-}
-
-// Leave must be called when a task has ended.
-func (l *Leadership) Leave() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.tasks--
-	l.wakeLocked()
 }

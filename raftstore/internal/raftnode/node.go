@@ -24,10 +24,8 @@ type Node struct {
 	Stopped    chan struct{}  // when closed, background goroutines end
 	Background sync.WaitGroup // those goroutines
 
-	futures       chan pending                  // read by AwaitFutures
-	abandoned     atomic.Pointer[chan struct{}] // ends the wait for the futures so far
-	inFlight      atomic.Int32                  // entries from Enqueue that have no outcome yet
-	write         atomic.Pointer[Write]         // the pending one
+	futures       chan pending          // read by AwaitFutures
+	write         atomic.Pointer[Write] // the pending one
 	position      atomic.Pointer[format.Position]
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
@@ -41,7 +39,6 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024),
 	}
-	n.abandoned.Store(new(make(chan struct{})))
 	n.SetPosition(format.Position{})
 	n.Gate.init()
 	n.Leadership.init()

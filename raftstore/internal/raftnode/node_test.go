@@ -25,6 +25,7 @@ var errRedirected = errors.New("not the leader")
 func withLeader(t *testing.T, test func(t *testing.T, n *Node)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New("n1", slog.New(slog.DiscardHandler), func(Peer) error { return errRedirected })
+		n.Leadership.OnEpoch = func(*Epoch) {}
 		cfg, store := raft.DefaultConfig(), raft.NewInmemStore()
 		cfg.LocalID, cfg.LogOutput = "n1", io.Discard
 		cfg.BatchApplyCh = true
@@ -57,7 +58,7 @@ func TestAnEpochThatHasEndedRunsNoTaskAndChangesNoMembers(t *testing.T) {
 	withLeader(t, func(t *testing.T, n *Node) {
 		first := n.Leadership.epoch
 		n.Leadership.RenewEpoch()
-		if first.Ctx.Err() == nil || n.Leadership.Enter(first) {
+		if first.Ctx.Err() == nil || first.Tasks.Enter() {
 			t.Error("the tasks of an epoch can run beside those of the next")
 		}
 		wantError(t, "its change", n.AddNonvoter(first.Ctx, Peer{"n2", "n2"}), errRedirected)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -16,9 +17,16 @@ type LatestSnapshot struct{ *SnapshotStore }
 // OnlyLatest returns the store without its older snapshots.
 func (s *SnapshotStore) OnlyLatest() LatestSnapshot { return LatestSnapshot{s} }
 
+// unreadablePause precedes each further attempt to read a snapshot that has failed. raft would try again every millisecond, and
+// may read the whole file each time.
+const unreadablePause = 20 * time.Millisecond
+
 // List returns the latest snapshot, if there is one. It fails if that has disappeared while the node was running.
 func (s LatestSnapshot) List() ([]*raft.SnapshotMeta, error) {
 	want := s.latest.Load()
+	if spoiled := s.spoiled.Load(); want != nil && spoiled != nil && *spoiled == *want {
+		time.Sleep(unreadablePause)
+	}
 	list, err := s.SnapshotStore.List()
 	if err == nil && want != nil && !slices.ContainsFunc(list, func(m *raft.SnapshotMeta) bool { return m.ID == *want }) {
 		err = errors.New("it is missing, or its description is damaged")

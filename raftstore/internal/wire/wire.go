@@ -11,7 +11,7 @@ import "time"
 type Request struct {
 	Timeout  time.Duration // time left until the caller's deadline; 0 = none
 	Call     uint64        // identifies the call on its connection, for Cancel; 0 = never cancelled
-	Data     []byte        // Propose: the command; ProposeBatch: a list; Ask: the question; Verified: the result, as JSON
+	Data     []byte        // Propose: the command; ProposeBatch: a list; Ask: the question; Verified: the result, as JSON; Position: padding
 	PeerID   string        // Join, Remove, Transfer
 	PeerAddr string        // Join
 	Voter    bool          // Join
@@ -35,7 +35,7 @@ type Reply struct {
 	Detail     string // error text for humans
 	LeaderID   string // hint if the callee is not the leader
 	LeaderAddr string
-	Data       []byte // Propose: the result of Apply; ProposeBatch: a list; Ask: the answer; Checksum; Results
+	Data       []byte // Propose: the result of Apply; ProposeBatch: a list; Ask: the answer; Checksum; Results; Position: the padding
 	Index      uint64 // ReadIndex: the index; Position: last log index; Results: the applied index
 	Term       uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
 	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
@@ -54,7 +54,7 @@ type Reply struct {
 	CannotLead string   // why it could not take over
 	Fitness    *Fitness // if the request asks for it
 
-	Stalled []string // Position, since release 0.8.0: the voters to which the callee's calls have stalled lately
+	Stalled []string // Position, since release 0.8.0: the voters to which the callee's calls stall
 }
 
 // Fitness is what the nodes compare, to tell whether one could take the place of another.

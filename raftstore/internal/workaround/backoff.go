@@ -50,6 +50,12 @@ func (t Transport) noteFailure(id raft.ServerID) {
 	t.failing.Store(id, failures{series.(failures).first, now})
 }
 
+// Failing reports whether the latest message to a follower has failed.
+func (t Transport) Failing(id raft.ServerID) bool {
+	_, found := t.failing.Load(id)
+	return found
+}
+
 // CannotReplicate reports whether the appends to a follower keep failing. A large one that is still moving does not fail, because
 // the timeout applies to each chunk. Nor does one reset count, since its failures all happen at the same moment.
 func (t Transport) CannotReplicate(id raft.ServerID) bool {
@@ -68,11 +74,6 @@ func (t Transport) pause(to follower, d time.Duration) {
 }
 
 func (t Transport) replicatesTo(f follower) bool {
-	select {
-	case <-t.node.Closing:
-		return false
-	default:
-	}
 	return t.node.LeadsIn(f.term) && t.node.AddrOf(string(f.id)) == string(f.addr)
 }
 

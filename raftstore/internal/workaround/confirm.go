@@ -65,8 +65,6 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 		select {
 		case <-c.changed:
 		case <-changed:
-		case <-t.node.Closing:
-			return false
 		case <-ctx.Done():
 			return false
 		}
@@ -103,8 +101,6 @@ func (t Transport) sendPrompts(to follower, wake <-chan struct{}) {
 			}
 		case <-changed:
 			_, _, changed = t.node.Leadership.Watch()
-		case <-t.node.Closing:
-			return
 		}
 	}
 }

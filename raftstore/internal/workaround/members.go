@@ -14,7 +14,6 @@ func (l *Log) storeOwnChange(entries []*raft.Log) {
 	if l.node.PendingWrite().Await() == nil && l.LogStore.StoreLogs(entries) == nil {
 		return
 	}
-	l.node.AbandonFutures()
 	l.awaitDurable()
 	l.mustStore("write a change of members", entries)
 }

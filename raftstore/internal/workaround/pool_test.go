@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // selfStream connects a transport with itself.
@@ -41,7 +43,7 @@ func TestAHandoverGetsPastADeadConnection(t *testing.T) {
 		stream := &selfStream{incoming: make(chan net.Conn)}
 		network := raft.NewNetworkTransport(stream, maxPool, time.Second, io.Discard)
 		defer network.Close()
-		transport := Transport{NetworkTransport: network}
+		transport := Transport{NetworkTransport: network, node: new(raftnode.Node)}
 		for _, pool := range []string{"no connection", "a dead connection"} {
 			go func() {
 				select {
@@ -50,7 +52,7 @@ func TestAHandoverGetsPastADeadConnection(t *testing.T) {
 				case <-t.Context().Done():
 				}
 			}()
-			if err := transport.TimeoutNow("n2", "n2", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}); err != nil {
+			if err := transport.StartElection(raftnode.Peer{ID: "n2", Addr: "n2"}); err != nil {
 				t.Errorf("with %s in the pool: %v", pool, err)
 			}
 			stream.latest.Close()
