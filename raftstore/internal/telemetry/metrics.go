@@ -14,20 +14,13 @@ import (
 // single destination per process, so all stores in a process share this sink, and
 // it outlives them. go-metrics' own Prometheus sink builds names and labels anew
 // for each of the dozens of values per log entry, which took 8 % of the CPU time
-// of a node with one client. raft imports the compat package; build tags select
-// the library behind it.
+// of a node with one client.
 type raftSink struct {
 	mu      sync.RWMutex
 	metrics map[string]prometheus.Metric // by name and labels
 }
 
-var raftMetrics = sync.OnceValues(func() (*raftSink, error) {
-	k := &raftSink{metrics: make(map[string]prometheus.Metric)}
-	cfg := gometrics.DefaultConfig("")
-	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false
-	_, err := gometrics.NewGlobal(cfg, k)
-	return k, err
-})
+var raftMetrics = sync.OnceValues(installForThisRaft)
 
 // RegisterRaftMetrics adds raft's metrics to a registry, unless another store has done so.
 func RegisterRaftMetrics(reg prometheus.Registerer) error {
