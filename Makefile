@@ -46,7 +46,7 @@ export GORACE      ?= atexit_sleep_ms=0
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help build release vulncheck plugin test test-release test-plugin test-airflow test-real test-portable test-often simulate planted robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
+.PHONY: help build release vulncheck plugin test test-release test-plugin test-airflow test-real test-portable test-newer test-often simulate planted robustness check fmt vet lint style compatible fuzz bench profile gobench demo generate missing clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -138,6 +138,12 @@ test-portable: ## on Linux, test the code that macOS uses instead of Linux's
 	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) ./backend/executor ./internal/program/dev/localmesos ./internal/base/port \
 	  ./internal/test/procs ./raftstore/storetest ./shuffle
 	GOFLAGS="$$GOFLAGS -tags=portable" $(GOTEST) -run '^TestDev' ./internal/test/e2e
+
+# A program may select later versions than those in go.mod.
+NEWER ?= go.etcd.io/bbolt@v1.5.1
+test-newer: TESTTIMEOUT = 30m
+test-newer: ## follow the guide's cure for go-metrics, and test with newer dependencies; NEWER='module@version ...' picks others
+	GOTEST='$(GOTEST)' tools/newer/run.sh $(NEWER)
 
 test-often: ## N=20 times make test, in random order, while other processes keep the CPUs busy
 	@for _ in $$(seq $$(getconf _NPROCESSORS_ONLN)); do \
