@@ -12,7 +12,7 @@ import (
 // from a set that some member doesn't support; see commands. Set 5 has no new commands, but introduced
 // the log entries that restore a backup. From set 6 on, nodes remember the requests of all known
 // drivers.
-const CommandVersion = 10
+const CommandVersion = 11
 
 // Number identifies a type of command in the log. Numbers are never reused.
 type Number uint32

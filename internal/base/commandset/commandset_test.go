@@ -22,6 +22,10 @@ func TestReleasedValuesNeverChange(t *testing.T) {
 			PeriodBackfillSince, DirectoryFormatSince, SkippedNumbersSince, RestoredFromSince, FirmSince, FaultsSince,
 			AppOptionsSince, TaskDevicesSince, ForcedStopSince, BundlesSince, CostSince,
 		},
+		10: {
+			TaskUserSince, OwnersSince, DriverOutcomesSince, NamedRunsSince, AnswersSince, BrokenAgentsSince, ExecutorAgentSince,
+			FailureReasonsSince, ConflictAdviceSince, RefusedRunsSince,
+		},
 	} {
 		for i, got := range features {
 			if got != want {
