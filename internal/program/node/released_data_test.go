@@ -42,7 +42,8 @@ func TestReleasedDataOpens(t *testing.T) {
 				data.checkLasting(n)
 				data.checkFileContents(n)
 			}
-			for _, n := range data.open() {
+			nodes := data.open()
+			for _, n := range nodes {
 				data.checkInventory(n, want)
 				data.checkLasting(n)
 				data.checkProgress(n)
@@ -50,6 +51,10 @@ func TestReleasedDataOpens(t *testing.T) {
 					data.checkClaimAndReplacement(n)
 				}
 				data.checkFileContents(n)
+			}
+			if r.CommandSet >= commandset.NamedRunsSince {
+				data.checkMemos(restored)
+				data.checkMemos(nodes...)
 			}
 		})
 	}
@@ -118,6 +123,8 @@ func (d releasedData) restore(path string) *node.Node {
 	cfg := d.config()
 	cfg.EncryptionKeyFile = d.file("encryption-keys")
 	n := start(d.t, cfg)
+	// With a framework to tear down, the node notices at once that Mesos is away. Otherwise, submissions would wait for the slow clock.
+	wait.Until(d.t, "a framework of its own", func() bool { return n.State().Framework().ID != "" })
 	wait.Until(d.t, "the backup to be restored", func() bool {
 		status, _ := do(d.t, http.MethodPost, asOperator(n, "/v1/cluster/restore"), string(backup))
 		return status == http.StatusOK

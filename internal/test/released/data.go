@@ -15,6 +15,7 @@ import (
 //   - 0.4.0: resubmissions and backfills.
 //   - 0.5.0: uploaded files, a guarantee with preemptions, an access list, the outcomes of schedules, replacements, and the
 //     record of an import. backup-with-files.snap and the encrypted automatic backup in backups/ include the files.
+//   - 0.7.0: named runs, the outcomes of deleted drivers, the answer to a request, and runs that a queue has refused.
 func Data(t TB, commit string) (dir string) {
 	t.Helper()
 	return unpack(t, commit)
@@ -28,15 +29,17 @@ func Data(t TB, commit string) (dir string) {
 //   - replicate-timers: three nodes with timers and keys.
 //   - replicate-tasks: three nodes of backend.Replicate.
 //   - replicate-kinds: three nodes with kinds of command, wall-clock times and batches.
+//   - replicate-service: three nodes with ordered maps, an outbox with pending and delivered messages, and keys with marks.
 //   - recovered: a dispatcher cluster that was recovered from n2. lost-n1 is what n1 had before, with one more driver.
 //   - retired: a dispatcher cluster that is retired.
 //
 // Of a library's three nodes, n2 has a snapshot. The folders that start with "replicate-" also have that snapshot as
-// archive.snap, and the state after the later entries as state.json.
+// archive.snap, and the state after the later entries as state.json. Since 0.7.0, they have data format 2.
 //
 // The two dispatcher clusters have the ports, queues and log stores of [Data], but only backup-with-files.snap as a backup.
 // Each has a firm guarantee, a waiting driver with a bundle of 40 uploads, a driver with the cost of an executor, and a
-// waiting backfill with a new expression. testdata/writers has the programs that write the last three folders.
+// waiting backfill with a new expression. testdata/writers has the programs that write [Data], and all folders of the
+// last release except replicate-timers and replicate-tasks.
 func Folder(t TB, commit, name string) (dir string) {
 	t.Helper()
 	return filepath.Join(unpack(t, commit, "--wildcards", "*"+name+"/*"), name)

@@ -39,6 +39,13 @@ var All = []Release{
 		Stopped: time.Date(2026, 12, 30, 10, 37, 30, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
 		Folders: []string{"shuffle-registrations", "replicate-timers", "replicate-tasks", "replicate-kinds", "recovered", "retired"},
 	},
+	{
+		Commit: "5260f7a", CommandSet: 10, RaftPorts: [3]int{23171, 23172, 23173},
+		Stopped: time.Date(2027, 1, 1, 14, 47, 52, 0, time.UTC), Queues: map[string]int{"etl": 5, "urgent": 10},
+		Folders: []string{
+			"shuffle-registrations", "replicate-timers", "replicate-tasks", "replicate-kinds", "replicate-service", "recovered", "retired",
+		},
+	},
 }
 
 // Last is the latest release.

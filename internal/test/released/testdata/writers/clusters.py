@@ -28,7 +28,7 @@ def until(condition):
 class Cluster:
     def __init__(self, name):
         self.dir, self.processes, self.urls = TARGET / name, {}, {}
-        self.dir.mkdir()
+        self.dir.mkdir(exist_ok=True)
         (self.dir / "encryption-keys").write_bytes(base64.b64encode(os.urandom(32)) + b"\n")
         Path("tokens").write_text(f"ops:{TOKEN}\n")
 
@@ -45,11 +45,11 @@ class Cluster:
             self.start(node)
         self.await_health()
 
-    def start(self, node):
+    def start(self, node, flags=""):
         store = {"n1": "", "n2": "--log-store bolt", "n3": f"--encryption-key-file {self.dir}/encryption-keys"}[node]
         peers = ",".join(f"{name}={addr}" for name, addr in RAFT.items())
         self.urls[node] = self.spawn(node, f"""serve --master {self.mesos} --node-id {node} --peers {peers} --port 0 --webui-port 0
-            --data-dir {self.dir / node} {store} --auth-tokens tokens
+            --data-dir {self.dir / node} {store} --auth-tokens tokens {flags}
             --conf spark.mesos.dispatcher.queue.etl=5 --conf spark.mesos.dispatcher.queue.urgent=10""")["rest"]
 
     def stop(self, *names):
@@ -62,9 +62,11 @@ class Cluster:
         env = {"HA_DISPATCHER_SERVERS": self.urls["n1"] + "," + self.urls["n2"], "HA_DISPATCHER_TOKEN_FILE": "tokens", "HOME": "."}
         return subprocess.run([PROGRAM, *shlex.split(args)], env=env, check=check, stdout=subprocess.PIPE, text=True).stdout.strip()
 
-    def call(self, path, body=None):
+    def call(self, path, body=None, method=None, key=None):
         headers = {"Authorization": "Bearer " + TOKEN, "Content-Type": "application/json"}
-        request = urllib.request.Request(self.urls["n1"] + path, body and json.dumps(body).encode(), headers)
+        if key:
+            headers["Idempotency-Key"] = key
+        request = urllib.request.Request(self.urls["n1"] + path, body and json.dumps(body).encode(), headers, method=method)
         return json.load(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request))
 
     def await_health(self):
@@ -143,15 +145,20 @@ def retired(c):
     c.call("/v1/cluster/retire", {"force": True})  # as 'migrate --rollback --retire' does
 
 
-os.umask(0o077)
-for story in recovered, retired:
+def write(cluster_type, folder, *steps):
+    os.umask(0o077)
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
-        cluster = Cluster(story.__name__)
+        cluster = cluster_type(folder)
         try:
             cluster.found()
-            cluster.fill()
-            story(cluster)
+            for step in steps:
+                step(cluster)
             cluster.record()
         finally:
             cluster.stop(*reversed(cluster.processes))
+
+
+if __name__ == "__main__":
+    for story in recovered, retired:
+        write(Cluster, story.__name__, Cluster.fill, story)

@@ -1,0 +1,101 @@
+package node_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
+)
+
+// checkMemos checks what a cluster has since 0.7.0: outcomes, answers and named runs. It adds drivers, so it comes last.
+func (d releasedData) checkMemos(nodes ...*node.Node) {
+	d.t.Helper()
+	for _, n := range nodes {
+		d.checkDriverOutcomes(n)
+		d.checkAnswer(n)
+		d.wantRun(n, "run-succeeded", "1", api.RunSucceeded)
+		d.wantRun(n, "run-succeeded-forgotten", "1", api.RunSucceeded)
+		d.wantRun(n, "run-waiting", "1", api.RunAttached)
+		d.wantRun(n, "run-running", "1", api.RunAttached)
+		running, _ := n.State().View().Driver(d.driverOf("run-running"))
+		wantEqual(d.t, "the generations of the running driver", len(running.NamedRun.GetGenerations()), 2)
+	}
+	d.wantRun(nodes[0], "run-failed", "1", api.RunStarted)
+	d.wantRun(nodes[0], "run-failed-forgotten", "1", api.RunStarted)
+	d.wantRun(nodes[0], "run-succeeded", "2", api.RunStarted)
+	d.wantRun(nodes[0], "run-succeeded-forgotten", "2", api.RunStarted)
+}
+
+// checkDriverOutcomes compares what is left of the drivers whose records were deleted.
+func (d releasedData) checkDriverOutcomes(n *node.Node) {
+	d.t.Helper()
+	outcomes, _ := d.shown("outcomes").(object)
+	for _, name := range []string{"finished-forgotten", "failed-forgotten", "run-succeeded-forgotten", "run-failed-forgotten"} {
+		got := answer[object](d.t, n, "/v1/drivers/"+d.driverOf(name)+"?outcome=true")
+		d.compare(name, outcomes[name], got)
+		wantEqual(d.t, name+" has only an outcome", got["forgotten"] == true, true)
+	}
+}
+
+// checkAnswer repeats the request with which the release deleted a schedule.
+func (d releasedData) checkAnswer(n *node.Node) {
+	d.t.Helper()
+	const path = "/v1/schedules/deleted"
+	var got object
+	var replayed string
+	wait.Until(d.t, "an answer to the repeated deletion", func() bool {
+		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodDelete, asOperator(n, path), nil)
+		must(d.t, err)
+		req.Close = true
+		req.Header.Set("Idempotency-Key", "deletion")
+		req.Header.Set("Content-Type", "application/json")
+		resp, err := http.DefaultClient.Do(req)
+		must(d.t, err)
+		defer resp.Body.Close()
+		got, replayed = nil, resp.Header.Get("Idempotency-Replayed")
+		must(d.t, json.NewDecoder(resp.Body).Decode(&got))
+		return resp.StatusCode < http.StatusInternalServerError
+	})
+	d.compare("the repeated deletion", d.shown("DELETE "+path), got)
+	wantEqual(d.t, "the deletion is known as a repetition", replayed, "true")
+}
+
+// wantRun submits a named run again. Unless that starts a driver, it must return the one that the release started.
+func (d releasedData) wantRun(n *node.Node, name, generation string, want api.RunDecision) {
+	d.t.Helper()
+	_, token, _ := strings.Cut(releasedOperator, ":")
+	c, err := client.New(client.Config{Servers: []string{n.RESTURL()}, Token: token})
+	must(d.t, err)
+	defer c.Close()
+	var request api.CreateRequest
+	must(d.t, json.Unmarshal([]byte(create), &request))
+	got, err := c.SubmitRun(d.t.Context(), request, api.NamedRun{Name: name, Generation: generation}, client.NewKey())
+	must(d.t, err)
+	earlier := d.driverOf(name)
+	if got.Run != want || (got.SubmissionID == earlier) == (want == api.RunStarted) {
+		d.t.Errorf("%s: generation %s of %s got %q and %s, want %q after %s", n.ID(), generation, name, got.Run, got.SubmissionID, want, earlier)
+	}
+}
+
+// driverOf returns the id of the release's driver with this name.
+func (d releasedData) driverOf(name string) string {
+	d.t.Helper()
+	outcomes, _ := d.shown("outcomes").(object)
+	if outcome, found := outcomes[name].(object); found {
+		return fmt.Sprint(outcome["id"])
+	}
+	var drivers map[string]struct{ Name string }
+	d.recorded("drivers.json", &drivers)
+	for id, driver := range drivers {
+		if driver.Name == name {
+			return id
+		}
+	}
+	d.t.Fatalf("the release has recorded no driver %s", name)
+	return ""
+}

@@ -1,0 +1,278 @@
+package released_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
+)
+
+// depot is the state in replicate-service. The release traded twice: "early", before n2's snapshot, and "late".
+type depot struct {
+	Orders  ordered.Map[orderKey, string] // the item of each
+	Stock   ordered.Map[string, int]
+	Last    int64
+	Parcels outbox.Outbox[parcel]
+	Shipped []shipment
+}
+
+type orderKey struct {
+	Customer string
+	Placed   time.Time
+	Number   int64
+}
+
+type order struct {
+	raftstore.Dated
+	Customer, Item string
+}
+
+type parcel struct {
+	Number int64
+	Item   string
+}
+
+type shipment struct {
+	ID, Customer, Tracking string
+	Parcel                 parcel
+}
+
+const ordersRoute remote.Kind[order, int64] = "orders"
+
+var (
+	depotKinds raftstore.Kinds[depot]
+	place      = raftstore.Register(&depotKinds, "place", (*depot).place)
+	parcels    = outbox.RegisterWithResult(&depotKinds, "parcels", func(s *depot) *outbox.Outbox[parcel] { return &s.Parcels }, (*depot).ship)
+)
+
+func (s *depot) place(o order) (int64, error) {
+	s.Last++
+	s.Orders.Set(orderKey{o.Customer, o.WallTime, s.Last}, o.Item)
+	stock, _ := s.Stock.Get(o.Item)
+	s.Stock.Set(o.Item, stock-1)
+	s.Parcels.Add(o.Customer, parcel{s.Last, o.Item})
+	return s.Last, nil
+}
+
+func (s *depot) ship(d outbox.Delivered[parcel, string]) int {
+	s.Shipped = append(s.Shipped, shipment{d.ID, d.Key, d.Result, d.Body})
+	return len(s.Shipped)
+}
+
+// recordedDepot is what the release saw. Its types need none of the code under test.
+type recordedDepot struct {
+	State struct {
+		Orders  []entry[orderKey, string]
+		Stock   []entry[string, int]
+		Last    int64
+		Shipped []shipment
+	}
+	Pending []outbox.Message[parcel]
+	Keys    map[string]string // with their marks, by their purpose
+}
+
+type entry[K, V any] struct {
+	Key   K
+	Value V
+}
+
+func TestReleasedServiceSurvivesARestart(t *testing.T) {
+	withReleasedService(t, func(t *testing.T, dir string) {
+		want := readDepot(t, filepath.Join(dir, "state.json"))
+		nodes := openDepots(t, dir, "n1", "n2", "n3")
+		for _, n := range nodes {
+			want.repeatKey(t, n, "early")
+			want.repeatKey(t, n, "late")
+			want.refuseKeys(t, n, "forgotten", "earlier era")
+			want.compare(t, n)
+		}
+		want.deliver(t, nodes)
+
+		// The cluster has all keys since this mark, so it knows that the key is new.
+		number, err := want.useKey(t, nodes[1], "unused")
+		if err != nil || number != want.State.Last+1 {
+			t.Errorf("the unused key: got %d, %v; want %d", number, err, want.State.Last+1)
+		}
+	})
+}
+
+func TestReleasedServiceSurvivesARestore(t *testing.T) {
+	withReleasedService(t, func(t *testing.T, dir string) {
+		want := readDepot(t, filepath.Join(dir, "archive.json"))
+		archive, err := os.ReadFile(filepath.Join(dir, "archive.snap"))
+		check(t, err)
+		n := openDepots(t, dir, "new")[0]
+		_, err = place.Do(t.Context(), n, order{Customer: "nobody", Item: "replaced"})
+		check(t, err)
+		check(t, n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)))
+		want.repeatKey(t, n, "early")
+		want.refuseKeys(t, n, "forgotten", "earlier era", "unused") // the last may have been used after the backup
+		want.compare(t, n)
+		want.deliver(t, []*raftstore.Node[depot]{n})
+	})
+}
+
+// withReleasedService runs a test in virtual time on a copy of replicate-service, for each release whose data has it.
+func withReleasedService(t *testing.T, test func(t *testing.T, dir string)) {
+	t.Parallel()
+	const folder = "replicate-service"
+	for _, r := range released.With(t, folder) {
+		t.Run(r.Commit, func(t *testing.T) {
+			dir := released.Folder(t, r.Commit, folder)
+			synctest.Test(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(time.Minute) }) // raft's goroutines finish their backoff after a shutdown
+				test(t, dir)
+			})
+		})
+	}
+}
+
+func readDepot(t *testing.T, file string) (r recordedDepot) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	check(t, errors.Join(err, json.Unmarshal(text, &r)))
+	if len(r.State.Orders) == 0 || len(r.State.Stock) == 0 || len(r.State.Shipped) == 0 || len(r.Pending) == 0 {
+		t.Fatalf("%s has %+v, want orders, stock, and both delivered and pending messages", file, r)
+	}
+	return r
+}
+
+func openDepots(t *testing.T, dir string, ids ...string) (nodes []*raftstore.Node[depot]) {
+	t.Helper()
+	cfg := raftstore.Config{MachineName: "depot", Version: 2, MaxKeys: 4, Transport: &raftstore.MemNetwork{}}
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	for _, id := range ids {
+		cfg.Peers = append(cfg.Peers, raftstore.Peer{ID: id, Addr: id})
+	}
+	for _, id := range ids {
+		cfg.NodeID, cfg.DataDir = id, filepath.Join(dir, id)
+		n, err := raftstore.Replicate(t.Context(), cfg, depotKinds.Apply)
+		check(t, err)
+		t.Cleanup(n.Crash)
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+// compare checks the data format, the ordered maps and the outbox.
+func (r recordedDepot) compare(t *testing.T, n *raftstore.Node[depot]) {
+	t.Helper()
+	got := recordedDepot{Keys: r.Keys}
+	var ofBob []entry[orderKey, string]
+	check(t, n.Read(t.Context(), func(s *depot) {
+		for key, item := range s.Orders.All() {
+			got.State.Orders = append(got.State.Orders, entry[orderKey, string]{key, item})
+		}
+		for item, stock := range s.Stock.All() {
+			got.State.Stock = append(got.State.Stock, entry[string, int]{item, stock})
+		}
+		for key, item := range s.Orders.Prefix("bob").All() {
+			ofBob = append(ofBob, entry[orderKey, string]{key, item})
+		}
+		got.State.Last, got.State.Shipped = s.Last, slices.Clone(s.Shipped)
+		got.Pending = slices.Collect(s.Parcels.All())
+	}))
+	if diff := cmp.Diff(r, got); diff != "" {
+		t.Errorf("the state (-want +got):\n%s", diff)
+	}
+	want := slices.DeleteFunc(slices.Clone(r.State.Orders), func(e entry[orderKey, string]) bool { return e.Key.Customer != "bob" })
+	if diff := cmp.Diff(want, ofBob); diff != "" {
+		t.Errorf("the orders of bob (-want +got):\n%s", diff)
+	}
+	if format := n.Status().DataFormat; format != 2 {
+		t.Errorf("got data format %d, want 2", format)
+	}
+}
+
+// deliver checks that exactly the pending messages are delivered, with their ids, and in order for each key.
+func (r recordedDepot) deliver(t *testing.T, nodes []*raftstore.Node[depot]) {
+	t.Helper()
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	for _, n := range nodes {
+		go parcels.Run(ctx, n, func(_ context.Context, m outbox.Message[parcel]) (string, error) { return "for " + m.ID, nil }, outbox.Options{})
+	}
+	got, want := map[string][]shipment{}, map[string][]shipment{}
+	check(t, nodes[0].Wait(ctx, func(s *depot) bool { return s.Parcels.Len() == 0 }))
+	check(t, nodes[0].Read(ctx, func(s *depot) {
+		for _, shipped := range s.Shipped[len(r.State.Shipped):] {
+			got[shipped.Customer] = append(got[shipped.Customer], shipped)
+		}
+	}))
+	for _, m := range r.Pending {
+		want[m.Key] = append(want[m.Key], shipment{m.ID, m.Key, "for " + m.ID, m.Body})
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the deliveries (-want +got):\n%s", diff)
+	}
+}
+
+// repeatKey checks that a key still has its result.
+func (r recordedDepot) repeatKey(t *testing.T, n *raftstore.Node[depot], purpose string) {
+	t.Helper()
+	i := slices.IndexFunc(r.State.Orders, func(e entry[orderKey, string]) bool { return e.Key.Customer == "Zoë" && e.Value == purpose })
+	want := r.State.Orders[i].Key.Number
+	if number, err := r.useKey(t, n, purpose); err != nil || number != want {
+		t.Errorf("the key %q: got %d, %v; want %d", purpose, number, err, want)
+	}
+}
+
+// refuseKeys checks that the marks of these keys keep them from being executed.
+func (r recordedDepot) refuseKeys(t *testing.T, n *raftstore.Node[depot], purposes ...string) {
+	t.Helper()
+	for _, purpose := range purposes {
+		if number, err := r.useKey(t, n, purpose); !errors.Is(err, remote.ErrKeyForgotten) {
+			t.Errorf("the key %q: got %d, %v; want %v", purpose, number, err, remote.ErrKeyForgotten)
+		}
+	}
+}
+
+// useKey sends the order that belongs to one of the release's keys through the HTTP API.
+func (r recordedDepot) useKey(t *testing.T, n *raftstore.Node[depot], purpose string) (int64, error) {
+	t.Helper()
+	key, found := r.Keys[purpose]
+	if !found {
+		return 0, fmt.Errorf("the release has recorded no key %q", purpose)
+	}
+	handler, err := httpapi.NewHandler(n, httpapi.Options{Caller: httpapi.Anyone}, httpapi.Kind(ordersRoute, place))
+	check(t, err)
+	client, err := remote.NewClient(remote.Config{Servers: []string{"http://127.0.0.1"}, HTTPClient: &http.Client{Transport: direct{handler}}})
+	check(t, err)
+	defer client.Close()
+	return ordersRoute.DoWithKey(t.Context(), client, key, order{Customer: "Zoë", Item: purpose})
+}
+
+// direct passes requests to a handler without a socket, which would stop virtual time.
+type direct struct{ http.Handler }
+
+func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	d.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

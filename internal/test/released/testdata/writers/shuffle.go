@@ -1,0 +1,38 @@
+// This program writes the folder shuffle-registrations into the directory that its argument names. Run it in a clone of the release.
+package main
+
+import (
+	"log"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registry"
+)
+
+func main() {
+	dir := filepath.Join(os.Args[1], "shuffle-registrations")
+	check(os.Mkdir(dir, 0o755))
+	local, err := os.MkdirTemp("", "shuffle-")
+	check(err)
+	defer os.RemoveAll(local)
+	r, err := registry.Open(registry.Config{Path: filepath.Join(dir, "shuffle-registrations.db")})
+	check(err)
+	_, err = r.RegisterDriver("app-1", time.Hour.Milliseconds())
+	check(err)
+	for app, executors := range map[string][]string{"app-1": {"0", "1", "2"}, "app-2": {"0"}} {
+		for _, id := range executors {
+			blocks := filepath.Join(local, "blockmgr-"+app+"-"+id)
+			check(os.Mkdir(blocks, 0o755))
+			_, err = r.RegisterExecutor(app, id, []string{blocks}, 64, "org.apache.spark.shuffle.sort.SortShuffleManager", -1)
+			check(err)
+		}
+	}
+	check(r.Close())
+}
+
+func check(err error) {
+	if err != nil {
+		log.Panic(err)
+	}
+}
