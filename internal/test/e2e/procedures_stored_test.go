@@ -37,12 +37,11 @@ var everythingStored = []stored{
 	{"files", (*campaign).uploadBundle, (*campaign).checkBundle},
 	{"app executor", (*campaign).runCostlyExecutor, (*campaign).checkCostlyExecutor},
 	{"schedule", (*campaign).backfillWithAnotherRule, (*campaign).checkBackfill},
+	{"memos", (*campaign).finishNamedRun, (*campaign).checkNamedRun},
 }
 
 // storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
-var storedAfterTheUpgrade = []stored{
-	{"memos", (*campaign).finishNamedRun, (*campaign).checkNamedRun},
-}
+var storedAfterTheUpgrade []stored
 
 func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
 	covered := []string{"actual"} // it only wraps another kind
