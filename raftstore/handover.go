@@ -146,8 +146,9 @@ func (s *Store) yield(p raftnode.Peer) {
 	s.log.Warn("raftstore: handing leadership to a node "+why, "to", p.ID, "error", err)
 }
 
-// Transfer hands leadership to a voter, and returns when the old leader has stepped down or been replaced. If toID is
-// empty, it prefers a voter that could lead, but does not insist on one. It can be called on any node.
+// Transfer hands leadership to a voter, and returns when the old leader has been replaced, or has stepped down and
+// the election has timed out. If toID is empty, it prefers a voter that could lead, but does not insist on one.
+// It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
 	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })

@@ -63,8 +63,8 @@ type Store struct {
 	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
 	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn
 
-	setAside     atomic.Pointer[string] // the warning about data that a repair has kept, or nil
-	raftWarnings []string               // see checkRaft
+	setAside  atomic.Pointer[string] // the warning about data that a repair has kept, or nil
+	raftLacks []string               // see checkRaft
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -23,15 +24,25 @@ func (s *Store) warning() string {
 	if w := s.formatWarning(); w != "" {
 		all = append(all, w)
 	}
-	all = append(all, s.raftWarnings...)
+	all = append(all, s.raftWarnings()...)
 	return strings.Join(all, "; also, ")
 }
 
-// checkRaft reports what does not work with the version of hashicorp/raft that the program has chosen.
+// raftWarnings says what does not work with the version of hashicorp/raft that the program has chosen, or with its metrics.
+func (s *Store) raftWarnings() (warnings []string) {
+	for _, loss := range s.raftLacks {
+		warnings = append(warnings, "with this version of hashicorp/raft, "+loss+"; build the program with v1.7.3")
+	}
+	if lost := telemetry.LostRaftMetrics(); lost != "" && s.cfg.Registerer != nil {
+		warnings = append(warnings, lost)
+	}
+	return warnings
+}
+
+// checkRaft must be called once raft has started.
 func (s *Store) checkRaft() {
-	for _, loss := range workaround.Missing(s.node.Raft) {
-		warning := "with this version of hashicorp/raft, " + loss + "; build the program with v1.7.3"
+	s.raftLacks = workaround.Missing(s.node.Raft)
+	for _, warning := range s.raftWarnings() {
 		s.log.Warn("raftstore: " + warning)
-		s.raftWarnings = append(s.raftWarnings, warning)
 	}
 }

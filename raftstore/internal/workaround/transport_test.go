@@ -41,7 +41,7 @@ func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Tr
 	t.Helper()
 	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
 	trans := NewTransport(node, Config{
-		Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, CommitTimeout: 10 * time.Millisecond,
+		Log: raft.NewInmemStore(), Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, CommitTimeout: 10 * time.Millisecond,
 		Stored: func(string, format.Position) {},
 	})
 	trans.leads = func(uint64) bool { return true }
@@ -162,6 +162,32 @@ func TestAMessageMayOutlastTheTimeoutWhileItMovesOn(t *testing.T) {
 		}
 		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("waiting for the answer: got %v, want a timeout", err)
+		}
+	})
+}
+
+// A new leader that replays its log reads the same entries for its queue and for its followers.
+func TestAFollowerNeverGetsAStub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sizes := make(chan int, 2)
+		trans, pipe := connectTo(t, func(q *raft.AppendEntriesRequest) bool {
+			sizes <- len(q.Entries[0].Data)
+			return true
+		})
+		if err := trans.cfg.Log.StoreLog(&raft.Log{Index: 1, Data: make([]byte, 2*maxQueuedData)}); err != nil {
+			t.Fatal(err)
+		}
+		withStub := func() *raft.AppendEntriesRequest {
+			return &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Extensions: stubMark}}}
+		}
+		_, err := pipe.AppendEntries(withStub(), new(raft.AppendEntriesResponse))
+		if err = errors.Join(err, trans.AppendEntries("follower", "follower", withStub(), new(raft.AppendEntriesResponse))); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if size := <-sizes; size != 2*maxQueuedData {
+				t.Errorf("the follower got %d bytes of the entry, want %d", size, 2*maxQueuedData)
+			}
 		}
 	})
 }
