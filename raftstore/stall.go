@@ -25,7 +25,8 @@ const betterChecks = 3
 // watchProgress checks once a second whether this node should go on leading. Heartbeats don't depend on commits, so raft would
 // keep a leader that commits nothing, or does so slowly, or that the others' commands cannot reach.
 func (s *Store) watchProgress() {
-	last, since, outdone := uint64(0), time.Now(), 0
+	last, since := uint64(0), time.Now()
+	outdone := 0
 	for retry.Sleep(s.node.Gate.Open, liveness.EchoEvery) {
 		view, committed := s.node.Leadership.View(), s.node.Raft.CommitIndex()
 		if !view.State.Leads() || committed != last || committed >= s.node.Raft.LastIndex() {

@@ -37,7 +37,7 @@ func TestTheInvariantsOfLeadershipHoldAfterAnyEvents(t *testing.T) {
 			}
 			now := l.View()
 			if now.State.Leads() && (!raftLeads || now.Term != term || ended[term]) {
-				t.Fatalf("seed %d, step %d: it leads as %+v in term %d; raft leads: %t; ended before: %t", seed, step, now, term, raftLeads, ended[term])
+				t.Fatalf("seed %d, step %d: it leads as %+v in term %d; raft leads: %t; ended: %v", seed, step, now, term, raftLeads, ended)
 			}
 			if was.State == Closed && now.State != Closed {
 				t.Fatalf("seed %d, step %d: a closed node has become %+v", seed, step, now)
