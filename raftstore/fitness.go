@@ -68,7 +68,10 @@ func (v *service) Able(q *wire.Request, r *wire.Reply) error {
 
 // able returns nil if this node could lead with these duties.
 func (s *Store) able(ctx context.Context, duties []string) error {
-	if why := cmp.Or(s.gaveWayProblem(), s.awaitLog(ctx)); why != "" {
+	if s.defersCandidacy() {
+		return errDefers
+	}
+	if why := s.awaitLog(ctx); why != "" {
 		return errors.New(why)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)

@@ -73,9 +73,11 @@ func (s *Store) askAble(ctx context.Context, p raftnode.Peer, duties []string) (
 
 // A leader needs connections in both directions: outgoing ones carry the log, and incoming ones carry the
 // followers' commands. Raft only notices when outgoing ones break. So each node counts the voters that it is
-// connected to both ways, including itself, and the leader hands over to a node with a higher count. It also hands over if
-// its disk is much slower than those of a majority, because every commit waits for the leader's own sync. The disk counts
-// first, and each handover improves one of the two, so leadership can't go around in circles.
+// connected to both ways, including itself, and the leader hands over to a node with a higher count. Every
+// such handover raises the leader's count, so these can't go around in circles.
+//
+// A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
+// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see progress.go.
 
 // votersWhere returns the ids of the other voters that meet a condition.
 func (s *Store) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
@@ -96,34 +98,28 @@ func (s *Store) reachableVoters() int {
 	return n
 }
 
-// diskIsSlow reports whether a majority of the voters has much faster disks than this node.
-func (s *Store) diskIsSlow() bool {
+// fasterVoters returns the voters that could lead with a much faster disk, if a majority has such disks.
+func (s *Store) fasterVoters() []string {
 	own := s.storage.Log.Syncs.Median() // one slow sync is no reason to move
-	faster := s.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.SyncTime) })
-	return len(faster) >= s.node.Quorum()
+	faster := func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.Poll.SyncTime) }
+	if len(s.votersWhere(faster)) < s.node.Quorum() {
+		return nil
+	}
+	return s.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.Poll.Reach >= s.node.Quorum() })
 }
 
-// betterLeader returns a voter that would be a better leader than this node, by its latest report, or "".
-func (s *Store) betterLeader() string {
-	if !s.IsLeader() {
-		return ""
-	}
-	own, reach := s.storage.Log.Syncs.Median(), s.reachableVoters()
-	slow, quorum := s.diskIsSlow(), s.node.Quorum()
-	better := s.votersWhere(func(st *liveness.Member) bool {
-		if !st.CouldVote() || st.Reach < quorum || election.MuchSlower(st.SyncTime, own) {
-			return false
-		}
-		return st.Reach > reach || (slow && election.MuchSlower(own, st.SyncTime))
+// betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
+func (s *Store) betterConnectedVoters() []string {
+	own, least := s.storage.Log.Syncs.Median(), max(s.reachableVoters()+1, s.node.Quorum())
+	return s.votersWhere(func(st *liveness.Member) bool {
+		return st.CouldVote() && st.Poll.Reach >= least && !election.MuchSlower(st.Poll.SyncTime, own)
 	})
-	if len(better) == 0 {
-		return ""
-	}
-	return better[rand.N(len(better))] // the first may be unable to do the leader's work
 }
 
-// yield transfers leadership to p, unless only this node is able to lead.
-func (s *Store) yield(p raftnode.Peer) {
+// yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
+func (s *Store) yield(candidates []string, what string) {
+	id := candidates[rand.N(len(candidates))] // at random, because the first may be unable to do the leader's work
+	p := raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}
 	if !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
 		return
 	}
@@ -134,16 +130,12 @@ func (s *Store) yield(p raftnode.Peer) {
 	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
-	why := "that is connected to more members"
-	if s.diskIsSlow() {
-		why = "whose disk is much faster"
-	}
 	duties := s.duties.names()
 	_, err := s.askAble(ctx, p, duties)
 	if err == nil || s.able(ctx, duties) != nil {
 		err = s.transferLocal(ctx, p.ID)
 	}
-	s.log.Warn("raftstore: handing leadership to a node "+why, "to", p.ID, "error", err)
+	s.log.Warn("raftstore: handing leadership to a node "+what, "to", p.ID, "error", err)
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has been replaced, or has stepped down and

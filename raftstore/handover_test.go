@@ -187,3 +187,43 @@ func TestCallsThatAreAnsweredLateHaveNotStalled(t *testing.T) {
 		g.must(len(r.Stalled) == 0, "it says that its calls to %v stall", r.Stalled)
 	})
 }
+
+// The stand-ins answer probes, and look sound.
+func TestAttemptsToGiveWayBackOffIfNoFaultCanBeFound(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		term := g.Status().Term
+		g.play(storesAfter(g.hang))
+		g.want("a command", g.do("x"), ErrOutcomeUnknown)
+		time.Sleep(3 * time.Minute)
+		elections := g.Status().Term - term
+		g.must(elections >= 3 && elections <= 6, "there were %d elections in three minutes, want 3 to 6", elections)
+	})
+}
+
+func TestOneSlowDiskDoesNotDelayTheElectionsOfAFastMajority(t *testing.T) {
+	asFollower(t, func(g *rig) {
+		g.n3.play(reports(func(r *wire.Reply) { r.SyncTime = 2 * time.Second }))
+		time.Sleep(2 * liveness.EchoEvery)
+		g.must(g.ElectionTimeout() < 3*time.Second, "beside a fast majority, the election timeout is %v", g.ElectionTimeout())
+		g.n2.die()
+		time.Sleep(15 * time.Second)
+		g.must(g.ElectionTimeout() > 15*time.Second, "if the slow disk is needed, the election timeout is %v", g.ElectionTimeout())
+	})
+}
+
+func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.play(reports(func(r *wire.Reply) { r.SyncTime = time.Second })) // so that the election timeout is long
+		time.Sleep(2 * liveness.EchoEvery)
+		g.n2.die()
+		g.n3.die()
+		g.until("it to step down", func() bool { return !g.IsLeader() })
+		term := g.Status().Term + 1
+		g.want("campaigning", g.campaign(), nil)
+		time.Sleep(2 * time.Second)
+		back := g.addStandIn("n2")
+		back.play(script{abstains: true})
+		g.until("it to win", g.IsLeader)
+		g.must(g.Status().Term == term, "it has won term %d, want %d", g.Status().Term, term)
+	})
+}

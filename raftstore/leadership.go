@@ -17,11 +17,11 @@ import (
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	tasks     sync.WaitGroup          // RunWhileLeader calls
-	restoring longlock.Mutex          // held during RestoreSnapshot, and while this node yields leadership
-	stamps    stampFence              // closed while a restore replaces the state
-	stall     atomic.Pointer[stall]   // nil unless commits are stalled
-	gaveWay   atomic.Pointer[gaveWay] // the latest time that this node stepped down because of a stall
+	tasks     sync.WaitGroup            // RunWhileLeader calls
+	restoring longlock.Mutex            // held during RestoreSnapshot, and while this node yields leadership
+	stamps    stampFence                // closed while a restore replaces the state
+	stall     atomic.Pointer[stall]     // nil unless commits are stalled
+	gaveWay   atomic.Pointer[time.Time] // the latest time that this node stepped down because of a stall
 }
 
 // observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.

@@ -169,10 +169,12 @@ func (s *Store) connectParts(listening time.Time) {
 
 	s.election = election.New(s.node, s.peers, election.Config{
 		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: s.storage.Log.Syncs.Expected,
+		Defers: s.defersCandidacy,
 	})
 
 	watch := liveness.Config{
 		Profile: profile, Hello: s.hello, OnHello: s.observeHello, OnPoll: s.election.NoteSpeed,
+		AppendsFail: func(id string) bool { return s.IsLeader() && s.transport.Failing(raft.ServerID(id)) },
 	}
 	if !s.cfg.DisableCrashDetector {
 		watch.TakeOver = s.takeOver
@@ -270,7 +272,7 @@ func (s *Store) start() {
 	s.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { s.node.Background.Go(func() { s.confirmLeadership(ep) }) }
 	s.node.Raft.RegisterObserver(raft.NewObserver(nil, false, s.observe))
 	s.election.Start()
-	s.node.Background.Go(func() { s.inbox.Run(s.membership.Replaying) })
+	s.node.Background.Go(func() { s.inbox.Run(s.refusesElection) })
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.raftLog.Run)
 	s.node.Background.Go(s.compact)

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // restore restores an archive of the state "restored".
@@ -84,7 +82,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 func TestALeaderDoesNotYieldDuringARestore(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		finish := g.beginRestore()
-		g.yield(raftnode.Peer(g.n3.Peer))
+		g.yield([]string{"n3"}, "that is better")
 		g.must(g.successors() == "", "it has handed over")
 		g.want("the restore", finish(), nil)
 		g.wantState("restored")

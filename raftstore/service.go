@@ -71,7 +71,8 @@ func (v *service) Position(q *wire.Request, r *wire.Reply) error {
 	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
 	v.s.election.Describe(r)
 	r.Warning, r.CannotLead = v.s.warning(), v.s.cannotLead()
-	r.Data, r.Stalled = q.Data, v.s.votersWhere((*liveness.Member).CallsStall)
+	r.Data, r.Stalled = q.Data, v.s.votersWhere((*liveness.Member).Stalls)
+	r.Backers = v.s.backers()
 	if q.Fitness {
 		r.Fitness = v.s.describeFitness()
 	} else if r.Detail == "" { // an earlier release knows no other way to fail its health check

@@ -9,46 +9,12 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
 // stall describes why, and since when, a node can't commit or apply its entries.
 type stall struct {
 	since time.Time
 	why   string
-}
-
-// betterChecks is in how many checks in a row another node must be the better leader, because nodes don't all notice a
-// failure at the same time.
-const betterChecks = 3
-
-// watchProgress checks once a second whether this node should go on leading. Heartbeats don't depend on commits, so raft would
-// keep a leader that commits nothing, or does so slowly, or that the others' commands cannot reach.
-func (s *Store) watchProgress() {
-	last, since := uint64(0), time.Now()
-	outdone := 0
-	for retry.Sleep(s.node.Gate.Open, liveness.EchoEvery) {
-		view, committed := s.node.Leadership.View(), s.node.Raft.CommitIndex()
-		if !view.State.Leads() || committed != last || committed >= s.node.Raft.LastIndex() {
-			last, since = committed, time.Now()
-			if s.leader.stall.Swap(nil) != nil {
-				s.log.Info("raftstore: commits are no longer stalled")
-			}
-		}
-		if time.Since(since) > liveness.SilentAfter {
-			current := stall{since, s.whyNotCommitted(committed + 1)}
-			if s.leader.stall.Swap(&current) == nil {
-				s.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
-			}
-			s.giveWay(view.Term, current)
-		}
-		outdone++
-		if better := s.betterLeader(); better == "" {
-			outdone = 0
-		} else if outdone%betterChecks == 0 {
-			s.node.Background.Go(func() { s.yield(raftnode.Peer{ID: better, Addr: s.node.AddrOf(better)}) })
-		}
-	}
 }
 
 // whyNotCommitted describes which voters lack the entry at index.

@@ -184,7 +184,7 @@ func (s *Store) problem() string {
 	if st := s.leader.stall.Load(); st != nil {
 		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.why)
 	}
-	if why := cmp.Or(s.storage.Problem(), s.applyProblem(), s.gaveWayProblem()); why != "" {
+	if why := cmp.Or(s.storage.Problem(), s.applyProblem()); why != "" {
 		return why
 	}
 	if err := s.applier.snapshotErr.Load(); err != nil {

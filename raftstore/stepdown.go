@@ -1,14 +1,18 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -43,44 +47,49 @@ func (s *Store) diskFailed(err error) {
 	})
 }
 
-// gaveWay records that a leader has stepped down because it could not replicate an entry.
-type gaveWay struct {
-	why       string
-	at, until time.Time // the node reports itself as unhealthy for this period
-}
+// mayGiveWay reports whether a stall may be this leader's fault: its appends keep failing, but the other voters could elect
+// one of themselves.
+func (s *Store) mayGiveWay() bool { return !s.canReplicateToMajority() && s.othersFormMajority() }
 
-// maxUnhealthy limits that period, and so the pause between two attempts if all nodes share a fault.
-const maxUnhealthy = 2 * time.Minute
-
-// giveWay steps down if the stall is this leader's fault, as far as it can tell: its appends keep failing, but the other
-// voters are sound, and could elect one of themselves.
-//
-// The node then reports itself as unhealthy for twice as long as the stall has lasted. If the next leader has the same fault,
-// that leader finds no sound majority until then. So its own stall lasts twice as long, and the attempts back off.
-func (s *Store) giveWay(term uint64, st stall) {
-	if s.canReplicateToMajority() || !s.othersFormMajority() {
+// giveWay ends a term in which commits have stalled. With the longest log, the node would win again, so it defers its candidacy.
+func (s *Store) giveWay(term uint64, why string) {
+	s.leader.gaveWay.Store(new(time.Now()))
+	if !s.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, why)) {
 		return
 	}
-	record := &gaveWay{why: st.why, at: time.Now(), until: time.Now().Add(min(2*time.Since(st.since), maxUnhealthy))}
-	if !s.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, st.why)) {
-		return
-	}
-	s.election.DeferCandidacy()
-	s.leader.gaveWay.Store(record)
 	s.leader.stall.Store(nil)
-	s.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", st.why)
+	s.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", why)
 	if err := s.nameSuccessor(term, format.Position{}); err != nil { // the others need no vote from this node
 		s.log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }
 
-// gaveWayProblem returns "" unless this node has given way lately.
-func (s *Store) gaveWayProblem() string {
-	g := s.leader.gaveWay.Load()
-	if g == nil || time.Now().After(g.until) {
-		return ""
+// stallsToMajority reports whether so many of this node's links lose large messages that it could not commit one.
+func (s *Store) stallsToMajority() bool {
+	stalled := len(s.votersWhere((*liveness.Member).Stalls))
+	return stalled > 0 && len(s.node.Voters())-stalled < s.node.Quorum()
+}
+
+// defersCandidacy reports whether this node would probably stall as the leader.
+func (s *Store) defersCandidacy() bool {
+	at := s.leader.gaveWay.Load()
+	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*s.cfg.Profile.Heartbeat) || s.stallsToMajority()
+}
+
+var (
+	errAbstains = errors.New("this node takes no part in elections until it has caught up")
+	errDefers   = errors.New("this node cannot replicate large entries; check its network and the MTU")
+)
+
+// refusesElection returns why this node refuses another node's request for a vote, or to campaign. It is nil if there is no reason.
+func (s *Store) refusesElection(request any) error {
+	if s.membership.Replaying() {
+		return errAbstains
 	}
-	return fmt.Sprintf("it stepped down as the leader at %s, because %s; check its network and the MTU", timeOfDay(g.at), g.why)
+	if _, named := request.(*raft.TimeoutNowRequest); named && s.defersCandidacy() {
+		return errDefers
+	}
+	return nil
 }
 
 func (s *Store) canReplicateToMajority() bool {
@@ -93,22 +102,20 @@ func (s *Store) canReplicateToMajority() bool {
 	return reached >= s.node.Quorum()
 }
 
-// othersFormMajority reports whether another voter is connected to a sound majority without this node. This node may be unable
-// to reach some of those itself.
+// backers returns how many votes this node could expect if the leader took no part in the next election.
+func (s *Store) backers() int {
+	leader := s.LeaderID()
+	sound := s.votersWhere(func(st *liveness.Member) bool { return st.Linked() && st.CouldVote() })
+	return 1 + len(slices.DeleteFunc(sound, func(id string) bool { return id == leader }))
+}
+
+// othersFormMajority reports whether another voter could be elected without this node, which may not reach all of its backers.
 func (s *Store) othersFormMajority() bool {
-	sound := len(s.votersWhere((*liveness.Member).CouldVote))
-	unsound := len(s.votersWhere(func(st *liveness.Member) bool { return st.Up })) - sound
-	couldWin := s.votersWhere(func(st *liveness.Member) bool {
-		votes := st.Reach - unsound
-		switch {
-		case st.Reach == 0: // not even its answers to polls get through
-			votes = sound
-		case st.Linked(): // it has counted this node
-			votes--
-		}
-		return st.CouldVote() && votes >= s.node.Quorum()
-	})
-	return len(couldWin) > 0
+	sound := len(s.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
+	couldWin := func(st *liveness.Member) bool {
+		return st.CouldVote() && cmp.Or(st.Poll.Backers, sound) >= s.node.Quorum()
+	}
+	return len(s.votersWhere(couldWin)) > 0
 }
 
 // nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.

@@ -24,6 +24,7 @@ var largeCommand = strings.Repeat("x", 2000)
 // poorLinks decides the fate of what one node writes on the connections that it dials. Addresses stand for the nodes.
 type poorLinks struct {
 	dropsLarge sync.Map     // its keys are the addresses that lose large packets, which they send or receive
+	resets     atomic.Bool  // a large packet resets its connection, instead of being lost
 	perKiB     atomic.Int64 // a time.Duration that sending takes, beyond the first KiB
 }
 
@@ -53,6 +54,9 @@ func (c *poorConn) Write(p []byte) (int, error) {
 	_, there := c.links.dropsLarge.Load(c.to)
 	if (here || there) && len(p) > 1400 {
 		c.stuck.Store(true)
+		if c.links.resets.Load() {
+			return 0, errors.Join(syscall.ECONNRESET, c.Close())
+		}
 	}
 	if c.stuck.Load() {
 		return len(p), nil
@@ -114,11 +118,13 @@ func TestALeaderThatCannotReplicateGivesWay(t *testing.T) {
 			t.Errorf("the command that was stuck returned %v, want an unknown outcome", err)
 		}
 		wantServed(t, c.Nodes[1], largeCommand, time.Second)
-		if m := sick.Store().Status().Members[0]; m.Healthy || !strings.Contains(m.Problem, "MTU") {
-			t.Errorf("the former leader reports itself as %+v, want a problem that names the MTU", m)
-		}
 		time.Sleep(time.Minute)
 		wantTerm(t, c.Nodes[1], term+1)
+		for _, n := range c.Others(sick) {
+			if m := n.Store().Status().Members[0]; m.Healthy || !strings.Contains(m.Problem, "MTU") {
+				t.Errorf("%s reports the former leader as %+v, want a problem that names the MTU", n.ID, m)
+			}
+		}
 
 		links.dropsLarge.Delete(sick.Addr)
 		time.Sleep(promisedLimit)
@@ -165,6 +171,91 @@ func TestALeaderGivesWayToAMajorityThatItCannotSeeWhole(t *testing.T) {
 		links.dropsLarge.Store(sick.Addr, true)
 		go func() { _ = proposeOnce(sick, largeCommand) }() // it cannot succeed
 		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+	})
+}
+
+func TestALeaderWhoseLinksResetLargeCommandsHandsOver(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		links.resets.Store(true)
+		links.dropsLarge.Store(c.Nodes[0].Addr, true)
+		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+	})
+}
+
+func TestAFollowerThatLosesLargePacketsDeposesNoLeader(t *testing.T) {
+	for name, through := range map[string]int{"the leader's command": 0, "its own command": 2} {
+		t.Run(name, func(t *testing.T) {
+			withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+				term := c.Nodes[0].Store().Status().Term
+				links.dropsLarge.Store(c.Nodes[2].Addr, true)
+				_ = proposeWithin(c.Nodes[through], largeCommand, promisedLimit) // its own cannot succeed
+				time.Sleep(time.Minute)
+				wantTerm(t, c.Nodes[0], term)
+			})
+		})
+	}
+}
+
+func TestAShortOutageIsNotBlamedOnTheMTU(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		c.Network.Isolate(c.Nodes[2].Addr)
+		for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(100 * time.Millisecond) {
+			c.Nodes[0].Propose([]byte("x"))
+			if m := c.Nodes[0].Store().Status().Members[2]; strings.Contains(m.Problem, "MTU") {
+				t.Fatalf("%v after it was cut off, n3 is reported with the problem %q", time.Since(began), m.Problem)
+			}
+		}
+	})
+}
+
+func TestANodeThatWasRepairedCountsTowardTheMajorityAgain(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		first := c.Nodes[0]
+		c.Nodes[2].Crash()
+		links.dropsLarge.Store(first.Addr, true)
+		_ = proposeWithin(first, largeCommand, time.Minute) // it cannot succeed
+		c.Nodes[2].Start()
+		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+		links.dropsLarge.Clear()
+		time.Sleep(promisedLimit)
+
+		second := c.Leader()
+		links.dropsLarge.Store(second.Addr, true)
+		_ = proposeWithin(second, largeCommand, time.Millisecond) // nor can this one
+		wantServed(t, first, "small", promisedLimit)
+	})
+}
+
+func TestANodeThatLosesLargePacketsLeavesLaterElectionsToTheOthers(t *testing.T) {
+	withPoorLinks(t, 5, func(t *testing.T, c *cluster, links *poorLinks) {
+		sick := c.Nodes[0] // with the smallest id, it would otherwise go first
+		links.dropsLarge.Store(sick.Addr, true)
+		_ = proposeWithin(sick, largeCommand, time.Millisecond) // it cannot succeed
+		wantServed(t, c.Nodes[1], "small", promisedLimit)
+		time.Sleep(promisedLimit)
+		second := c.Leader()
+		if err := second.Store().Transfer(c.Ctx(), sick.ID); err == nil || !strings.Contains(err.Error(), "MTU") {
+			t.Errorf("a handover to the sick node returned %v, want an error that names the MTU", err)
+		}
+		second.Crash()
+		if third := c.NextLeader(second); third == sick {
+			t.Error("the sick node was elected again")
+		}
+	})
+}
+
+func TestAFailureOfAnEarlierTermKeepsNoFollowerFromLeading(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		links.dropsLarge.Store(c.Nodes[2].Addr, true)
+		c.Nodes[0].Propose([]byte(largeCommand))
+		c.Nodes[0].Propose([]byte("fills the pipeline"))
+		links.dropsLarge.Clear()
+		c.Nodes[1].Lead()
+		c.Nodes[0].Lead()
+		time.Sleep(promisedLimit)
+		if err := c.Nodes[0].Store().Transfer(c.Ctx(), c.Nodes[2].ID); err != nil {
+			t.Error(err)
+		}
 	})
 }
 
@@ -240,8 +331,8 @@ func TestAttemptsToGiveWayBackOffIfAllNodesShareTheFault(t *testing.T) {
 			})
 		}
 		clients.Wait()
-		if elections := c.Nodes[0].Store().Status().Term - term; elections < 3 || elections > 6 {
-			t.Errorf("there were %d elections in three minutes, want 3 to 6", elections)
+		if elections := c.Nodes[0].Store().Status().Term - term; elections > 3 {
+			t.Errorf("there were %d elections in three minutes, want at most 3", elections)
 		}
 		links.dropsLarge.Clear()
 		wantServed(t, c.Nodes[1], largeCommand, promisedLimit)
@@ -260,6 +351,37 @@ func TestALeaderWhoseDiskGetsSlowHandsOver(t *testing.T) {
 		}
 		wantServed(t, c.Nodes[1], "x", 100*time.Millisecond)
 		wantTerm(t, c.Nodes[1], term+1)
+	})
+}
+
+func TestALeaderNoticesItsSlowDiskInLargeWritesToo(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		command := strings.Repeat("x", 70<<10)
+		c.Nodes[0].Disk.Slow(900 * time.Millisecond)
+		for began := time.Now(); time.Since(began) < promisedLimit; time.Sleep(time.Second) {
+			wantServed(t, c.Nodes[1], command, promisedLimit)
+		}
+		wantServed(t, c.Nodes[1], command, 100*time.Millisecond)
+	})
+}
+
+func TestHandoversBackOffIfLeadingMakesEachDiskSlow(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, _ *poorLinks) {
+		electionsWithin := func(d time.Duration) uint64 {
+			term := c.Nodes[0].Store().Status().Term
+			for began := time.Now(); time.Since(began) < d; time.Sleep(time.Second) {
+				leader := c.Leader()
+				leader.Disk.Slow(250 * time.Millisecond)
+				for _, n := range c.Others(leader) {
+					n.Disk.Heal()
+				}
+				wantServed(t, leader, "x", promisedLimit)
+			}
+			return c.Nodes[0].Store().Status().Term - term
+		}
+		if first, later := electionsWithin(3*time.Minute), electionsWithin(2*time.Minute); later > 3 {
+			t.Errorf("there were %d elections in three minutes, and %d in the next two; want at most 3 by then", first, later)
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ type Config struct {
 	Heartbeat, Election time.Duration // of the profile
 	// SyncTime returns how long this node's next sync is likely to take.
 	SyncTime func() time.Duration
+	// Defers reports whether this node should leave the election to the others, as long as they come to a result in time.
+	Defers func() bool
 }
 
 // Coordinator follows a node through elections. It is safe for concurrent use.
@@ -39,7 +42,6 @@ type Coordinator struct {
 	cfg   Config
 
 	mu           sync.Mutex
-	started      bool
 	stage        stage
 	bid          *bid          // the current one, or nil
 	round        *preVoteRound // the latest one
@@ -49,7 +51,6 @@ type Coordinator struct {
 	askedTerm    uint64 // the highest in which another node has asked for a vote
 	failures     failures
 	waitingSince time.Time        // for its turn; zero once it has campaigned or knows a leader
-	deferUntil   time.Time        // see DeferCandidacy
 	speeds       map[string]speed // of the other members
 }
 
@@ -60,7 +61,7 @@ type bid struct {
 	cancel context.CancelFunc
 }
 
-// New returns a coordinator that changes nothing until Start.
+// New returns a coordinator for a node whose raft has yet to start.
 func New(node *raftnode.Node, peers *peerrpc.Client, cfg Config) *Coordinator {
 	return &Coordinator{node: node, peers: peers, cfg: cfg, stage: following, speeds: make(map[string]speed)}
 }
@@ -69,7 +70,6 @@ func New(node *raftnode.Node, peers *peerrpc.Client, cfg Config) *Coordinator {
 func (c *Coordinator) Start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.started = true
 	c.adaptTimeout()
 }
 
@@ -148,7 +148,7 @@ func (c *Coordinator) advance(b *bid, to stage) bool {
 	if c.bid != b {
 		return false
 	}
-	c.stage = to
+	c.stage, c.waitingSince = to, cmp.Or(c.waitingSince, time.Now())
 	return true
 }
 

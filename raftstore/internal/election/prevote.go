@@ -42,7 +42,10 @@ func (t Transport) RequestPreVote(
 	}
 	for {
 		*r = raft.RequestPreVoteResponse{}
-		err := t.Transport.RequestPreVote(id, target, q, r)
+		var err error
+		if c.node.PendingWrite() == nil { // otherwise it would win with its longer log, and then fail to write
+			err = workaround.PastDeadConnections(func() error { return t.Transport.RequestPreVote(id, target, q, r) })
+		}
 		if err == nil && r.Granted {
 			r.Granted = c.mayCount(round)
 			return nil

@@ -55,14 +55,22 @@ func (c *Coordinator) NoteSpeed(id string, r wire.Reply, took time.Duration) {
 	c.adaptTimeout()
 }
 
-// slowest returns the longest sync and the longest round trip among the voters that answer. The caller holds mu.
+// slowest returns the longest sync and the longest round trip among the voters that answer. A disk counts as at most slowSync
+// if a majority with this node can do without it. The caller holds mu.
 func (c *Coordinator) slowest() speed {
 	maps.DeleteFunc(c.speeds, func(_ string, s speed) bool { return time.Since(s.heard) > speedLasts })
-	worst := speed{sync: c.cfg.SyncTime()}
+	worst, fast := speed{sync: c.cfg.SyncTime()}, 1
+	limit := max(worst.sync, slowSync)
 	for _, voter := range c.node.Voters() {
-		s := c.speeds[string(voter.ID)]
+		s, known := c.speeds[string(voter.ID)]
 		worst.sync = max(worst.sync, s.sync)
 		worst.roundTrip = max(worst.roundTrip, s.roundTrip)
+		if known && s.sync <= limit {
+			fast++
+		}
+	}
+	if fast >= c.node.Quorum() {
+		worst.sync = min(worst.sync, limit)
 	}
 	worst.sync = min(worst.sync, maxSync)
 	return worst
@@ -86,11 +94,7 @@ func (c *Coordinator) timeout() time.Duration {
 }
 
 // adaptTimeout passes the timeout on to raft. The caller holds mu.
-func (c *Coordinator) adaptTimeout() {
-	if c.started {
-		c.node.SetMinElectionTimeout(c.timeout())
-	}
-}
+func (c *Coordinator) adaptTimeout() { c.node.SetMinElectionTimeout(c.timeout()) }
 
 // patience returns how long to wait for another node's write. It goes by this node's disk, so that a node with a fast
 // one doesn't wait for a slow one.

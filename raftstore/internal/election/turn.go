@@ -1,7 +1,6 @@
 package election
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,15 +37,8 @@ func (c *Coordinator) beginTakeOver(term uint64) *bid {
 	return c.beginBid(term + 1)
 }
 
-// deferral is the longest time for which a node leaves the election to others, besides the time that its disk would need.
-func (c *Coordinator) deferral() time.Duration { return 10 * c.cfg.Heartbeat }
-
-// DeferCandidacy keeps this node from campaigning for a while. A leader that steps down has the longest log, so it would win again.
-func (c *Coordinator) DeferCandidacy() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.deferUntil = time.Now().Add(c.deferral())
-}
+// DeferralHeartbeats is for how many heartbeat timeouts a node leaves an election to others, besides the time that its disk would need.
+const DeferralHeartbeats = 10
 
 // awaitTurn waits until this node may stand, and returns false if the bid ends first. backed means that a majority
 // has granted its pre-vote.
@@ -54,10 +46,6 @@ func (c *Coordinator) DeferCandidacy() {
 // A node announces its claim before it asks the others for theirs. So of two nodes that claim at the same time, at
 // least one sees the other.
 func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
-	c.mu.Lock()
-	deferred := time.Until(c.deferUntil)
-	c.mu.Unlock()
-	retry.Sleep(b.ctx, deferred) // if the bid has ended, so does the loop
 	t := turn{id: c.node.ID, backed: backed, began: time.Now(), savingSince: make(map[string]time.Time)}
 	now := claiming
 	for pause := time.Millisecond; c.advance(b, now); {
@@ -86,15 +74,15 @@ type situation struct {
 	majority int
 	ledTerm  uint64
 	patience time.Duration
+	defers   bool // see Config.Defers
 	overdue  bool // it has waited for long enough, over all of its bids
 }
 
 func (c *Coordinator) situation() situation {
-	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience()}
+	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience(), defers: c.cfg.Defers()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waitingSince = cmp.Or(c.waitingSince, time.Now())
-	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > c.deferral()+s.patience
+	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.Heartbeat+s.patience
 	return s
 }
 
@@ -149,7 +137,7 @@ func (t *turn) next(s situation, others []report) stage {
 		}
 	}
 	switch {
-	case votes < s.majority && (overtakes || !t.backed):
+	case s.defers, votes < s.majority && (overtakes || !t.backed):
 		return waiting
 	case contested:
 		return claiming

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
@@ -47,13 +48,18 @@ func (c *Coordinator) advanceCandidate(to stage) bool {
 	return true
 }
 
-// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it.
+// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it. A request that fails is
+// repeated at the pace of the profile, because the voter may return long before the election timeout is over.
 func (t Transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
 ) error {
-	err := t.Transport.RequestVote(id, target, q, r)
+	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, q, r) }
+	err := workaround.PastDeadConnections(ask)
 	if err != nil || !r.Granted {
-		t.Coordinator.voteDenied(q.Term)
+		c.voteDenied(q.Term)
+	}
+	for err != nil && retry.Sleep(c.node.Gate.Open, c.cfg.Election) && c.node.Raft.State() == raft.Candidate && !c.IsOver(q.Term) {
+		err = ask()
 	}
 	return err
 }

@@ -25,38 +25,37 @@ type Member struct {
 	down        bool      // the latest dial failed
 	problem     string
 	reconnected chan struct{} // closed and replaced with each new connection
-	// Results of the latest poll: reported is the member's own account of its problem, behind is how many entries
-	// it lacked of those committed a poll earlier, and late is when it first fell behind.
-	reported        string
-	behind          uint64
-	late            time.Time
-	Reach           int // how many voters it could serve; 0 if unknown
-	SyncTime        time.Duration
-	clock           clockReading
-	echoes          echoes
-	stalls          *peerrpc.StallDetector // of this node's calls to it
-	theirCallsStall bool                   // it says so of its calls to this node
-	Warning         string
-	Fitness         *wire.Fitness // nil for an earlier release
-	standing        standing
+	// Results of the latest poll: behind is how many entries it lacked of those committed a poll earlier, and late is
+	// when it first fell behind.
+	behind      uint64
+	late        time.Time
+	Poll        wire.Reply // its answer
+	clock       clockReading
+	echoes      echoes
+	link        *peerrpc.Link
+	stallsForIt bool // it says that its large messages to this node do not get through
+	Warning     string
+	Fitness     *wire.Fitness // nil for an earlier release
+	standing    standing
 }
 
 // Connects reports whether the member can connect to this node.
 func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter }
 
-// Linked reports whether this node and the member could serve each other: both can connect, and their calls do not stall.
-func (st *Member) Linked() bool {
-	return st.Up && st.Connects() && !st.CallsStall() && !st.theirCallsStall
-}
+// Linked reports whether this node and the member could serve each other: both can connect, and large messages get through.
+func (st *Member) Linked() bool { return st.Up && st.Connects() && !st.LinkStalls() }
 
-// CallsStall reports whether this node's calls to the member stall, although echoes return.
-func (st *Member) CallsStall() bool { return st.stalls.Stalled() }
+// LinkStalls is like Stalls, but also counts the member's findings.
+func (st *Member) LinkStalls() bool { return st.Stalls() || st.stallsForIt }
+
+// Stalls reports whether this node has found that large messages to the member, or their answers, do not get through.
+func (st *Member) Stalls() bool { return st.link.Stalled() }
 
 // CouldVote reports whether the member answers, has its data, and has reported no problem. It may be behind.
-func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.reported == "" }
+func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.Poll.Detail == "" }
 
 // CannotWrite reports whether the member has said that it cannot write its log.
-func (st *Member) CannotWrite() bool { return strings.Contains(st.reported, errs.CannotWrite) }
+func (st *Member) CannotWrite() bool { return strings.Contains(st.Poll.Detail, errs.CannotWrite) }
 
 // ClockAhead returns how far the member's wall clock is ahead of one that reads now, or 0 if unknown.
 func (st *Member) ClockAhead(now time.Time) time.Duration { return st.clock.aheadOf(now) }
@@ -71,16 +70,16 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 		return false, st.problem
 	case st.Hello.LostData:
 		return false, "it has lost data and stays out of the cluster until a leader admits it again"
-	case st.reported != "":
-		return false, st.reported
+	case st.Poll.Detail != "":
+		return false, st.Poll.Detail
+	case st.LinkStalls():
+		return false, fmt.Sprintf("large messages between it and %s get lost, although small ones arrive; check the MTU", self.ID)
 	case st.behind >= format.MinSkip && time.Since(st.late) > SilentAfter:
 		return false, "it has yet to receive a snapshot"
 	case st.behind > 0 && time.Since(st.late) > SilentAfter:
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
 	case !st.Connects():
 		return true, fmt.Sprintf("it cannot connect to %s at %s", self.ID, self.Addr)
-	case st.CallsStall() || st.theirCallsStall:
-		return true, fmt.Sprintf("calls between it and %s stall, although small packets arrive; check the MTU between them", self.ID)
 	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:

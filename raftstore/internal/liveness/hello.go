@@ -9,7 +9,6 @@ import (
 	"io"
 	"iter"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -60,38 +59,19 @@ type DataFormats struct {
 
 const maxHello = 4096
 
-// helloValidity tracks whether the last hello is still valid. When it changes, the
-// connections on which it was sent are closed, so that the other nodes ask again.
-type helloValidity struct {
-	mu     sync.Mutex
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-func (v *helloValidity) valid() context.Context {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.ctx == nil {
-		v.ctx, v.cancel = context.WithCancel(context.Background())
-	}
-	return v.ctx
-}
-
-func (v *helloValidity) expire() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.ctx != nil {
-		v.cancel()
-		v.ctx = nil
-	}
-}
-
 // RenewHello makes the other nodes reconnect, and thereby get this node's current hello and certificate.
-func (m *Monitor) RenewHello() { m.validity.expire() }
+func (m *Monitor) RenewHello() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.expireHello()
+	m.helloValid, m.expireHello = context.WithCancel(context.Background())
+}
 
 // Serve sends hello and then echoes every byte.
 func (m *Monitor) Serve(conn net.Conn, from string) {
-	valid := m.validity.valid()
+	m.mu.Lock()
+	valid := m.helloValid
+	m.mu.Unlock()
 	b, err := json.Marshal(m.cfg.Hello(from))
 	if err != nil {
 		return

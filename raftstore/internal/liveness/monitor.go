@@ -37,12 +37,14 @@ type Monitor struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	Logs     LogPositions
-	validity helloValidity
-	changed  chan struct{}
+	Logs    LogPositions
+	changed chan struct{}
 
 	mu      sync.Mutex
 	members map[string]*Member
+	// helloValid ends when this node's hello changes. That closes the connections on which the hello was sent.
+	helloValid  context.Context
+	expireHello context.CancelFunc
 }
 
 // Config connects a Monitor to the rest of the node.
@@ -54,13 +56,18 @@ type Config struct {
 	// OnPoll receives each member's answer to the Position call, and how long it took.
 	OnPoll func(id string, r wire.Reply, took time.Duration)
 
+	// AppendsFail reports whether this node leads, and its latest append to a member has failed.
+	AppendsFail func(id string) bool
+
 	// TakeOver is called once the process that led in this term is dead. nil disables the crash detector.
 	TakeOver func(term uint64)
 }
 
 // NewMonitor returns a monitor that does nothing until Run.
 func NewMonitor(node *raftnode.Node, mux *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
-	return &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
+	m := &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
+	m.helloValid, m.expireHello = context.WithCancel(context.Background())
+	return m
 }
 
 // Refresh triggers a check of the membership. It never blocks.
@@ -118,7 +125,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			continue
 		}
 		cctx, cancel := context.WithCancel(ctx)
-		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), stalls: &peerrpc.StallDetector{Client: m.peers, Peer: p}}
+		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), link: &peerrpc.Link{Client: m.peers, Peer: p}}
 		m.members[id] = st
 		wg.Go(func() { m.stayConnected(cctx, st) })
 	}

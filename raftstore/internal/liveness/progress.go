@@ -44,8 +44,7 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 	before, _ := m.Member(st.peer.ID)
 	asked := time.Now()
 	r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true})
-	after, _ := m.Member(st.peer.ID)
-	st.stalls.NotePoll(connected, errors.Is(err, context.DeadlineExceeded) && after.echoes.due.IsZero())
+	defer m.checkLink(connected, st, errors.Is(err, context.DeadlineExceeded))
 	if err != nil {
 		return
 	}
@@ -55,8 +54,7 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 	m.recordFitness(ctx, &before, asked, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st.reported, st.Reach = r.Detail, r.Reach
-	st.SyncTime, st.theirCallsStall = r.SyncTime, slices.Contains(r.Stalled, m.node.ID)
+	st.Poll, st.stallsForIt = r, slices.Contains(r.Stalled, m.node.ID)
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	switch {
 	case r.Index >= committed:
@@ -66,6 +64,24 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 		fallthrough
 	default:
 		st.behind = committed - r.Index
+	}
+}
+
+// checkLink follows each poll. A link is suspect if appends fail on it, or if its member is at either end of a link that stalls. If the
+// fault is at this member, all links to it have it, and the node that notices it first must not seem worse off than the others.
+func (m *Monitor) checkLink(connected context.Context, st *Member, timedOut bool) {
+	suspect := m.cfg.AppendsFail(st.peer.ID)
+	m.mu.Lock()
+	silent := timedOut && !st.echoes.due.IsZero()
+	suspect = suspect || len(st.Poll.Stalled) > 0
+	for _, other := range m.members {
+		suspect = suspect || (other.Up && slices.Contains(other.Poll.Stalled, st.peer.ID))
+	}
+	m.mu.Unlock()
+	if silent {
+		st.link.NoteSilence()
+	} else {
+		st.link.NotePoll(connected, timedOut, suspect)
 	}
 }
 

@@ -31,11 +31,12 @@ func (m *Manager) judge() (err error) {
 		if !m.isOpen(r) {
 			continue
 		}
+		end := m.node.Position() // before the members, which then include all who had joined by there
 		_, member := m.node.Server(r.Node)
 		switch {
 		case r.Node == m.node.ID && !r.Moved:
 			m.void(i, "it was made from a copy of this node's data")
-		case !member && !m.node.Position().Before(r.Log): // otherwise, this node may have missed its join
+		case !member && !end.Before(r.Log): // otherwise, this node may have missed its join
 			m.void(i, "that node is not a member")
 		case s.service.outlasted(r):
 			m.void(i, keptServing)

@@ -26,7 +26,7 @@ type Node struct {
 
 	futures       chan pending          // read by AwaitFutures
 	write         atomic.Pointer[Write] // the pending one
-	position      atomic.Pointer[format.Position]
+	position      atomic.Pointer[positions]
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
 	election, minElection time.Duration
@@ -39,18 +39,29 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024),
 	}
-	n.SetPosition(format.Position{})
+	n.position.Store(new(positions))
 	n.Gate.init()
 	n.Leadership.init()
 	return n
 }
 
-// Position returns the durable end of this node's log, or its snapshot if that is later. A truncation changes it only
-// with the append that follows.
-func (n *Node) Position() format.Position { return *n.position.Load() }
+// positions is the end of the log after the latest append, and before it.
+type positions struct{ latest, previous format.Position }
 
-// SetPosition must be called at the start, and whenever an append is durable.
-func (n *Node) SetPosition(p format.Position) { n.position.Store(&p) }
+// Position returns the durable end of this node's log, or its snapshot if that is later. A truncation changes it only
+// with the append that follows. An append counts once raft has taken the members from it.
+func (n *Node) Position() format.Position {
+	p := n.position.Load()
+	if n.Raft.LastIndex() < p.latest.Index {
+		return p.previous
+	}
+	return p.latest
+}
+
+// SetPosition must be called at the start, and whenever an append is durable. Calls must not overlap.
+func (n *Node) SetPosition(p format.Position) {
+	n.position.Store(&positions{p, n.position.Load().latest})
+}
 
 // Reconfigure changes some of raft's settings while it runs.
 func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {

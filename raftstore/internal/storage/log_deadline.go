@@ -139,9 +139,10 @@ func (d *DeadlineLog) report(start time.Time, size int, err error) error {
 		return err
 	}
 	d.lastError.Store(nil)
-	if size <= smallAppend {
-		d.Syncs.record(took, d.syncsPerAppend())
+	if size > smallAppend { // how long its data took is unknown, so only correct a median that cannot be right
+		took = min(max(d.Syncs.Median()*time.Duration(d.syncsPerAppend()), took-TimeFor(size)), took)
 	}
+	d.Syncs.record(took, d.syncsPerAppend())
 	return nil
 }
 

@@ -54,7 +54,9 @@ type Reply struct {
 	CannotLead string   // why it could not take over
 	Fitness    *Fitness // if the request asks for it
 
-	Stalled []string // Position, since release 0.8.0: the voters to which the callee's calls stall
+	// Position, since release 0.8.0.
+	Stalled []string // the voters to which the callee's large messages do not get through
+	Backers int      // how many sound voters it is linked to, with itself and without the leader
 }
 
 // Fitness is what the nodes compare, to tell whether one could take the place of another.

@@ -45,24 +45,22 @@ func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.P
 	}
 }
 
-// Run delivers messages until the node stops. While abstains returns true, it refuses those that belong to an election.
-func (in *Inbox) Run(abstains func() bool) {
+// Run delivers messages until the node stops. It refuses one that belongs to an election if objection returns an error.
+func (in *Inbox) Run(objection func(command any) error) {
 	in.trans.node.Background.Go(in.shed)
 	for {
 		select {
 		case rpc := <-in.trans.NetworkTransport.Consumer():
-			in.receive(rpc, abstains)
+			in.receive(rpc, objection)
 		case rpc := <-in.commits:
-			in.receive(rpc, abstains)
+			in.receive(rpc, objection)
 		case <-in.stopped:
 			return
 		}
 	}
 }
 
-var errAbstains = errors.New("this node takes no part in elections until it has caught up")
-
-func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
+func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
 	in.steps.Add(1)
 	defer in.steps.Add(1)
 	switch q := rpc.Command.(type) {
@@ -78,8 +76,8 @@ func (in *Inbox) receive(rpc raft.RPC, abstains func() bool) {
 		}
 		return
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
-		if abstains() {
-			rpc.Respond(nil, errAbstains)
+		if err := objection(rpc.Command); err != nil {
+			rpc.Respond(nil, err)
 			return
 		}
 	}

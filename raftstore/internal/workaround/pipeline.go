@@ -64,6 +64,8 @@ func (p *pipeline) pump() {
 		case f := <-p.AppendPipeline.Consumer():
 			if f.Error() != nil {
 				p.transport.noteFailure(p.id)
+			} else if f.Response().Success { // a pipeline of an earlier term may have timed out since this one began
+				p.transport.failing.Delete(p.id)
 			}
 			p.transport.news.answered(p.id, f.Request(), f.Response().Success)
 			if p.transport.acknowledged(p.id, f.Request(), f.Response()) != nil {

@@ -1,0 +1,101 @@
+package peerrpc
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
+)
+
+// Echoes and heartbeats are small, so they pass a link that drops large packets. But TCP delivers nothing after a lost packet,
+// so one large command or result blocks all later calls to that node. A leader never sees a command that is lost on its way.
+
+const (
+	// stalledPolls is how many polls in a row must time out while their echoes return. After a short outage, TCP resumes sooner.
+	stalledPolls = 4
+	// probeBytes is more than the largest MTU in use, that of jumbo frames.
+	probeBytes = 16 << 10
+	// probeTime is how long a probe may take on a sound link, and also the pause after one that has failed.
+	probeTime = time.Second
+)
+
+// Link finds out whether large messages get through to one peer, and back. It probes only after something has gone wrong.
+type Link struct {
+	Client *Client
+	Peer   raftnode.Peer
+
+	suspected atomic.Pointer[time.Time] // since when no probe has been answered; nil unless one is under way
+
+	// Only the goroutine that polls uses the rest.
+	stopProbing context.CancelFunc
+	conn        *connection // at the previous poll
+	progress    uint64      // of conn
+	missed      int         // polls in a row during which conn has not moved
+}
+
+// Stalled reports whether large messages are known not to get through. l may be nil.
+func (l *Link) Stalled() bool {
+	if l == nil {
+		return false
+	}
+	since := l.suspected.Load()
+	return since != nil && time.Since(*since) > probeTime
+}
+
+// NoteSilence must be called instead of NotePoll if not even an echo has returned. Nothing can be said about large messages then.
+func (l *Link) NoteSilence() {
+	l.missed = 0
+	if l.stopProbing != nil {
+		l.stopProbing()
+	}
+}
+
+// NotePoll must be called after each poll. If the connection has stalled, NotePoll closes it, so that its callers can try again.
+// Then, or if the caller has another reason to suspect the link, it probes the link until a probe is answered or ctx ends.
+func (l *Link) NotePoll(ctx context.Context, timedOut, suspect bool) {
+	conn, progress := l.Client.open(l.Peer), uint64(0)
+	if conn != nil {
+		progress = conn.progress.Load()
+	}
+	suspect = suspect || (l.conn != nil && l.conn != conn) // some firewalls reset a connection instead
+	l.missed++
+	if !timedOut || progress != l.progress {
+		l.missed = 0
+	}
+	l.conn, l.progress = conn, progress
+	if l.missed == stalledPolls {
+		l.missed, suspect = 0, true
+		l.Client.mux.HangUp(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
+	}
+	if suspect && l.suspected.CompareAndSwap(nil, new(time.Now())) {
+		ctx, l.stopProbing = context.WithCancel(ctx)
+		l.startProbing(ctx, l.stopProbing)
+	}
+}
+
+func (l *Link) startProbing(ctx context.Context, release context.CancelFunc) {
+	node := l.Client.node
+	node.Background.Go(func() {
+		defer l.suspected.Store(nil)
+		defer release()
+		for failures := 0; l.probe(ctx) != nil && retry.Sleep(ctx, probeTime); failures++ {
+			if failures == 0 {
+				node.Log.Warn("raftstore: large messages do not reach a member, although small ones do; check the MTU", "member", l.Peer.ID)
+			}
+		}
+	})
+}
+
+// probe makes a large call with a large answer. It has a connection of its own, so that it holds up no other call.
+func (l *Link) probe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
+	defer cancel()
+	own := NewClient(l.Client.node, l.Client.mux, 0)
+	defer own.Close()
+	_, err := own.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
+	return err
+}
