@@ -132,7 +132,7 @@ func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
 		"unable":           {reply: wire.Reply{Reach: 2}, unable: true},
 		"neither one able": {reply: wire.Reply{Reach: 2}, unable: true, leaderUnable: true, want: "n3"},
 	}, func(g *rig, c rival) {
-		s := reports(func(r *wire.Reply) { *r = c.reply })
+		s := reports(func(r *wire.Reply) { r.Reach, r.Detail = c.reply.Reach, c.reply.Detail })
 		if c.unable {
 			s.calls["Able"] = failsWith(syscall.EHOSTUNREACH)
 		}
