@@ -139,8 +139,11 @@ func (w *World) round(d Dice) {
 	if extra > 0 {
 		limit = compoundLimit
 	}
-	w.CheckServing(limit, slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
+	w.CheckServing(max(limit, time.Duration(w.allowance.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
 }
+
+// AllowToServe gives the nodes longer to serve at the end of this round, for a fault that has a promise of its own.
+func (w *World) AllowToServe(limit time.Duration) { w.allowance.Store(int64(limit)) }
 
 func (w *World) pickFault(d Dice, procedure bool) Fault {
 	return Pick(d, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)

@@ -48,17 +48,18 @@ type World struct {
 	T   *testing.T
 	Net *simnet.Network
 
-	plan     Plan
-	setup    Setup
-	program  Program
-	catalog  []Fault
-	dir      string
-	trace    *trace
-	ctx      context.Context // ends with the first failure
-	cancel   context.CancelFunc
-	running  sync.WaitGroup // the hosts' supervisors
-	injected atomic.Int64   // calls of Inject
-	still    longlock.Mutex // see atOnce
+	plan      Plan
+	setup     Setup
+	program   Program
+	catalog   []Fault
+	dir       string
+	trace     *trace
+	ctx       context.Context // ends with the first failure
+	cancel    context.CancelFunc
+	allowance atomic.Int64   // see AllowToServe
+	running   sync.WaitGroup // the hosts' supervisors
+	injected  atomic.Int64   // calls of Inject
+	still     longlock.Mutex // see atOnce
 
 	mu        sync.Mutex // also guards the hosts
 	hosts     []*Host    // without the retired ones

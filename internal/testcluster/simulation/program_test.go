@@ -140,6 +140,9 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 	return sim.Node{Store: n.Store(), Close: n.Close, Crash: n.Crash, Value: n}, nil
 }
 
+// ownerLimit is how long the runbook lets submissions wait after a recovery, until the framework's owner is known.
+const ownerLimit = 15 * time.Second
+
 func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 	if state, started := p.states.Load(h); started {
 		p.checkJobs(state.(*fsm.State).View(), false)
@@ -147,5 +150,6 @@ func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 	p.ledger.nextEra()
 	defer p.ledger.nextEra()
 	p.orphans = p.mesos.Frameworks()
+	p.AllowToServe(ownerLimit)
 	return raftstore.RecoverPeers(h.DataDir(), "", node.EmptyMachine(), peers)
 }
