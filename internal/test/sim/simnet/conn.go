@@ -148,10 +148,11 @@ func (c *conn) transmit() {
 	from, to := c.owner.host, c.peer.owner.host
 	for len(c.unsent) > 0 && !c.waiting {
 		known := c.net.conns[c.peer]
+		fits := len(c.unsent[0]) <= MTU || c.net.links[[2]string{from, to}].Narrow == 0
 		switch {
-		case known && c.net.passes(from, to):
+		case fits && known && c.net.passes(from, to):
 			c.sendPacket()
-		case !known && c.net.connects(from, to):
+		case fits && !known && c.net.connects(from, to):
 			c.waiting = true
 			c.after(c.resetTime(), func() { c.abort(syscall.ECONNRESET) })
 		case c.backoff > lastRetransmission:

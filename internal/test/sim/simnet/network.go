@@ -14,9 +14,13 @@ import (
 	"time"
 )
 
+// MTU is the size of the largest write that passes a narrow link. A larger one holds up all that follows it on its connection.
+const MTU = 1400
+
 // Link is the condition of the path from one host to another, in that direction. The zero value is a sound path.
 type Link struct {
 	Cuts   int           // packets are lost while this is positive
+	Narrow int           // packets of more than MTU bytes are lost while this is positive
 	Jitter time.Duration // each packet is delayed by up to this much
 }
 
