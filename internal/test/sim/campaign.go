@@ -18,7 +18,9 @@ const (
 	// compoundLimit is the same for several faults at once, after which elections may have slowed down.
 	compoundLimit = 15 * time.Second
 
-	rounds = 8 // of a campaign
+	// The rounds of a campaign.
+	rounds        = 8
+	lastingRounds = 4
 )
 
 // Campaigns runs a campaign of random faults for each of the seeds from 1 to n. The environment can choose others:
@@ -45,7 +47,7 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 		ran := false // -failfast and -run can skip it
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran = true
-			Plan{Seed: seed, Rounds: rounds}.Run(t, program)
+			Plan{Seed: seed, Rounds: rounds, Lasting: lastingRounds}.Run(t, program)
 		})
 		if !ran && t.Failed() {
 			return
@@ -58,6 +60,7 @@ type Plan struct {
 	Seed       uint64
 	Start      time.Time // in virtual time; optional
 	Rounds     int       // of random faults
+	Lasting    int       // further rounds, in which a minority stays sick
 	Finale     []string  // the names of faults that follow those, each in a round of its own
 	NoDataLoss bool      // leave out the faults that lose acknowledged commands
 	// Report gets the failure, which then neither fails the test nor prints the trace. Optional.
@@ -66,7 +69,11 @@ type Plan struct {
 
 // Run runs the campaign on hardware that the seed chooses.
 func (p Plan) Run(t *testing.T, program func(*World) Program) {
-	p.run(t, randomSetup(p.Seed), program, (*World).campaign)
+	setup := randomSetup(p.Seed)
+	if p.Lasting > 0 && NewDice(p.Seed, "even").OneIn(3) {
+		setup.Nodes = 4
+	}
+	p.run(t, setup, program, (*World).campaign)
 }
 
 func randomSetup(seed uint64) Setup {
@@ -104,9 +111,13 @@ func (w *World) campaign() {
 		w.beside(d, 1+d.IntN(3), func() { w.Sleep(time.Second) })
 	}
 	w.Settle()
-	for i := 1; i <= w.plan.Rounds && !w.Failed(); i++ {
+	for i := 1; i <= w.plan.Rounds+w.plan.Lasting && !w.Failed(); i++ {
 		w.Logf("round %d", i)
-		w.round(d.Fork())
+		if i <= w.plan.Rounds {
+			w.round(d.Fork())
+		} else {
+			w.lastingRound(d.Fork())
+		}
 		w.Settle()
 	}
 	for _, fault := range w.catalog {
@@ -215,11 +226,15 @@ func (w *World) loseMinority(d Dice) {
 
 // CheckServing fails the simulation unless each host serves a write and a read within the limit.
 func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
+	w.checkEach(limit, "to serve", hosts, w.program.Serve)
+}
+
+func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
 	deadline := time.Now().Add(limit)
 	var calls sync.WaitGroup
 	for _, h := range hosts {
 		calls.Go(func() {
-			w.Until(limit, h.ID+" to serve", func() error { return w.Call(h, "a request", time.Until(deadline), w.program.Serve) })
+			w.Until(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
 		})
 	}
 	calls.Wait()

@@ -51,11 +51,11 @@ var accidents = []Fault{
 	{Name: "isolate", Inject: func(s Strike) { s.For(s.Isolate(s.Victim)) }},
 	{Name: "split", Inject: func(s Strike) { s.For(s.Isolate(s.Victim, s.another())) }},
 	{Name: "cable", Inject: func(s Strike) { s.For(s.separate([]*Host{s.Victim}, []*Host{s.another()})) }},
-	{Name: "deaf", Inject: func(s Strike) { s.For(s.impair(s.Hosts(), []*Host{s.Victim}, cut)) }},
-	{Name: "mute", Inject: func(s Strike) { s.For(s.impair([]*Host{s.Victim}, s.Hosts(), cut)) }},
+	{Name: "deaf", Inject: func(s Strike) { s.For(s.incoming(cut)) }},
+	{Name: "mute", Inject: func(s Strike) { s.For(s.outgoing(cut)) }},
 	{Name: "switch", Inject: func(s Strike) { s.For(s.impair(s.Hosts(), s.Hosts(), cut)) }},
 	{Name: "reset", Inject: func(s Strike) { s.Net.Reset(s.Victim.ID) }},
-	{Name: "delay", Inject: delay},
+	{Name: "delay", Inject: func(s Strike) { s.For(delay(s)) }},
 	{Name: "stragglers", Inject: stragglers},
 
 	{Name: "slow-disk", Inject: slowDisk},
@@ -86,6 +86,7 @@ func (w *World) impair(from, to []*Host, by simnet.Link) (heal func()) {
 			for _, b := range to {
 				w.Net.Change(a.ID, b.ID, func(l *simnet.Link) {
 					l.Cuts += sign * by.Cuts
+					l.Narrow += sign * by.Narrow
 					l.Jitter += time.Duration(sign) * by.Jitter
 				})
 			}
@@ -95,21 +96,30 @@ func (w *World) impair(from, to []*Host, by simnet.Link) (heal func()) {
 	return func() { add(-1) }
 }
 
+func (s Strike) incoming(by simnet.Link) (heal func()) {
+	return s.impair(s.Hosts(), []*Host{s.Victim}, by)
+}
+func (s Strike) outgoing(by simnet.Link) (heal func()) {
+	return s.impair([]*Host{s.Victim}, s.Hosts(), by)
+}
+
 func (w *World) separate(some, others []*Host) (heal func()) {
-	there, back := w.impair(some, others, cut), w.impair(others, some, cut)
+	return both(w.impair(some, others, cut), w.impair(others, some, cut))
+}
+
+func both(first, second func()) func() {
 	return func() {
-		there()
-		back()
+		first()
+		second()
 	}
 }
 
 // Isolate drops the packets between a group of hosts and all others.
 func (w *World) Isolate(group ...*Host) (heal func()) { return w.separate(group, w.Others(group...)) }
 
-func delay(s Strike) {
+func delay(s Strike) (heal func()) {
 	slow := simnet.Link{Jitter: s.Dice.Between(5*time.Millisecond, 500*time.Millisecond)}
-	defer s.impair(s.Hosts(), []*Host{s.Victim}, slow)()
-	s.For(s.impair([]*Host{s.Victim}, s.Hosts(), slow))
+	return both(s.outgoing(slow), s.incoming(slow))
 }
 
 // stragglers isolates a node, with the non-voters, while answers to it are still on their way. Each one that arrives
@@ -140,11 +150,20 @@ func (h *Host) breakDisk(set func(c *simdisk.Condition, on bool)) (mend func()) 
 	return func() { h.Disk.Change(func(c *simdisk.Condition) { set(c, false) }) }
 }
 
+// slowDown makes each sync take between extra and twice that longer.
+func (h *Host) slowDown(extra time.Duration) (mend func()) {
+	h.Disk.Change(func(c *simdisk.Condition) { c.Latency += extra })
+	return func() { h.Disk.Change(func(c *simdisk.Condition) { c.Latency -= extra }) }
+}
+
+// fillLog makes appends fail, but not votes.
+func (h *Host) fillLog() (mend func()) {
+	h.logFull.Store(true)
+	return func() { h.logFull.Store(false) }
+}
+
 func slowDisk(s Strike) {
-	extra := s.Dice.Between(10*time.Millisecond, 400*time.Millisecond)
-	s.Victim.Disk.Change(func(c *simdisk.Condition) { c.Latency += extra })
-	s.Sleep(s.Lasts)
-	s.Victim.Disk.Change(func(c *simdisk.Condition) { c.Latency -= extra })
+	s.For(s.Victim.slowDown(s.Dice.Between(10*time.Millisecond, 400*time.Millisecond)))
 }
 
 func transfer(s Strike) { s.transfer(s.Victim, Pick(s.Dice, "", s.another().ID), s.Lasts) }

@@ -49,34 +49,70 @@ func (w *World) nonVoters() []*Host {
 	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return known[h.ID] })
 }
 
-// changeMembers adds or removes a node, with a single attempt, so that three to five voters remain.
+// Role is what a host is to the cluster.
+type Role int
+
+// The roles.
+const (
+	Removed Role = iota
+	NonVoter
+	Voter
+)
+
+// with returns the members after a host has got a role.
+func (m members) with(h *Host, role Role) members {
+	after := maps.Clone(m)
+	after[h.ID] = role == Voter
+	if role == Removed {
+		delete(after, h.ID)
+	}
+	return after
+}
+
+// changeMembers adds or removes a node, with a single attempt.
 func changeMembers(s Strike) {
-	before, after := s.members(), s.members()
+	h, role := s.pickChange()
+	_ = s.Assign(s.Victim, h, role) // it may fail
+}
+
+// pickChange returns a member to remove or a new host to add, so that three to five voters remain.
+func (s Strike) pickChange() (*Host, Role) {
 	size := len(s.Hosts())
 	removable := s.Hosts()
 	if size-len(s.nonVoters()) <= 3 {
 		removable = s.nonVoters()
 	}
-	var err error
 	if size >= 5 || (len(removable) > 0 && s.Dice.OneIn(2)) {
-		h := Pick(s.Dice, removable...)
+		return Pick(s.Dice, removable...), Removed
+	}
+	return s.AddHost(), Pick(s.Dice, Voter, NonVoter)
+}
+
+// AddHost starts a node that waits to be joined.
+func (w *World) AddHost() *Host {
+	defer w.Sleep(time.Second)
+	return w.addHost(nil)
+}
+
+// Assign makes one attempt to give a host a role. Only that change may happen until the cluster has settled again.
+func (w *World) Assign(through, h *Host, role Role) (err error) {
+	before := w.members()
+	if role == Removed {
 		h.locked(func() { h.leaving = true })
-		delete(after, h.ID)
-		err = s.Operate(s.Victim, "remove "+h.ID, 5*time.Second, func(ctx context.Context, p *Process) error {
+		err = w.Operate(through, "remove "+h.ID, 5*time.Second, func(ctx context.Context, p *Process) error {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
-		h := s.addHost(nil)
-		after[h.ID] = s.Dice.OneIn(2)
-		s.Sleep(time.Second)
-		err = s.join(s.Victim, h, after[h.ID])
-		h.locked(func() { h.leaving = err != nil })
+		err = w.join(through, h, role == Voter)
+		_, member := before[h.ID]
+		h.locked(func() { h.leaving = err != nil && !member })
 	}
 	if err == nil {
-		s.allow(after)
+		w.allow(before.with(h, role))
 	} else {
-		s.allow(before, after)
+		w.allow(before, before.with(h, role))
 	}
+	return err
 }
 
 func (w *World) join(through, h *Host, voter bool) error {
@@ -88,10 +124,7 @@ func (w *World) join(through, h *Host, voter bool) error {
 
 // Demote has a node of a sound cluster give up its vote.
 func (w *World) Demote(h *Host) {
-	after := w.members()
-	after[h.ID] = false
-	w.allow(after)
-	if err := w.join(h, h, false); err != nil {
+	if err := w.Assign(h, h, NonVoter); err != nil {
 		w.Failf("%s cannot give up its vote: %v", h, err)
 	}
 }

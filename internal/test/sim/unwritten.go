@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 )
 
 // unwritten strikes leaders that have sent entries which their own disks lack.
@@ -57,13 +55,11 @@ func (s Strike) holdUpLog() (mend func()) {
 	s.Logf("the disk of %s is %s", h, how)
 	switch how {
 	case "slow":
-		h.Disk.Change(func(c *simdisk.Condition) { c.Latency += time.Second / 4 })
-		return func() { h.Disk.Change(func(c *simdisk.Condition) { c.Latency -= time.Second / 4 }) }
+		return h.slowDown(time.Second / 4)
 	case "hung":
 		return h.breakDisk(hung)
 	case "full":
 		return h.breakDisk(full)
 	}
-	h.logFull.Store(true)
-	return func() { h.logFull.Store(false) }
+	return h.fillLog()
 }

@@ -57,6 +57,7 @@ type World struct {
 	ctx       context.Context // ends with the first failure
 	cancel    context.CancelFunc
 	allowance atomic.Int64   // see AllowToServe
+	narrowed  atomic.Bool    // see Ballast
 	running   sync.WaitGroup // the hosts' supervisors
 	injected  atomic.Int64   // calls of Inject
 	still     longlock.Mutex // see atOnce

@@ -63,6 +63,9 @@ func (p *program) submit(j *job, key string) request {
 	return func(ctx context.Context, c *client.Client) error {
 		r := submission(j.name, "job "+j.name)
 		r.SparkProperties["spark.driver.supervise"] = strconv.FormatBool(j.supervised)
+		if j.ballast != "" {
+			r.SparkProperties["spark.ballast"] = j.ballast
+		}
 		answer, err := c.Submit(ctx, r, key)
 		p.ledger.locked(func() {
 			j.refused = err != nil && key == "" && !errors.Is(err, client.ErrOutcomeUnknown)
@@ -90,7 +93,7 @@ func (p *program) read(j *job) request {
 }
 
 func (p *program) Serve(ctx context.Context, process *sim.Process) error {
-	j := p.ledger.add(&job{takes: 100 * time.Millisecond})
+	j := p.ledger.add(&job{takes: 100 * time.Millisecond, ballast: p.Ballast()})
 	if err := p.ask(ctx, process.Host, p.submit(j, "")); err != nil {
 		if strings.Contains(err.Error(), "Scheduler is not ready") && nodeOf(process).State().Framework().Master == "" {
 			return nil // that is the right answer until the first subscription

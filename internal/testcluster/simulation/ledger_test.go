@@ -23,7 +23,8 @@ type job struct {
 	takes      time.Duration // 0: it runs until it is killed
 	code       int
 	supervised bool
-	era        int64 // in which it was submitted
+	ballast    string // makes its submission larger
+	era        int64  // in which it was submitted
 
 	// ledger.mu guards the rest.
 	id      string // once it is acknowledged

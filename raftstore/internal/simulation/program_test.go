@@ -72,7 +72,9 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 }
 
 func (p *program) Serve(ctx context.Context, process *sim.Process) error {
-	if _, err := p.do(ctx, process, p.newCommand()); err != nil {
+	c := p.newCommand()
+	c.Ballast = p.Ballast()
+	if _, err := p.do(ctx, process, c); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
 	return p.read(ctx, process)
