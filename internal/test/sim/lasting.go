@@ -28,8 +28,6 @@ var sicknesses = []sickness{
 	{"isolated", func(s Strike) func() { return s.Isolate(s.Victim) }},
 	{"deaf", func(s Strike) func() { return s.incoming(cut) }},
 	{"mute", func(s Strike) func() { return s.outgoing(cut) }},
-	{"cut off from one host", func(s Strike) func() { return s.separate([]*Host{s.Victim}, []*Host{s.another()}) }},
-	{"bridged by one host", func(s Strike) func() { return s.separate([]*Host{s.Victim}, s.Others(s.Victim, s.another())) }},
 	{"jittery", delay},
 	{"unable to send large packets", func(s Strike) func() { return s.outgoing(narrow) }},
 	{"unable to receive large packets", func(s Strike) func() { return s.incoming(narrow) }},
@@ -40,6 +38,12 @@ var sicknesses = []sickness{
 	{"on a flaky disk", func(s Strike) func() { return s.Victim.breakDisk(flaky) }},
 	{"on a slow disk", func(s Strike) func() { return s.Victim.slowDown(s.Dice.Between(slowest/10, slowest)) }},
 	{"on a disk that gets ever slower", creep},
+}
+
+// partialCuts are for one host at a time. With two, no leader might reach all voters, and nothing would tell who is sick.
+var partialCuts = []sickness{
+	{"cut off from one host", func(s Strike) func() { return s.separate([]*Host{s.Victim}, []*Host{s.another()}) }},
+	{"bridged by one host", func(s Strike) func() { return s.separate([]*Host{s.Victim}, s.Others(s.Victim, s.another())) }},
 }
 
 // creep slows a disk down so gradually that no sync stands out.
@@ -71,14 +75,18 @@ func (w *World) lastingRound(d Dice) {
 	var sick []*Host
 	cure, brisk := func() {}, true
 	for _, h := range []*Host{first, w.strike(d).Victim, w.strike(d).Victim} {
-		if more := append(sick, h); !slices.Contains(sick, h) && before.haveMajorityWithout(more) && after.haveMajorityWithout(more) {
-			sick = more
-			s, how := Strike{World: w, Victim: h, Dice: d.Fork()}, Pick(d, sicknesses...)
-			w.Logf("%s stays %s", h, how.name)
-			brisk = brisk && how.name != "jittery"
-			w.narrowed.Store(w.narrowed.Load() || strings.HasSuffix(how.name, "large packets"))
-			cure = both(cure, both(s.fade(), how.begin(s)))
+		more := append(slices.Clone(sick), h)
+		if slices.Contains(sick, h) || !before.haveMajorityWithout(more) || !after.haveMajorityWithout(more) {
+			continue
 		}
+		s, how := Strike{World: w, Victim: h, Dice: d.Fork()}, Pick(d, sicknesses...)
+		if len(sick) == 0 {
+			how, cure = Pick(d, slices.Concat(sicknesses, partialCuts)...), s.fade()
+		}
+		w.Logf("%s stays %s", h, how.name)
+		brisk = brisk && how.name != "jittery"
+		w.narrowed.Store(w.narrowed.Load() || strings.HasSuffix(how.name, "large packets"))
+		sick, cure = more, both(cure, how.begin(s))
 	}
 	for range Pick(d, 0, 0, 1, 2, 4) {
 		d := d.Fork()
