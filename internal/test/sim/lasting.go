@@ -88,6 +88,10 @@ func (w *World) lastingRound(d Dice) {
 		w.narrowed.Store(w.narrowed.Load() || strings.HasSuffix(how.name, "large packets"))
 		sick, cure = more, both(cure, how.begin(s))
 	}
+	if d.OneIn(4) {
+		w.Logf("the others restart, and so forget who has led")
+		w.Stop(Kill, w.Others(sick...)...)()
+	}
 	for range Pick(d, 0, 0, 1, 2, 4) {
 		d := d.Fork()
 		events.Go(func() { w.shortAccident(d, sick) })
