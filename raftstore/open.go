@@ -227,7 +227,7 @@ func (s *Store) openRaft() (err error) {
 			panic(why)
 		}
 	}()
-	votes := election.Votes{Votes: workaround.NewVotes(s.storage, s.stop), Coordinator: s.election}
+	votes := election.Votes{Votes: s.storage.Files.Votes, Disk: s.storage, Coordinator: s.election, Stop: s.stop}
 	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
 	end, err := s.raftLog.End()
 	if err != nil {

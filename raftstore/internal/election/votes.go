@@ -1,35 +1,56 @@
 package election
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // Votes is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
 // term and its vote for itself in one write.
+//
+// Raft panics if it cannot save either, and a node that has not saved them must not answer. So Votes retries until the disk works.
 type Votes struct {
-	*workaround.Votes
+	*storage.Votes
+	Disk        *storage.Storage
 	Coordinator *Coordinator
+	Stop        func(error) // is called if the node closes first, and must not return
+}
+
+// Set saves a vote, unless the candidate has saved it with its term.
+func (v Votes) Set(key, val []byte) error {
+	if !v.HasVote(key, val) {
+		v.persist(func() error { return v.Votes.Set(key, val) })
+	}
+	return nil
 }
 
 // SetUint64 saves a term, or prepares to save a vote.
 func (v Votes) SetUint64(key []byte, value uint64) error {
-	if !v.IsNewTerm(key, value) {
-		return v.Votes.SetUint64(key, value)
+	c, write := v.Coordinator, func() error { return v.Votes.SetUint64(key, value) }
+	if !storage.NeedsWrite(key) {
+		return write()
 	}
-	c := v.Coordinator
-	if !c.advanceCandidate(saving) {
+	if v.IsNewTerm(key, value) {
 		defer c.termSaved()
-		return v.Votes.SetUint64(key, value)
+		if c.advanceCandidate(saving) {
+			defer c.advanceCandidate(canvassing)
+			write = func() error { return v.Stand(value, []byte(c.node.Addr)) }
+		}
 	}
-	err := v.Stand(value, []byte(c.node.Addr))
-	c.advanceCandidate(canvassing)
-	c.termSaved()
-	return err
+	v.persist(write)
+	return nil
+}
+
+func (v Votes) persist(write func() error) {
+	if err := v.Disk.Dir.Retrier.Do("save term or vote", func() error { return v.Disk.SaveVote(write) }); err != nil {
+		v.Stop(fmt.Errorf("raftstore: cannot save the term or the vote: %w", err))
+	}
 }
 
 // advanceCandidate sets the stage, and returns false instead if the node is not a candidate. It needs no bid, because

@@ -21,9 +21,6 @@ type LogPositions struct {
 func (l *LogPositions) Record(id string, p format.Position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.logs == nil {
-		l.logs = make(map[string]format.Position)
-	}
 	if l.logs[id].Before(p) {
 		l.logs[id] = p
 	}

@@ -78,7 +78,7 @@ type Epoch struct {
 	// Tasks closes when the epoch ends. It becomes idle once the tasks of this epoch and of all earlier ones have returned.
 	Tasks     Gate
 	Ctx       context.Context // ends with the epoch
-	confirmed bool            // an entry of the epoch is committed, and applied on this node
+	confirmed atomic.Bool     // an entry of the epoch is committed, and applied on this node
 }
 
 func newEpoch() *Epoch {
@@ -147,7 +147,7 @@ func (l *Leadership) Close() { l.fire(shutDown, math.MaxUint64, raft.ErrRaftShut
 func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.epoch.confirmed && l.epoch.Ctx.Err() == nil {
+	if l.epoch.confirmed.Load() && l.epoch.Ctx.Err() == nil {
 		ep, term = l.epoch, l.View().Term
 	}
 	return ep, term, l.changed
@@ -167,10 +167,8 @@ func (l *Leadership) wakeLocked() {
 
 // Confirm makes ep visible to Watch, unless it has ended.
 func (l *Leadership) Confirm(ep *Epoch) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	ep.confirmed = true
-	l.wakeLocked()
+	ep.confirmed.Store(true)
+	l.Wake()
 }
 
 // RenewEpoch ends the current epoch, and begins a new one if this node leads.

@@ -3,7 +3,6 @@ package workaround
 import (
 	"errors"
 	"io"
-	"log/slog"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -25,7 +24,6 @@ type Inbox struct {
 	log     *Log
 	snaps   *storage.SnapshotStore
 	trans   Transport
-	logger  *slog.Logger
 	stopped <-chan struct{}
 	commits chan raft.RPC // see NoteCommit
 
@@ -40,7 +38,7 @@ type Inbox struct {
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
 func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.Position) *Inbox {
 	return &Inbox{
-		raft: t.node.Raft, log: log, snaps: snaps, trans: t, logger: t.node.Log, stopped: t.node.Stopped, base: base,
+		raft: t.node.Raft, log: log, snaps: snaps, trans: t, stopped: t.node.Stopped, base: base,
 		commits: make(chan raft.RPC, 1),
 	}
 }
@@ -158,7 +156,7 @@ func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RP
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
 	}
 	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
-		in.logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state", "index", in.base.Index)
+		in.trans.node.Log.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state", "index", in.base.Index)
 		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
 		in.snaps.Outdated.Store(true)
 		defer in.snaps.Outdated.Store(false)

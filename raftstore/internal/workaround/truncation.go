@@ -130,40 +130,39 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 			l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", first))
 		}
 	}
-	deferred, err := l.store(entries)
-	if err != nil {
+	if err := l.store(entries); err != nil {
 		return err
 	}
-	if !deferred {
+	if l.node.PendingWrite() == nil { // otherwise, the end of that write moves the position
 		l.node.SetPosition(end)
 	}
 	l.news.appended(end.Index)
 	return nil
 }
 
-// store picks the way to write entries. deferred means that they have become the pending write.
-func (l *Log) store(entries []*raft.Log) (deferred bool, _ error) {
+// store picks the way to write entries.
+func (l *Log) store(entries []*raft.Log) error {
 	changesMembers := l.noteChanges(entries)
 	own := l.node.Raft.State() == raft.Leader // raft has made these entries, even if the node has stepped down
 	switch {
 	case l.truncated.Swap(false):
 		l.mustStore("replace the end of the log", entries)
-		return false, nil
+		return nil
 	case changesMembers && own:
 		l.storeOwnChange(entries)
-		return false, nil
+		return nil
 	}
 	if err := l.node.PendingWrite().Await(); err != nil {
-		return false, err
+		return err
 	}
 	if view := l.node.Leadership.View(); view.State == raftnode.SteppingDown {
-		return false, view.Cause // which makes raft step down
+		return view.Cause // which makes raft step down
 	}
 	if own && l.mayDefer(entries) {
 		l.storeLater(entries)
-		return true, nil
+		return nil
 	}
-	return false, l.LogStore.StoreLogs(entries)
+	return l.LogStore.StoreLogs(entries)
 }
 
 // mustStore repeats an append until it succeeds. If the node stops first, it ends the calling goroutine.

@@ -1,6 +1,7 @@
-package workaround
+package election
 
 import (
+	"errors"
 	"log/slog"
 	"syscall"
 	"testing"
@@ -27,12 +28,12 @@ func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 	defer disk.Close(time.Minute)
 	disk.Dir.Retrier.Start(log, nil)
 
-	votes, key := NewVotes(disk, func(err error) { t.Fatal(err) }), []byte("CurrentTerm")
-	if err := votes.SetUint64(key, 7); err != nil {
-		t.Fatalf("raft would panic with: %v", err)
+	votes, key := Votes{Votes: disk.Files.Votes, Disk: disk, Stop: func(err error) { t.Fatal(err) }}, []byte("LastVoteCand")
+	if err := errors.Join(votes.SetUint64([]byte("LastVoteTerm"), 7), votes.Set(key, []byte("n2"))); err != nil {
+		t.Fatalf("raft would get the error: %v", err)
 	}
-	if term, err := votes.GetUint64(key); term != 7 || attempts != 3 {
-		t.Errorf("got term %d (%v) after %d attempts, want 7 after 3", term, err, attempts)
+	if vote, err := votes.Get(key); string(vote) != "n2" || attempts != 3 {
+		t.Errorf("got a vote for %q (%v) after %d attempts, want n2 after 3", vote, err, attempts)
 	}
 }
 
@@ -51,7 +52,8 @@ func TestRaftIsNeverToldThatAnUnsavedVoteIsSaved(t *testing.T) {
 	disk.Dir.Retrier.Start(log, stopped)
 
 	var reason error
-	NewVotes(disk, func(err error) { reason = err }).Stand(7, []byte("n1"))
+	votes := Votes{Votes: disk.Files.Votes, Disk: disk, Stop: func(err error) { reason = err }}
+	_ = votes.SetUint64([]byte("CurrentTerm"), 0) // a real Stop would not return
 	if reason == nil {
 		t.Error("raft goes on with a vote that is not on the disk")
 	}
