@@ -156,7 +156,8 @@ func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RP
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
 	}
 	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
-		in.trans.node.Log.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state", "index", in.base.Index)
+		in.trans.node.Log.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state",
+			"index", in.base.Index)
 		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
 		in.snaps.Outdated.Store(true)
 		defer in.snaps.Outdated.Store(false)
