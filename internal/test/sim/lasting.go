@@ -88,7 +88,7 @@ func (w *World) lastingRound(d Dice) {
 		w.narrowed.Store(w.narrowed.Load() || strings.HasSuffix(how.name, "large packets"))
 		sick, cure = more, both(cure, how.begin(s))
 	}
-	if d.OneIn(4) {
+	if d.OneIn(4) || (len(after) != len(before) && d.OneIn(2)) {
 		w.Logf("the others restart, and so forget who has led")
 		w.Stop(Kill, w.Others(sick...)...)()
 	}
