@@ -110,6 +110,9 @@ func (s *Store) fasterVoters() []string {
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
 func (s *Store) betterConnectedVoters() []string {
+	if s.stallsToMajority() { // their reports may not get through either
+		return s.electableVoters()
+	}
 	own, least := s.storage.Log.Syncs.Median(), max(s.reachableVoters()+1, s.node.Quorum())
 	return s.votersWhere(func(st *liveness.Member) bool {
 		return st.CouldVote() && st.Poll.Reach >= least && !election.MuchSlower(st.Poll.SyncTime, own)
@@ -118,8 +121,6 @@ func (s *Store) betterConnectedVoters() []string {
 
 // yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
 func (s *Store) yield(candidates []string, what string) {
-	id := candidates[rand.N(len(candidates))] // at random, because the first may be unable to do the leader's work
-	p := raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}
 	if !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
 		return
 	}
@@ -130,12 +131,30 @@ func (s *Store) yield(candidates []string, what string) {
 	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
-	duties := s.duties.names()
-	_, err := s.askAble(ctx, p, duties)
-	if err == nil || s.able(ctx, duties) != nil {
-		err = s.transferLocal(ctx, p.ID)
+	to, err := s.ableAmong(ctx, candidates)
+	if err == nil {
+		err = s.transferLocal(ctx, to)
 	}
-	s.log.Warn("raftstore: handing leadership to a node "+what, "to", p.ID, "error", err)
+	s.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
+}
+
+// ableAmong returns one of the candidates that could do this node's work. If this node cannot do it either, any will do.
+func (s *Store) ableAmong(ctx context.Context, candidates []string) (id string, err error) {
+	// A handover to one of them may keep failing, so each attempt has another order.
+	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
+	if s.defersCandidacy() { // their answers might not even arrive
+		return candidates[0], nil
+	}
+	duties := s.duties.names()
+	for _, id = range candidates {
+		if _, err = s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}, duties); err == nil {
+			return id, nil
+		}
+	}
+	if s.able(ctx, duties) != nil {
+		return id, nil
+	}
+	return id, err
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has been replaced, or has stepped down and

@@ -227,3 +227,30 @@ func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 		g.must(g.Status().Term == term, "it has won term %d, want %d", g.Status().Term, term)
 	})
 }
+
+func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{calls: replies{"Able": failsWith(syscall.EHOSTUNREACH)}})
+		for range 10 { // their order is random
+			id, err := g.ableAmong(g.ctx(), []string{"n2", "n3"})
+			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
+		}
+	})
+}
+
+func TestASlowProbeOfADistantNodeRaisesNoAlarm(t *testing.T) {
+	const roundTrip = 300 * time.Millisecond
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{calls: replies{"Position": func(q *wire.Request, r *wire.Reply) {
+			r.Stalled = []string{"n3"} // which makes the node probe
+			time.Sleep(roundTrip)
+			if len(q.Data) > 0 {
+				time.Sleep(6 * roundTrip)
+			}
+		}}})
+		for range 100 {
+			time.Sleep(100 * time.Millisecond)
+			g.must(g.statusOf("n2").Healthy, "n2 is reported with the problem %q", g.statusOf("n2").Problem)
+		}
+	})
+}

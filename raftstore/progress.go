@@ -30,6 +30,7 @@ type progressWatch struct {
 
 	pause     time.Duration // after the latest attempt
 	attempted time.Time
+	term      uint64 // of that attempt
 }
 
 // watchProgress runs the checks until the node closes.
@@ -95,7 +96,10 @@ func (w *progressWatch) checkRivals() {
 // mayAttempt reports whether the pause after the latest attempt is over, and if so begins the next. The pause doubles as long as
 // attempts follow each other closely, as they do if all nodes share the fault.
 func (w *progressWatch) mayAttempt() bool {
-	waited := time.Since(w.attempted)
+	term, waited := w.node.Leadership.View().Term, time.Since(w.attempted)
+	if term == w.term { // that attempt has moved nothing
+		return true
+	}
 	if waited < w.pause {
 		return false
 	}
@@ -103,5 +107,6 @@ func (w *progressWatch) mayAttempt() bool {
 		w.pause = 0
 	}
 	w.pause, w.attempted = min(max(2*w.pause, minAttemptPause), maxAttemptPause), time.Now()
+	w.term = term
 	return true
 }

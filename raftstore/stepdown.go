@@ -49,7 +49,7 @@ func (s *Store) diskFailed(err error) {
 
 // mayGiveWay reports whether a stall may be this leader's fault: its appends keep failing, but the other voters could elect
 // one of themselves.
-func (s *Store) mayGiveWay() bool { return !s.canReplicateToMajority() && s.othersFormMajority() }
+func (s *Store) mayGiveWay() bool { return !s.canReplicateToMajority() && len(s.electableVoters()) > 0 }
 
 // giveWay ends a term in which commits have stalled. With the longest log, the node would win again, so it defers its candidacy.
 func (s *Store) giveWay(term uint64, why string) {
@@ -109,13 +109,13 @@ func (s *Store) backers() int {
 	return 1 + len(slices.DeleteFunc(sound, func(id string) bool { return id == leader }))
 }
 
-// othersFormMajority reports whether another voter could be elected without this node, which may not reach all of its backers.
-func (s *Store) othersFormMajority() bool {
+// electableVoters returns the other voters that could be elected without this node, which may not reach all of their backers.
+func (s *Store) electableVoters() []string {
 	sound := len(s.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
 	couldWin := func(st *liveness.Member) bool {
 		return st.CouldVote() && cmp.Or(st.Poll.Backers, sound) >= s.node.Quorum()
 	}
-	return len(s.votersWhere(couldWin)) > 0
+	return s.votersWhere(couldWin)
 }
 
 // nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.

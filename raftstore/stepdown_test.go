@@ -1,9 +1,11 @@
 package raftstore_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -23,9 +25,10 @@ var largeCommand = strings.Repeat("x", 2000)
 
 // poorLinks decides the fate of what one node writes on the connections that it dials. Addresses stand for the nodes.
 type poorLinks struct {
-	dropsLarge sync.Map     // its keys are the addresses that lose large packets, which they send or receive
-	resets     atomic.Bool  // a large packet resets its connection, instead of being lost
-	perKiB     atomic.Int64 // a time.Duration that sending takes, beyond the first KiB
+	dropsLarge  sync.Map               // its keys are the addresses that lose large packets, which they send or receive
+	deafToLarge atomic.Pointer[string] // the address that loses the large answers to its own calls
+	resets      atomic.Bool            // a large packet resets its connection, instead of being lost
+	perKiB      atomic.Int64           // a time.Duration that sending takes, beyond the first KiB
 }
 
 type poorTransport struct {
@@ -63,6 +66,15 @@ func (c *poorConn) Write(p []byte) (int, error) {
 	}
 	time.Sleep(time.Duration(int64(len(p)>>10) * c.links.perKiB.Load()))
 	return c.Conn.Write(p)
+}
+
+func (c *poorConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if deaf := c.links.deafToLarge.Load(); deaf != nil && *deaf == c.from && n > 1400 {
+		_, err = io.Copy(io.Discard, c.Conn)
+		return 0, cmp.Or(err, io.EOF)
+	}
+	return n, err
 }
 
 // withPoorLinks runs a test in virtual time, on a cluster that its first node leads.
@@ -205,6 +217,21 @@ func TestAShortOutageIsNotBlamedOnTheMTU(t *testing.T) {
 				t.Fatalf("%v after it was cut off, n3 is reported with the problem %q", time.Since(began), m.Problem)
 			}
 		}
+	})
+}
+
+func TestALeaderHandsOverEvenIfTheAnswersToItsPollsGetLost(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		sick := c.Nodes[0]
+		for _, n := range c.Others(sick) {
+			n.Store().Sidecar().Warn(func() string { return largeCommand }) // which is in each of those answers
+		}
+		links.deafToLarge.Store(&sick.Addr)
+		time.Sleep(promisedLimit - time.Second)
+		if sick.Store().IsLeader() {
+			t.Fatal("it still leads")
+		}
+		wantServed(t, c.Nodes[1], largeCommand, time.Second)
 	})
 }
 

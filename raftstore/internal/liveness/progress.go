@@ -46,6 +46,7 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 		return
 	}
 	answered := time.Now()
+	st.link.NoteRoundTrip(answered.Sub(asked))
 	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
 	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
 	m.recordFitness(ctx, &before, asked, r)

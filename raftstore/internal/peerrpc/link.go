@@ -2,10 +2,13 @@ package peerrpc
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
@@ -19,8 +22,9 @@ const (
 	stalledPolls = 4
 	// probeBytes is more than the largest MTU in use, that of jumbo frames.
 	probeBytes = 16 << 10
-	// probeTime is how long a probe may take on a sound link, and also the pause after one that has failed.
-	probeTime = time.Second
+	// A probe on a sound link takes a few round trips: to connect, for TLS, and for TCP's slow start. It may take probeTime more.
+	probeRoundTrips = 10
+	probeTime       = time.Second
 )
 
 // Link finds out whether large messages get through to one peer, and back. It probes only after something has gone wrong.
@@ -28,13 +32,14 @@ type Link struct {
 	Client *Client
 	Peer   raftnode.Peer
 
-	suspected atomic.Pointer[time.Time] // since when no probe has been answered; nil unless one is under way
+	due atomic.Pointer[time.Time] // when a probe should have been answered; nil unless the link is being probed
 
 	// Only the goroutine that polls uses the rest.
 	stopProbing context.CancelFunc
-	conn        *connection // at the previous poll
-	progress    uint64      // of conn
-	missed      int         // polls in a row during which conn has not moved
+	roundTrip   time.Duration // of the latest poll that was answered
+	conn        *connection   // at the previous poll
+	progress    uint64        // of conn
+	missed      int           // polls in a row during which conn has not moved
 }
 
 // Stalled reports whether large messages are known not to get through. l may be nil.
@@ -42,9 +47,12 @@ func (l *Link) Stalled() bool {
 	if l == nil {
 		return false
 	}
-	since := l.suspected.Load()
-	return since != nil && time.Since(*since) > probeTime
+	due := l.due.Load()
+	return due != nil && time.Now().After(*due)
 }
+
+// NoteRoundTrip must be called when a poll is answered.
+func (l *Link) NoteRoundTrip(took time.Duration) { l.roundTrip = took }
 
 // NoteSilence must be called instead of NotePoll if not even an echo has returned. Nothing can be said about large messages then.
 func (l *Link) NoteSilence() {
@@ -71,18 +79,18 @@ func (l *Link) NotePoll(ctx context.Context, timedOut, suspect bool) {
 		l.missed, suspect = 0, true
 		l.Client.mux.HangUp(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
 	}
-	if suspect && l.suspected.CompareAndSwap(nil, new(time.Now())) {
+	if allowed := probeTime + probeRoundTrips*l.roundTrip; suspect && l.due.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
 		ctx, l.stopProbing = context.WithCancel(ctx)
-		l.startProbing(ctx, l.stopProbing)
+		l.startProbing(ctx, l.stopProbing, max(allowed, network.HandshakeTimeout))
 	}
 }
 
-func (l *Link) startProbing(ctx context.Context, release context.CancelFunc) {
+func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, limit time.Duration) {
 	node := l.Client.node
 	node.Background.Go(func() {
-		defer l.suspected.Store(nil)
+		defer l.due.Store(nil)
 		defer release()
-		for failures := 0; l.probe(ctx) != nil && retry.Sleep(ctx, probeTime); failures++ {
+		for failures := 0; l.probeIsLost(ctx, limit) && retry.Sleep(ctx, probeTime); failures++ {
 			if failures == 0 {
 				node.Log.Warn("raftstore: large messages do not reach a member, although small ones do; check the MTU", "member", l.Peer.ID)
 			}
@@ -90,12 +98,13 @@ func (l *Link) startProbing(ctx context.Context, release context.CancelFunc) {
 	})
 }
 
-// probe makes a large call with a large answer. It has a connection of its own, so that it holds up no other call.
-func (l *Link) probe(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
+// probeIsLost makes a large call with a large answer. It has a connection of its own, so that it holds up no other call.
+func (l *Link) probeIsLost(ctx context.Context, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	own := NewClient(l.Client.node, l.Client.mux, 0)
 	defer own.Close()
 	_, err := own.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
-	return err
+	// A peer that refuses the connection, such as one of a removed node, says nothing about the link.
+	return err != nil && !errors.Is(err, errs.ErrRefused) && !errors.Is(err, syscall.ECONNREFUSED)
 }
