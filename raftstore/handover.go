@@ -109,6 +109,7 @@ func (s *Store) fasterVoters() []string {
 }
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
+// If this node's links to a majority lose large messages, any voter that could be elected without it is better.
 func (s *Store) betterConnectedVoters() []string {
 	if s.stallsToMajority() { // their reports may not get through either
 		return s.electableVoters()
@@ -120,13 +121,14 @@ func (s *Store) betterConnectedVoters() []string {
 }
 
 // yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
-func (s *Store) yield(candidates []string, what string) {
-	if !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
-		return
+// It reports whether it has.
+func (s *Store) yield(candidates []string, what string) (done bool) {
+	if len(candidates) == 0 || !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
+		return false
 	}
 	defer s.leader.restoring.Unlock()
 	if !s.node.Gate.Enter() {
-		return
+		return false
 	}
 	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
@@ -135,26 +137,41 @@ func (s *Store) yield(candidates []string, what string) {
 	if err == nil {
 		err = s.transferLocal(ctx, to)
 	}
-	s.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
+	if err == nil || !s.leader.failedYields.SeenRecently(what) {
+		s.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
+	}
+	return err == nil
 }
 
-// ableAmong returns one of the candidates that could do this node's work. If this node cannot do it either, any will do.
-func (s *Store) ableAmong(ctx context.Context, candidates []string) (id string, err error) {
-	// A handover to one of them may keep failing, so each attempt has another order.
-	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
-	if s.defersCandidacy() { // their answers might not even arrive
-		return candidates[0], nil
+// ableAmong returns the first candidate to answer that it could do this node's work. If this node cannot lead either, any will do.
+func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, error) {
+	type answer struct {
+		id  string
+		err error
 	}
-	duties := s.duties.names()
-	for _, id = range candidates {
-		if _, err = s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}, duties); err == nil {
-			return id, nil
+	anyOne := candidates[rand.N(len(candidates))] // at random, because a handover to the first may keep failing
+	if s.defersCandidacy() {
+		return anyOne, nil // their answers might not even arrive
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	duties, answers := s.duties.names(), make(chan answer, len(candidates))
+	for _, id := range candidates {
+		s.node.Background.Go(func() {
+			_, err := s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}, duties)
+			answers <- answer{id, err}
+		})
+	}
+	var last answer
+	for range candidates {
+		if last = <-answers; last.err == nil {
+			return last.id, nil
 		}
 	}
 	if s.able(ctx, duties) != nil {
-		return id, nil
+		return anyOne, nil
 	}
-	return id, err
+	return last.id, last.err
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has been replaced, or has stepped down and

@@ -230,9 +230,10 @@ func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 
 func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.n2.play(script{calls: replies{"Able": failsWith(syscall.EHOSTUNREACH)}})
-		for range 10 { // their order is random
-			id, err := g.ableAmong(g.ctx(), []string{"n2", "n3"})
+		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
+		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*wire.Request, *wire.Reply) { g.hang() }}) {
+			g.n2.play(script{calls: replies{"Able": unable}})
+			id, err := g.ableAmong(g.within(time.Second), []string{"n2", "n3"})
 			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
 // leaderState is what a node keeps for the times when it leads.
@@ -22,6 +23,8 @@ type leaderState struct {
 	stamps    stampFence                // closed while a restore replaces the state
 	stall     atomic.Pointer[stall]     // nil unless commits are stalled
 	gaveWay   atomic.Pointer[time.Time] // the latest time that this node stepped down because of a stall
+
+	failedYields telemetry.RecentMessages
 }
 
 // observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.

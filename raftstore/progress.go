@@ -82,22 +82,26 @@ func (w *progressWatch) checkRivals() {
 	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalls)) > 0 {
 		needed += probeChecks
 	}
-	switch {
-	case w.outdone < needed:
+	if w.outdone < needed {
 		return
-	case len(faster) > 0 && w.mayAttempt():
-		w.node.Background.Go(func() { w.yield(faster, "whose disk is much faster") })
-	case len(connected) > 0:
-		w.node.Background.Go(func() { w.yield(connected, "that is connected to more members") })
 	}
 	w.outdone = 0
+	if len(faster) > 0 && !w.mayAttempt() {
+		faster = nil
+	}
+	w.node.Background.Go(func() {
+		if !w.yield(faster, "whose disk is much faster") {
+			w.yield(connected, "that is connected to more members")
+		}
+	})
 }
 
 // mayAttempt reports whether the pause after the latest attempt is over, and if so begins the next. The pause doubles as long as
-// attempts follow each other closely, as they do if all nodes share the fault.
+// attempts follow each other closely, as they do if all nodes share the fault. An attempt that leaves this node in office
+// may be repeated at once.
 func (w *progressWatch) mayAttempt() bool {
 	term, waited := w.node.Leadership.View().Term, time.Since(w.attempted)
-	if term == w.term { // that attempt has moved nothing
+	if term == w.term {
 		return true
 	}
 	if waited < w.pause {

@@ -95,7 +95,9 @@ func (s *Store) refusesElection(request any) error {
 func (s *Store) canReplicateToMajority() bool {
 	reached := 0
 	for _, srv := range s.node.Voters() { // including this node, for which nothing fails
-		if !s.transport.CannotReplicate(srv.ID) {
+		st, _ := s.liveness.Member(string(srv.ID))
+		confirmed := s.transport.Failing(srv.ID) && st.Stalls() // this is sooner if large commands make the timeouts long
+		if !confirmed && !s.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
 	}

@@ -78,11 +78,14 @@ func (c *poorConn) Read(p []byte) (int, error) {
 }
 
 // withPoorLinks runs a test in virtual time, on a cluster that its first node leads.
-func withPoorLinks(t *testing.T, nodes int, test func(t *testing.T, c *cluster, links *poorLinks)) {
+func withPoorLinks(t *testing.T, nodes int, test func(t *testing.T, c *cluster, links *poorLinks), tune ...func(*raftstore.Config)) {
 	inVirtualTime(t, func(t *testing.T) {
 		links := new(poorLinks)
 		c := virtualCluster(t, storetest.Options{Nodes: nodes, Tune: func(cfg *raftstore.Config) {
 			cfg.Transport = poorTransport{cfg.Transport, links, cfg.AdvertiseAddr}
+			for _, change := range tune {
+				change(cfg)
+			}
 		}})
 		c.Leader()
 		c.Nodes[0].Lead()
@@ -284,6 +287,14 @@ func TestAFailureOfAnEarlierTermKeepsNoFollowerFromLeading(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestALeaderGivesWayInTimeEvenIfCommandsMayBeHuge(t *testing.T) {
+	withPoorLinks(t, 3, func(t *testing.T, c *cluster, links *poorLinks) {
+		links.dropsLarge.Store(c.Nodes[0].Addr, true)
+		_ = proposeWithin(c.Nodes[0], largeCommand, time.Millisecond) // it cannot succeed
+		wantServed(t, c.Nodes[1], "small", promisedLimit)
+	}, func(cfg *raftstore.Config) { cfg.MaxCommandBytes = 64 << 20 })
 }
 
 func TestTwoSickLeadersInARowGiveWayInTime(t *testing.T) {

@@ -1,10 +1,10 @@
 package peerrpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -36,10 +36,10 @@ type Link struct {
 
 	// Only the goroutine that polls uses the rest.
 	stopProbing context.CancelFunc
-	roundTrip   time.Duration // of the latest poll that was answered
-	conn        *connection   // at the previous poll
-	progress    uint64        // of conn
-	missed      int           // polls in a row during which conn has not moved
+	polls       [2]time.Duration // how long the latest ones took that were answered
+	conn        *connection      // at the previous poll
+	progress    uint64           // of conn
+	missed      int              // polls in a row during which conn has not moved
 }
 
 // Stalled reports whether large messages are known not to get through. l may be nil.
@@ -52,7 +52,9 @@ func (l *Link) Stalled() bool {
 }
 
 // NoteRoundTrip must be called when a poll is answered.
-func (l *Link) NoteRoundTrip(took time.Duration) { l.roundTrip = took }
+func (l *Link) NoteRoundTrip(took time.Duration) {
+	l.polls = [...]time.Duration{took, cmp.Or(l.polls[0], took)}
+}
 
 // NoteSilence must be called instead of NotePoll if not even an echo has returned. Nothing can be said about large messages then.
 func (l *Link) NoteSilence() {
@@ -79,7 +81,8 @@ func (l *Link) NotePoll(ctx context.Context, timedOut, suspect bool) {
 		l.missed, suspect = 0, true
 		l.Client.mux.HangUp(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
 	}
-	if allowed := probeTime + probeRoundTrips*l.roundTrip; suspect && l.due.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
+	allowed := probeTime + probeRoundTrips*min(l.polls[0], l.polls[1]) // one pause does not count
+	if suspect && l.due.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
 		ctx, l.stopProbing = context.WithCancel(ctx)
 		l.startProbing(ctx, l.stopProbing, max(allowed, network.HandshakeTimeout))
 	}
@@ -105,6 +108,6 @@ func (l *Link) probeIsLost(ctx context.Context, limit time.Duration) bool {
 	own := NewClient(l.Client.node, l.Client.mux, 0)
 	defer own.Close()
 	_, err := own.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
-	// A peer that refuses the connection, such as one of a removed node, says nothing about the link.
-	return err != nil && !errors.Is(err, errs.ErrRefused) && !errors.Is(err, syscall.ECONNREFUSED)
+	// An error that comes before anything large is sent, such as a refusal, says nothing about the link. But TLS sends large packets too.
+	return errors.Is(err, errs.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || network.IsSilence(err)
 }

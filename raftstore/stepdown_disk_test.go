@@ -12,7 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-func TestAResignedLeaderStandsItselfIfNoOtherNodeCanWin(t *testing.T) {
+func TestAFormerLeaderStandsItselfIfNoOtherNodeCanWin(t *testing.T) {
 	withPendingWrite(t, func(g *writeRig) {
 		term := g.Status().Term
 		g.n3.die()
@@ -29,7 +29,7 @@ func TestAResignedLeaderStandsItselfIfNoOtherNodeCanWin(t *testing.T) {
 	})
 }
 
-func TestAResignedLeaderDoesNotDeposeTheNext(t *testing.T) {
+func TestAFormerLeaderDoesNotDeposeTheNext(t *testing.T) {
 	eachCase(t, asLeader, map[string]func(*rig){
 		"it knows the next": func(g *rig) {
 			g.diskFull.Store(false)
@@ -52,7 +52,7 @@ func TestAResignedLeaderDoesNotDeposeTheNext(t *testing.T) {
 	})
 }
 
-func TestAResignedLeaderEndsItsTasksDuringAHandover(t *testing.T) {
+func TestAFormerLeaderEndsItsTasksDuringAHandover(t *testing.T) {
 	withPendingWrite(t, func(g *writeRig) {
 		tasks := make(chan context.Context, 1)
 		g.begin(func() error {
@@ -70,7 +70,7 @@ func TestAResignedLeaderEndsItsTasksDuringAHandover(t *testing.T) {
 	})
 }
 
-func TestAResignedLeaderAnswersWhileAChangeOfMembersWaits(t *testing.T) {
+func TestAFormerLeaderAnswersWhileAChangeOfMembersWaits(t *testing.T) {
 	withPendingWrite(t, func(g *writeRig) {
 		g.failAppends()
 		result := g.propose()
@@ -81,7 +81,7 @@ func TestAResignedLeaderAnswersWhileAChangeOfMembersWaits(t *testing.T) {
 	})
 }
 
-func TestAResignedLeaderCannotBeNamedWhileItsWriteFails(t *testing.T) {
+func TestAFormerLeaderCannotBeNamedWhileItsWriteFails(t *testing.T) {
 	withPendingWrite(t, func(g *writeRig) {
 		g.failWrite()
 		err := g.n2.trans.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: g.n2.header()}, new(raft.TimeoutNowResponse))
