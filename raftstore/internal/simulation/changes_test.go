@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -83,28 +84,33 @@ func interruptions(steps, nodes int) (all []interruption) {
 }
 
 func TestAChangeOfMembersCanBeFinishedAfterACrashAtAnyStep(t *testing.T) {
+	slow.Require(t)
+	for voters := 2; voters <= 5; voters++ {
+		interruptChanges(t, voters, 1)
+	}
+}
+
+func TestAChangeOfMembersCanBeFinishedAfterASampleOfCrashes(t *testing.T) { interruptChanges(t, 4, 40) }
+
+// interruptChanges tries one in every few interruptions of each kind of change, and always those after which only its subject knows of it.
+func interruptChanges(t *testing.T, voters, every int) {
 	for _, kind := range changeKinds {
-		for voters := 2; voters <= 5; voters++ {
-			if kind.moves && voters == 2 { // the runbook needs a majority without the node that moves
-				continue
-			}
-			if testing.Short() && voters != 4 {
-				continue
-			}
-			t.Run(fmt.Sprintf("%s/voters=%d", kind.name, voters), func(t *testing.T) {
-				steps, nodes := runChange(t, kind, voters, interruption{})
-				for n, at := range interruptions(steps, nodes) {
-					onlySubjectKnows := at == interruption{steps, theSubject, false, theLeader, at.how}
-					if testing.Short() && !onlySubjectKnows && n%40 != 20 {
-						continue
-					}
-					t.Run(at.String(), func(t *testing.T) {
-						t.Parallel()
-						runChange(t, kind, voters, at)
-					})
-				}
-			})
+		if kind.moves && voters == 2 { // the runbook needs a majority without the node that moves
+			continue
 		}
+		t.Run(fmt.Sprintf("%s/voters=%d", kind.name, voters), func(t *testing.T) {
+			steps, nodes := runChange(t, kind, voters, interruption{})
+			for n, at := range interruptions(steps, nodes) {
+				onlySubjectKnows := at == interruption{steps, theSubject, false, theLeader, at.how}
+				if !onlySubjectKnows && n%every != every/2 {
+					continue
+				}
+				t.Run(at.String(), func(t *testing.T) {
+					t.Parallel()
+					runChange(t, kind, voters, at)
+				})
+			}
+		})
 	}
 }
 
