@@ -117,9 +117,6 @@ func (s *Store) removeLocal(ctx context.Context, id string) error {
 	if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	if _, ok := s.node.Server(id); !ok {
-		return fmt.Errorf("%w: %q", ErrUnknownMember, id)
-	}
 	if id == s.cfg.NodeID {
 		if err := s.makeWay(ctx); err != nil {
 			return err

@@ -351,3 +351,18 @@ func TestANodeThatLosesItsDataWhileItJoinsMustCatchUpWithLaterCommands(t *testin
 		g.must(!g.statusOf("n4").Voter, "it got its vote without the command")
 	})
 }
+
+// Remove repeats a request whose outcome is unknown, and takes ErrUnknownMember for its success.
+func TestANodeIsUnknownOnlyOnceItsRemovalIsCommitted(t *testing.T) {
+	eachCase(t, asLeader, map[string]error{"it is committed": ErrUnknownMember, "it is undone": ErrNotLeader}, func(g *rig, want error) {
+		wait, release := g.barrier()
+		g.play(storesAfter(wait))
+		g.begin(func() error { return g.Remove(g.ctx(), "n3") })
+		again := g.begin(func() error { return errOnly(g.n2.call("Remove", wire.Request{PeerID: "n3"})) })
+		if errors.Is(want, ErrNotLeader) {
+			g.n2.lead()
+		}
+		release()
+		g.want("the repeated request", again(), want)
+	})
+}

@@ -55,7 +55,8 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 }
 
 // changeMembers runs a change to the metadata or the membership. Changes are serialized, because each builds
-// on the previous state, and a change continues even if ctx is canceled.
+// on the previous state, and a change continues even if ctx is canceled. raft shows a change before it is committed, so
+// only change can rely on the list of members.
 func (m *Manager) changeMembers(ctx context.Context, change func(context.Context) error) error {
 	ep, _, err := m.node.WaitConfirmed(ctx)
 	if err != nil {
@@ -65,6 +66,10 @@ func (m *Manager) changeMembers(ctx context.Context, change func(context.Context
 	m.node.Background.Go(func() {
 		m.changing.Lock()
 		defer m.changing.Unlock()
+		if ep.Ctx.Err() != nil { // the previous change may not be committed
+			done <- m.node.NotLeader()
+			return
+		}
 		done <- change(ep.Ctx)
 	})
 	select {
@@ -126,6 +131,9 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 // Remove takes another node out of the cluster. This node must be the leader.
 func (m *Manager) Remove(ctx context.Context, id string) error {
 	return m.changeMembers(ctx, func(ctx context.Context) error {
+		if _, known := m.node.Server(id); !known {
+			return fmt.Errorf("%w: %q", errs.ErrUnknownMember, id)
+		}
 		if err := m.CheckMajorityWithout(ctx, id); err != nil {
 			return err
 		}
