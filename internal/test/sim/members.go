@@ -201,6 +201,9 @@ func (w *World) Settle() {
 	if w.elections.leaders[sound.Term] == nil {
 		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", sound.Term)
 	}
+	if len(w.allowed) > 1 { // a change whose outcome is unknown could otherwise still arrive, and rightly be carried out
+		w.Net.DropAbandoned()
+	}
 	w.sound, w.allowed = sound, []members{now}
 	for _, h := range w.hosts {
 		h.intact = true

@@ -82,6 +82,17 @@ func (n *Network) Stalled() bool {
 	return false
 }
 
+// DropAbandoned makes the kernels give up the lost packets of connections that their owners have closed.
+func (n *Network) DropAbandoned() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.closed && c.backoff > 0 {
+			c.abort(syscall.ETIMEDOUT)
+		}
+	}
+}
+
 func (n *Network) passes(from, to string) bool {
 	return n.links[[2]string{from, to}].Cuts == 0 && !n.off[from] && !n.off[to]
 }

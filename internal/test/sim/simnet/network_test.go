@@ -48,3 +48,32 @@ func TestANarrowLinkHoldsUpOneDirectionOfOneConnection(t *testing.T) {
 		expect("a large packet after the fault", here, there, MTU+1, nil)
 	})
 }
+
+func TestAClosedConnectionDeliversItsLostPacketsUnlessTheyAreDropped(t *testing.T) {
+	for dropped, want := range map[bool]string{false: "late", true: ""} {
+		synctest.Test(t, func(t *testing.T) {
+			n := New(1, time.Millisecond)
+			a, b := n.Start("a"), n.Start("b")
+			defer a.PowerOff()
+			defer b.PowerOff()
+			l := listen(t, b, ":80")
+			here, err := a.Dial(t.Context(), "b:80")
+			if err != nil {
+				t.Fatal(err)
+			}
+			there, err := l.Accept()
+			n.Change("a", "b", func(l *Link) { l.Cuts++ })
+			_, writeErr := here.Write([]byte("late"))
+			if err := errors.Join(err, writeErr, here.Close()); err != nil {
+				t.Fatal(err)
+			}
+			n.Change("a", "b", func(l *Link) { l.Cuts-- })
+			if dropped {
+				n.DropAbandoned()
+			}
+			if got, err := io.ReadAll(there); string(got) != want {
+				t.Errorf("dropped is %t: the peer has read %q (%v), want %q", dropped, got, err, want)
+			}
+		})
+	}
+}
