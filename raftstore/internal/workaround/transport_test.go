@@ -95,11 +95,11 @@ func TestLargeAppendsAreSplit(t *testing.T) {
 	}
 
 	got = nil
-	sent, err := pipe.AppendEntries(q, &raft.AppendEntriesResponse{})
+	_, err := pipe.AppendEntries(q, &raft.AppendEntriesResponse{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := sent.Error(); err != nil || !slices.Equal(got, want[:1]) {
+	if err := (<-pipe.Consumer()).Error(); err != nil || !slices.Equal(got, want[:1]) {
 		t.Errorf("the pipeline sent %+v (%v), want %+v", got, err, want[:1])
 	}
 	if len(q.Entries) != 2 {
