@@ -42,8 +42,10 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		return &fsmpb.StatusResult{Code: uint32(CodeDuplicate), DriverId: d.ID, Kill: !current && state.Alive()}
 	}
 	if a.Last != nil && TaskState(a.Last.State).final() && !state.final() {
-		// A late update from before the attempt ended: there is no process to kill.
-		return &fsmpb.StatusResult{Code: uint32(CodeStale), DriverId: d.ID}
+		// A late update from before the attempt ended needs no kill. But a launch that Mesos has rejected sends no updates, so
+		// this one is from another task with the same id: one that was launched after the backup from which the state was restored.
+		other := TaskState(a.Last.State) == TaskError && t.set >= commandset.RejectedLaunchSince
+		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: other && state.Alive(), DriverId: d.ID}
 	}
 	next := *d
 	next.Attempts = d.withAttempt(i, t.attemptAfter(a, st, current))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 var taskStates = map[string]TaskState{
@@ -155,6 +156,17 @@ func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
 				checkInvariants(t, n.s)
 			})
 		}
+	}
+}
+
+// After a restore, Mesos rejects the id of a task whose agent is unreachable. That agent may then return.
+func TestATaskThatRunsAlthoughItsLaunchWasRejectedIsKilled(t *testing.T) {
+	for set, want := range map[uint32]bool{commandset.RejectedLaunchSince - 1: false, commandset.RejectedLaunchSince: true} {
+		n := subscribed(t)
+		n.set = set
+		task := n.launch(n.submit(nil))
+		n.status(task, TaskError)
+		wantEqual(t, fmt.Sprint("Kill with command set ", set), n.status(task, TaskRunning).Kill, want)
 	}
 }
 

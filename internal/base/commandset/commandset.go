@@ -138,3 +138,9 @@ const (
 	// RefusedRunsSince: a schedule counts the runs that its queue has refused.
 	RefusedRunsSince = 10
 )
+
+// Release 0.8.0.
+const (
+	// RejectedLaunchSince: a task that is alive although Mesos has rejected its launch is killed.
+	RejectedLaunchSince = 11
+)
