@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -364,5 +365,25 @@ func TestANodeIsUnknownOnlyOnceItsRemovalIsCommitted(t *testing.T) {
 		}
 		release()
 		g.want("the repeated request", again(), want)
+	})
+}
+
+func TestJoinReturnsOnlyOnceTheChangeOfAVoteIsCommitted(t *testing.T) {
+	eachCase(t, asLeader, map[string]error{"it is committed": nil, "it is undone": ErrNotLeader}, func(g *rig, want error) {
+		wait, release := g.barrier()
+		g.play(script{append: func(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) {
+			if slices.ContainsFunc(q.Entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
+				wait()
+			}
+		}})
+		joined := g.begin(func() error { return g.Join(g.ctx(), g.n3.Peer, false) })
+		g.until("the leader to show the change", func() bool { return !g.statusOf("n3").Voter })
+		g.node.Leadership.Wake() // as any member's hello may
+		synctest.Wait()
+		if errors.Is(want, ErrNotLeader) {
+			g.n2.lead()
+		}
+		release()
+		g.want("Join", joined(), want)
 	})
 }

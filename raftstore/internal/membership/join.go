@@ -80,23 +80,30 @@ func (m *Manager) changeMembers(ctx context.Context, change func(context.Context
 	}
 }
 
-// awaitSuffrage waits until a member has gained or lost its vote.
+// awaitSuffrage waits until a member has gained or lost its vote, and that change is committed.
 func (m *Manager) awaitSuffrage(ctx context.Context, id string, voter bool) error {
 	for {
 		_, _, changed := m.node.Leadership.Watch()
-		srv, known := m.node.Server(id)
-		switch {
-		case !m.node.IsLeader():
-			return m.node.NotLeader()
-		case !known:
-			return fmt.Errorf("%w: %s was removed while it joined", errs.ErrUnknownMember, id)
-		case (srv.Suffrage == raft.Voter) == voter:
-			return nil
+		err := m.changeMembers(ctx, func(context.Context) error { return m.checkSuffrage(id, voter) })
+		if err == nil || (!errors.Is(err, errSuffragePending) && ctx.Err() == nil) {
+			return err
 		}
 		if err := m.node.WaitChange(ctx, changed); err != nil {
 			return fmt.Errorf("raftstore: %s has not caught up yet; it gets its vote once it has: %w", id, err)
 		}
 	}
+}
+
+var errSuffragePending = errors.New("the vote has yet to change")
+
+func (m *Manager) checkSuffrage(id string, voter bool) error {
+	switch srv, known := m.node.Server(id); {
+	case !known:
+		return fmt.Errorf("%w: %s was removed while it joined", errs.ErrUnknownMember, id)
+	case (srv.Suffrage == raft.Voter) != voter:
+		return errSuffragePending
+	}
+	return nil
 }
 
 // checkJoiner asks the node itself whether it has the right id, the same timers
